@@ -35,16 +35,28 @@ internal sealed class GrpcReplySink(Credential peer, string host, CancellationTo
     public bool Send(Frame frame, IDisposable? release = null)
     {
         OperateReply? result = frame is OsdOpReplyFrame reply ? OperationMessageCodec.EncodeReply(reply.Reply) : null;
-        if (
-            release is not null
-            && (result is null || Interlocked.CompareExchange(ref _reservation, release, null) is not null)
-        )
+        if (release is not null)
         {
-            release.Dispose(); // Either the gateway will retry and needs the memory for that, or the call has ended.
+            // Without a reply, the gateway will retry the operation and needs the memory for that.
+            bool isKept = result is not null && TryKeepReservation(release);
+            if (!isKept)
+            {
+                release.Dispose();
+            }
         }
 
         return _result.TrySetResult(result);
     }
 
-    public void Dispose() => Interlocked.Exchange(ref _reservation, PooledBuffer.Empty)?.Dispose();
+    public void Dispose()
+    {
+        // The empty buffer fills the field, so that a reply that arrives later cannot leave its reservation here.
+        IDisposable? reservation = Interlocked.Exchange(ref _reservation, PooledBuffer.Empty);
+        reservation?.Dispose();
+    }
+
+    /// <summary>Keeps a reservation until this object is disposed.</summary>
+    /// <returns>False if the call has ended. The caller then still owns the reservation.</returns>
+    private bool TryKeepReservation(IDisposable reservation) =>
+        Interlocked.CompareExchange(ref _reservation, reservation, null) is null;
 }

@@ -29,19 +29,22 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     public override Task<DescribePoolReply> DescribePool(DescribePoolRequest request, ServerCallContext context)
     {
         OsdMap map = daemon.Maps.Newest;
-        Pool pool = map.FindPool(request.Name)
-            ?? throw new RpcException(
+        Pool? pool = map.FindPool(request.Name);
+        if (pool is null)
+        {
+            throw new RpcException(
                 new Status(StatusCode.NotFound, $"pool '{request.Name}' does not exist"),
                 ErrorCode.PoolNotFound.ToTrailers()
             );
-        return Task.FromResult(
-            new DescribePoolReply
-            {
-                Pool = pool.Id,
-                PgNum = pool.PgNum,
-                Epoch = map.Epoch.Value,
-            }
-        );
+        }
+
+        var reply = new DescribePoolReply
+        {
+            Pool = pool.Id,
+            PgNum = pool.PgNum,
+            Epoch = map.Epoch.Value,
+        };
+        return Task.FromResult(reply);
     }
 
     public override async Task<OperateReply> Operate(OperateRequest request, ServerCallContext context)
@@ -61,7 +64,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         long arrivedMs = daemon.Clock.MonotonicMs;
         uint reportedAgeMs = request.Op.AgeMs;
 
-        // This stays the same if the loop below retries with a later map.
+        // The start epoch stays the same if the loop below retries with a later map.
         request.Op.StartEpoch = daemon.Maps.Newest.Epoch.Value;
         while (true)
         {
@@ -70,57 +73,49 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             OsdId primary = map.MapPg(pg).ActingPrimary;
             if (primary == daemon.Id)
             {
-                if (await ExecuteLocallyAsync(map, pg, request, context) is { } reply)
+                OperateReply? reply = await ExecuteLocallyAsync(map, pg, request, context);
+                if (reply is not null)
                 {
                     return reply;
                 }
             }
             else if (map.GetOsd(primary) is { Up: true } state)
             {
-                return new OperateReply
+                var redirect = new Redirect
                 {
-                    Redirect = new Redirect
-                    {
-                        Osd = primary.Value,
-                        Address = state.AdminAddress,
-                        Epoch = map.Epoch.Value,
-                    },
+                    Osd = primary.Value,
+                    Address = state.AdminAddress,
+                    Epoch = map.Epoch.Value,
                 };
+                return new OperateReply { Redirect = redirect };
             }
 
             await Task.Delay(MapPollInterval, daemon.Time, context.CancellationToken);
 
             // The client may have resent the operation to another OSD in the meantime.
-            request.Op.AgeMs = (uint)
-                Math.Min(reportedAgeMs + (daemon.Clock.MonotonicMs - arrivedMs) + 1, uint.MaxValue);
+            long waitedMs = daemon.Clock.MonotonicMs - arrivedMs;
+            request.Op.AgeMs = (uint)Math.Min(reportedAgeMs + waitedMs + 1, uint.MaxValue);
         }
     }
 
     public override async Task<ListReply> List(ListRequest request, ServerCallContext context)
     {
-        ListPosition position = ListPosition.Start;
-        if (
-            request.Cursor.Length > 0
-                ? !ListPosition.TryParse(request.Cursor, out position)
-                : request.Slice >= Math.Max(1, request.SliceCount) || request.SliceCount > int.MaxValue
-        )
+        if (!TryGetStartPosition(request, out ListPosition position))
         {
             throw new RpcException(new Status(StatusCode.InvalidArgument, "the cursor or the slice is invalid"));
         }
 
-        position = request is { Cursor: "", SliceCount: > 1 }
-            ? position.Slice((int)request.Slice, (int)request.SliceCount)
-            : position;
         PgId pg = position.GetPg(GetPool(daemon.Maps.Newest, request.Pool));
         OsdOpRequest op = new()
         {
             Pool = pg.Pool,
             PgSeed = pg.Seed,
             Client = (ulong)Random.Shared.NextInt64(),
-            Steps = { CreateStep(request, position) },
+            Steps = { CreateListStep(request, position) },
         };
+
         OperateReply reply = await Operate(new OperateRequest { Op = op }, context);
-        if (reply.Reply is not { Results: [var page] })
+        if (reply.Reply is null || reply.Reply.Results.Count != 1)
         {
             return new ListReply
             {
@@ -130,30 +125,77 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             };
         }
 
-        ObjectId ToId(ObjectName o) =>
-            o.Name == "" ? ObjectId.CreateCursorBefore(pg.Pool, o.Hash) : new(pg.Pool, o.Namespace, o.Name);
+        return CreateListReply(reply.Reply.Results[0], position, pg);
+    }
+
+    /// <summary>
+    /// Determines where a listing starts: at the request's cursor, or else at the start of its slice.
+    /// </summary>
+    /// <returns>False if the cursor or the slice is invalid.</returns>
+    private static bool TryGetStartPosition(ListRequest request, out ListPosition position)
+    {
+        if (request.Cursor.Length > 0)
+        {
+            return ListPosition.TryParse(request.Cursor, out position);
+        }
+
+        position = ListPosition.Start;
+        if (request.Slice >= Math.Max(1, request.SliceCount) || request.SliceCount > int.MaxValue)
+        {
+            return false;
+        }
+
+        if (request.SliceCount > 1)
+        {
+            position = position.Slice((int)request.Slice, (int)request.SliceCount);
+        }
+
+        return true;
+    }
+
+    /// <summary>Converts a page that a PG has listed into a reply with the cursor for the next request.</summary>
+    private ListReply CreateListReply(StepResult page, ListPosition position, PgId pg)
+    {
         Objects.Operations.StepResult result = new(Objects.Operations.OpStatus.Ok)
         {
-            Objects = [.. page.Objects.Select(ToId)],
+            Objects = [.. page.Objects.Select(name => ToObjectId(pg.Pool, name))],
             More = page.More,
-            ListedTo = page.NextCursor is { } to ? ToId(to) : null,
+            ListedTo = page.NextCursor is null ? null : ToObjectId(pg.Pool, page.NextCursor),
         };
-        ListPosition next = position.Advance(result, pg, GetPool(daemon.Maps.Newest, pg.Pool));
+        Pool pool = GetPool(daemon.Maps.Newest, pg.Pool);
+        ListPosition next = position.Advance(result, pg, pool);
+
+        // The PG does not know where the client's slice ends, so its page may extend beyond the slice.
+        bool IsInSlice(ObjectName name) => !position.IsAtEnd && ToObjectId(pg.Pool, name).SortHash < position.To;
+
         return new ListReply
         {
-            Objects = { page.Objects.TakeWhile(o => !position.IsAtEnd && ToId(o).SortHash < position.To) },
+            Objects = { page.Objects.TakeWhile(IsInSlice) },
             Cursor = next.IsAtEnd ? "" : next.ToString(),
         };
     }
 
-    private static OpStep CreateStep(ListRequest request, ListPosition position)
+    /// <summary>Converts a name from a listing. An empty name stands for the position before a hash.</summary>
+    private static ObjectId ToObjectId(long pool, ObjectName name)
+    {
+        if (name.Name == "")
+        {
+            return ObjectId.CreateCursorBefore(pool, name.Hash);
+        }
+
+        return new ObjectId(pool, name.Namespace, name.Name);
+    }
+
+    private static OpStep CreateListStep(ListRequest request, ListPosition position)
     {
         OpStep step = new()
         {
             Code = OpStep.Types.Code.ListObjects,
             Max = request.Max is 0 or > MaxListPage ? MaxListPage : request.Max,
         };
-        if (position.GetCursor(request.Pool) is { } after)
+
+        ObjectId? after = position.GetCursor(request.Pool);
+        if (after is not null)
         {
             step.After = new ObjectName
             {
@@ -176,13 +218,21 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return step;
     }
 
-    private static Pool GetPool(OsdMap map, long id) =>
-        map.Pools.GetValueOrDefault(id)
-        ?? throw new RpcException(
-            new Status(StatusCode.NotFound, $"pool {id} does not exist"),
-            ErrorCode.PoolNotFound.ToTrailers()
-        );
+    private static Pool GetPool(OsdMap map, long id)
+    {
+        Pool? pool = map.Pools.GetValueOrDefault(id);
+        if (pool is null)
+        {
+            throw new RpcException(
+                new Status(StatusCode.NotFound, $"pool {id} does not exist"),
+                ErrorCode.PoolNotFound.ToTrailers()
+            );
+        }
 
+        return pool;
+    }
+
+    /// <summary>Posts an operation to the shard of its PG, and waits for the reply.</summary>
     /// <returns>Null if the PG has moved to another OSD in the meantime.</returns>
     private async Task<OperateReply?> ExecuteLocallyAsync(
         OsdMap map,
@@ -196,6 +246,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
         // If the operation is rejected for lack of memory, this gateway retries it.
         request.Op.Backoff = OsdOp.NoBackoff;
+
         ClientReceiveBudget share = daemon.RequestBudget.GetClientBudget(context.GetPeerCredential());
         PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, share, context.CancellationToken);
         OsdOp op;
@@ -210,39 +261,42 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         payload.ReserveForReply(ReplySizeEstimator.Estimate(op.Steps));
+
         string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
-        var reply = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
-        context.GetHttpContext().Response.RegisterForDispose(reply);
-        daemon
-            .Shards.GetShard(pg)
-            .Post(new ClientRequestWorkItem(new ClientRequest(op, reply, payload, daemon.Clock.MonotonicUs)));
-        OperateReply? result = await reply.Result.WaitAsync(context.CancellationToken);
-        if (result?.Reply is { } opReply)
+        var replySink = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
+        context.GetHttpContext().Response.RegisterForDispose(replySink);
+
+        Shard shard = daemon.Shards.GetShard(pg);
+        var clientRequest = new ClientRequest(op, replySink, payload, daemon.Clock.MonotonicUs);
+        shard.Post(new ClientRequestWorkItem(clientRequest));
+
+        OperateReply? result = await replySink.Result.WaitAsync(context.CancellationToken);
+        if (result?.Reply is not null)
         {
             // The client has no map, so every reply carries the snapshot epoch. This OSD may know a newer one by now,
             // which is harmless.
-            opReply.SnapshotEpoch = daemon.Maps.Newest.LastSnapshotEpoch.Value;
+            result.Reply.SnapshotEpoch = daemon.Maps.Newest.LastSnapshotEpoch.Value;
         }
 
         return result;
     }
 
+    /// <summary>Returns the PG of the operation's object. An operation without an object names its PG itself.</summary>
     private static PgId ResolvePg(OsdMap map, OsdOpRequest op)
     {
         Pool pool = GetPool(map, op.Pool);
-        if (op.Object is { } name)
+        if (op.Object is not null)
         {
-            return map.ObjectToPg(op.Pool, ObjectHash.Compute(name.Namespace, name.Name));
+            uint hash = ObjectHash.Compute(op.Object.Namespace, op.Object.Name);
+            return map.ObjectToPg(op.Pool, hash);
         }
 
-        return op.PgSeed < pool.PgNum
-            ? new PgId(op.Pool, op.PgSeed)
-            : throw new RpcException(
-                new Status(
-                    StatusCode.InvalidArgument,
-                    $"invalid PG seed {op.PgSeed}: pool {op.Pool} has only {pool.PgNum} PG(s)"
-                ),
-                ErrorCode.PgNotFound.ToTrailers()
-            );
+        if (op.PgSeed >= pool.PgNum)
+        {
+            string message = $"invalid PG seed {op.PgSeed}: pool {op.Pool} has only {pool.PgNum} PG(s)";
+            throw new RpcException(new Status(StatusCode.InvalidArgument, message), ErrorCode.PgNotFound.ToTrailers());
+        }
+
+        return new PgId(op.Pool, op.PgSeed);
     }
 }

@@ -34,12 +34,22 @@ internal sealed class MapDistributor(
     private static readonly TimeSpan SubscriptionTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
+
+    /// <summary>The fetches of past maps that are in progress, by their first epoch.</summary>
     private readonly Dictionary<Epoch, Task<IReadOnlyList<OsdMap>>> _histories = [];
     private readonly LogThrottle _failureLogThrottle = new();
     private LocalPgMapping? _view;
+
+    /// <summary>The highest epoch that was passed to <see cref="RequestMap"/> since the last completed fetch.</summary>
     private Epoch _requested;
+
+    /// <summary>Whether <see cref="FetchRequestedMapsAsync"/> is running.</summary>
     private bool _fetching;
 
+    /// <summary>
+    /// Stores, caches and distributes a map, in that order. A map that is already known, or that belongs to a divergent
+    /// history, is ignored.
+    /// </summary>
     public void OnMap(OsdMap map)
     {
         lock (_lock)
@@ -58,7 +68,9 @@ internal sealed class MapDistributor(
 
             mapStore.Save(map);
             mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(newest.Epoch));
-            LocalPgMapping view = _view = LocalPgMapping.Create(map, whoami, _view);
+
+            LocalPgMapping view = LocalPgMapping.Create(map, whoami, _view);
+            _view = view;
             onMap(view);
             shards.PostToAllShards(new NewMapWorkItem(view));
         }
@@ -77,7 +89,11 @@ internal sealed class MapDistributor(
 
         lock (_lock)
         {
-            _requested = epoch > _requested ? epoch : _requested;
+            if (epoch > _requested)
+            {
+                _requested = epoch;
+            }
+
             if (_fetching || mapCache.IsEmpty || _requested <= mapCache.Newest.Epoch)
             {
                 return;
@@ -102,8 +118,15 @@ internal sealed class MapDistributor(
             try
             {
                 Epoch newest = mapCache.Newest.Epoch;
-                maps = (from > Epoch.None ? mapCache.GetRange(from, newest) : null)
-                    ?? await FetchCoalescedAsync(from, newest);
+                if (from > Epoch.None)
+                {
+                    maps = mapCache.GetRange(from, newest);
+                }
+
+                if (maps is null)
+                {
+                    maps = await FetchCoalescedAsync(from, newest);
+                }
             }
             catch (MonitorException e) when (e.Status == StatusCode.NotFound && from > Epoch.None)
             {
@@ -130,7 +153,8 @@ internal sealed class MapDistributor(
         {
             if (!_histories.TryGetValue(from, out fetch))
             {
-                _histories[from] = fetch = FetchAsync(from, newest);
+                fetch = FetchAsync(from, newest);
+                _histories[from] = fetch;
             }
         }
 
@@ -150,10 +174,19 @@ internal sealed class MapDistributor(
     private async Task<IReadOnlyList<OsdMap>> FetchAsync(Epoch from, Epoch newest)
     {
         OsdMap local = mapCache.Newest;
-        Epoch first = from > Epoch.None ? from : (await fetcher.FetchNewestAsync(local, CancellationToken.None)).Oldest;
+        Epoch first = from;
+        if (from == Epoch.None)
+        {
+            (_, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(local, CancellationToken.None);
+            first = oldestAvailable;
+        }
+
         return await fetcher.FetchRangeAsync(first, newest, local, CancellationToken.None);
     }
 
+    /// <summary>
+    /// Fetches the requested maps that the subscription does not deliver in time, until no request is outstanding.
+    /// </summary>
     private async Task FetchRequestedMapsAsync()
     {
         while (true)
@@ -171,14 +204,13 @@ internal sealed class MapDistributor(
 
             try
             {
-                foreach (
-                    OsdMap map in await fetcher.FetchRangeAsync(
-                        newest.Epoch,
-                        _requested,
-                        newest,
-                        CancellationToken.None
-                    )
-                )
+                IReadOnlyList<OsdMap> maps = await fetcher.FetchRangeAsync(
+                    newest.Epoch,
+                    _requested,
+                    newest,
+                    CancellationToken.None
+                );
+                foreach (OsdMap map in maps)
                 {
                     OnMap(map);
                 }

@@ -13,6 +13,7 @@ internal sealed class MapFetcher(MonitorSession monitors)
     /// <summary>Sends subsequent requests to a different monitor.</summary>
     public void SwitchMonitor() => monitors.SwitchMonitor();
 
+    /// <summary>Fetches the monitors' newest map.</summary>
     /// <param name="local">The newest map that this OSD has seen.</param>
     /// <returns>The monitors' newest map, and the oldest epoch that they retain.</returns>
     /// <exception cref="DivergentMapException">
@@ -20,7 +21,7 @@ internal sealed class MapFetcher(MonitorSession monitors)
     /// </exception>
     public async Task<(OsdMap Newest, Epoch Oldest)> FetchNewestAsync(OsdMap? local, CancellationToken stopping)
     {
-        (List<OsdMap> maps, MapUpdate update) = await FetchAsync(new GetMapsRequest(), null, local, stopping);
+        (List<OsdMap> maps, MapUpdate update) = await FetchAsync(new GetMapsRequest(), baseMap: null, local, stopping);
         return (maps[^1], new Epoch(update.OldestEpoch));
     }
 
@@ -38,22 +39,33 @@ internal sealed class MapFetcher(MonitorSession monitors)
         var request = new GetMapsRequest { FirstEpoch = first.Value, LastEpoch = last.Value };
         while (true)
         {
-            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, all.LastOrDefault(), local, stopping);
+            OsdMap? baseMap = all.LastOrDefault();
+            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, baseMap, local, stopping);
+            if (maps.Count == 0)
+            {
+                return all;
+            }
+
             all.AddRange(maps);
-            if (maps.Count == 0 || all[^1].Epoch >= last || all[^1].Epoch.Value >= update.NewestEpoch)
+            Epoch reached = all[^1].Epoch;
+            if (reached >= last || reached.Value >= update.NewestEpoch)
             {
                 return all;
             }
 
             request = new GetMapsRequest
             {
-                FirstEpoch = all[^1].Epoch.Next.Value,
+                FirstEpoch = reached.Next.Value,
                 LastEpoch = last.Value,
                 IncrementalsOnly = true,
             };
         }
     }
 
+    /// <summary>
+    /// Sends one request and decodes the maps in the reply. Incrementals without a full map are applied to
+    /// <paramref name="baseMap"/>.
+    /// </summary>
     private async Task<(List<OsdMap> Maps, MapUpdate Update)> FetchAsync(
         GetMapsRequest request,
         OsdMap? baseMap,
@@ -66,21 +78,26 @@ internal sealed class MapFetcher(MonitorSession monitors)
             (client, options) => client.GetMapsAsync(request, options),
             stopping
         );
+
         var collected = new FetchedMapCollector();
         MapUpdateApplier.Apply(baseMap, update, collected);
-        if (
-            local is not null
-            && collected.Maps.Find(m => m.Epoch >= local.Epoch) is { } later
-            && (baseMap is null || baseMap.Epoch < local.Epoch)
-        )
+        if (local is null)
         {
-            // Each later map identifies its parent, so one check is enough.
+            return (collected.Maps, update);
+        }
+
+        // Each later map identifies its parent, so it is enough to check the first map at or after the local epoch.
+        bool wasCheckedEarlier = baseMap is not null && baseMap.Epoch >= local.Epoch;
+        OsdMap? later = collected.Maps.Find(map => map.Epoch >= local.Epoch);
+        if (later is not null && !wasCheckedEarlier)
+        {
             ValidateAncestry(local, later, update.Ancestor.ToMapVersion());
         }
 
         return (collected.Maps, update);
     }
 
+    /// <summary>Switches to another monitor and throws if a map does not descend from the local one.</summary>
     private void ValidateAncestry(OsdMap local, OsdMap later, MapVersion? ancestor)
     {
         if (!MapLineage.IsDescendant(local, later, ancestor))

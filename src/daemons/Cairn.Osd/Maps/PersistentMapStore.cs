@@ -13,7 +13,10 @@ namespace Cairn.Osd.Maps;
 /// rolled back, and lost monitors can be rebuilt from it. Transactions become durable in order, so the map is on disk
 /// before any PG change that depends on it.
 /// </summary>
-/// <remarks>It stores a full map followed by incrementals, until these are as large as another full map.</remarks>
+/// <remarks>
+/// It stores a full map followed by incrementals, until these are as large as another full map. Each map is saved in a
+/// single transaction, which for a full map also removes the old data, so a crash leaves the previous or the new map.
+/// </remarks>
 internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
 {
     /// <summary>A collection that belongs to no PG, since pools are numbered from 1.</summary>
@@ -22,53 +25,59 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     private const int ChunkBytes = 256 << 10;
     private const int MinIncrementalBytes = 64 << 10;
     private const string DigestKey = "digest";
-    private static readonly (string From, string To) FullMapKeys = ("full.", "full/");
-    private static readonly (string From, string To) IncrementalKeys = ("inc.", "inc/");
+
+    // Each range contains exactly the keys with its prefix, because '/' is the character after '.'.
+    private static readonly KeyRange FullMapKeys = new("full.", "full/");
+    private static readonly KeyRange IncrementalKeys = new("inc.", "inc/");
 
     private OsdMap? _last;
     private long _fullMapBytes;
     private long _incrementalBytes;
 
+    /// <summary>Reads the newest map, by applying the stored incrementals to the stored full map.</summary>
     /// <returns>Null if the store contains no map, as when the OSD has never started.</returns>
     /// <exception cref="MapFormatException">The stored data is not a valid map.</exception>
     public static OsdMap? ReadNewest(IObjectCatalog catalog)
     {
-        if (!catalog.CollectionExists(MetaCollection) || catalog.GetMeta(MetaCollection, DigestKey) is not { } digest)
+        if (!catalog.CollectionExists(MetaCollection))
         {
             return null;
         }
 
-        byte[] fullMap =
-        [
-            .. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value),
-        ];
-        return catalog
-            .ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To)
-            .Aggregate(OsdMap.Decode(fullMap, BitConverter.ToUInt64(digest)), static (map, next) =>
-                map.Apply(OsdMapIncremental.Decode(next.Value))
-            );
+        byte[]? digest = catalog.GetMeta(MetaCollection, DigestKey);
+        if (digest is null)
+        {
+            return null;
+        }
+
+        byte[] fullMap = ReadFullMap(catalog);
+        IEnumerable<byte[]> incrementals = ReadValues(catalog, IncrementalKeys);
+        OsdMap map = OsdMap.Decode(fullMap, BitConverter.ToUInt64(digest));
+        foreach (byte[] incremental in incrementals)
+        {
+            map = map.Apply(OsdMapIncremental.Decode(incremental));
+        }
+
+        return map;
     }
 
     /// <summary>Reads the newest map and the stored maps before it.</summary>
+    /// <returns>Null if the store contains no map.</returns>
     public static MapUpdate? ReadAll(IObjectCatalog catalog)
     {
-        if (ReadNewest(catalog) is not { } newest)
+        OsdMap? newest = ReadNewest(catalog);
+        if (newest is null)
         {
             return null;
         }
 
-        var update = new MapUpdate
+        byte[] fullMap = ReadFullMap(catalog);
+        var update = new MapUpdate { Full = ByteString.CopyFrom(fullMap), LastEpoch = newest.Epoch.Value };
+        foreach (byte[] incremental in ReadValues(catalog, IncrementalKeys))
         {
-            Full = ByteString.CopyFrom([
-                .. catalog.ListMeta(MetaCollection, FullMapKeys.From, FullMapKeys.To).SelectMany(static p => p.Value),
-            ]),
-            LastEpoch = newest.Epoch.Value,
-        };
-        update.Incrementals.AddRange(
-            catalog
-                .ListMeta(MetaCollection, IncrementalKeys.From, IncrementalKeys.To)
-                .Select(static p => ByteString.CopyFrom(p.Value))
-        );
+            update.Incrementals.Add(ByteString.CopyFrom(incremental));
+        }
+
         update.FullEpoch = update.LastEpoch - (uint)update.Incrementals.Count;
         return update;
     }
@@ -77,15 +86,11 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
     public void Save(OsdMap map)
     {
         var transaction = new StoreTransaction();
-        if (
-            _last is { } last
-            && map.Epoch == last.Epoch.Next
-            && _incrementalBytes < Math.Max(_fullMapBytes, MinIncrementalBytes)
-        )
+        OsdMap? previous = _last;
+        bool hasRoomForIncremental = _incrementalBytes < Math.Max(_fullMapBytes, MinIncrementalBytes);
+        if (previous is not null && map.Epoch == previous.Epoch.Next && hasRoomForIncremental)
         {
-            ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(last, map).Encode();
-            transaction.Add(new SetMeta(FormatKey(IncrementalKeys.From, map.Epoch.Value), incremental));
-            _incrementalBytes += incremental.Length;
+            AddIncremental(transaction, previous, map);
         }
         else
         {
@@ -101,6 +106,22 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
         // There is no need to wait for the commit: everything that depends on this map follows it in the WAL.
     }
 
+    /// <summary>Joins the chunks of the encoded full map.</summary>
+    private static byte[] ReadFullMap(IObjectCatalog catalog) =>
+        [.. ReadValues(catalog, FullMapKeys).SelectMany(static chunk => chunk)];
+
+    private static IEnumerable<byte[]> ReadValues(IObjectCatalog catalog, KeyRange keys) =>
+        catalog.ListMeta(MetaCollection, keys.From, keys.To).Select(static entry => entry.Value);
+
+    private void AddIncremental(StoreTransaction transaction, OsdMap previous, OsdMap map)
+    {
+        ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(previous, map).Encode();
+        string key = FormatKey(IncrementalKeys.From, map.Epoch.Value);
+        transaction.Add(new SetMeta(key, incremental));
+        _incrementalBytes += incremental.Length;
+    }
+
+    /// <summary>Replaces all stored maps with one full map, which is stored in chunks.</summary>
     private void AddFullMap(StoreTransaction transaction, OsdMap map)
     {
         byte[] fullMap = map.Encode();
@@ -109,14 +130,12 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
             .Add(new RemoveMetaRange(FullMapKeys.From, FullMapKeys.To))
             .Add(new RemoveMetaRange(IncrementalKeys.From, IncrementalKeys.To))
             .Add(new SetMeta(DigestKey, BitConverter.GetBytes(map.Digest)));
-        for (int at = 0; at < fullMap.Length; at += ChunkBytes)
+
+        for (int offset = 0; offset < fullMap.Length; offset += ChunkBytes)
         {
-            transaction.Add(
-                new SetMeta(
-                    FormatKey(FullMapKeys.From, (uint)(at / ChunkBytes)),
-                    fullMap.AsMemory(at, Math.Min(ChunkBytes, fullMap.Length - at))
-                )
-            );
+            string key = FormatKey(FullMapKeys.From, (uint)(offset / ChunkBytes));
+            int length = Math.Min(ChunkBytes, fullMap.Length - offset);
+            transaction.Add(new SetMeta(key, fullMap.AsMemory(offset, length)));
         }
 
         _fullMapBytes = fullMap.Length;
@@ -125,4 +144,9 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
 
     private static string FormatKey(string prefix, uint number) =>
         string.Create(CultureInfo.InvariantCulture, $"{prefix}{number:x8}");
+
+    /// <summary>
+    /// The metadata keys from <paramref name="From"/> (inclusive) to <paramref name="To"/> (exclusive).
+    /// </summary>
+    private readonly record struct KeyRange(string From, string To);
 }

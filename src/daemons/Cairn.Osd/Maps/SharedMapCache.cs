@@ -64,21 +64,29 @@ internal sealed class SharedMapCache
     /// <summary>Encodes the cached maps, omitting the oldest ones if they do not all fit in a message.</summary>
     public MapUpdate ToMapUpdate()
     {
-        OsdMap at = Newest;
+        OsdMap oldest = Newest;
         List<ByteString> incrementals = [];
-        for (long bytes = 0; bytes < MaxUpdateBytes && Find(new Epoch(at.Epoch.Value - 1)) is { } before; at = before)
+        long bytes = 0;
+        while (bytes < MaxUpdateBytes)
         {
-            ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(before, at).Encode();
+            OsdMap? previous = Find(new Epoch(oldest.Epoch.Value - 1));
+            if (previous is null)
+            {
+                break;
+            }
+
+            ReadOnlyMemory<byte> incremental = OsdMapIncremental.FromDiff(previous, oldest).Encode();
             incrementals.Add(UnsafeByteOperations.UnsafeWrap(incremental));
             bytes += incremental.Length;
+            oldest = previous;
         }
 
         incrementals.Reverse();
         return new MapUpdate
         {
-            Full = UnsafeByteOperations.UnsafeWrap(at.Encode()),
-            FullEpoch = at.Epoch.Value,
-            LastEpoch = at.Epoch.Value + (uint)incrementals.Count,
+            Full = UnsafeByteOperations.UnsafeWrap(oldest.Encode()),
+            FullEpoch = oldest.Epoch.Value,
+            LastEpoch = oldest.Epoch.Value + (uint)incrementals.Count,
             Incrementals = { incrementals },
         };
     }

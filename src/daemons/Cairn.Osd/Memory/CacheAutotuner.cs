@@ -24,12 +24,20 @@ internal sealed class CacheAutotuner
     public const int GcTimeDivisorNearTarget = 10;
 
     private readonly TimeProvider _time;
+
+    /// <summary>The part of the memory target that the process may use at the time of a decision.</summary>
     private readonly long _targetBytes;
     private readonly long _minCache;
     private readonly long _maxCache;
+
+    /// <summary>The amount of garbage below which a full collection is not worth its pause.</summary>
     private readonly long _minGarbage;
+
+    /// <summary>The non-cache memory use above which <see cref="GcTimeDivisorNearTarget"/> applies.</summary>
     private readonly long _nearTarget;
-    private readonly Queue<(long At, long Bytes)> _nonCacheSamples = [];
+    private readonly Queue<NonCacheSample> _nonCacheSamples = [];
+
+    /// <summary>The timestamp at which the last full collection was requested or noticed.</summary>
     private long _collectedAt;
     private int _fullCollections = -1;
 
@@ -46,19 +54,45 @@ internal sealed class CacheAutotuner
         _collectedAt = time.GetTimestamp();
     }
 
+    /// <summary>Records a sample of the memory use, and decides how to react to it.</summary>
     /// <returns>The new cache size limit, and whether a full garbage collection is worth its pause.</returns>
     public (long CacheBytesMax, bool Collect) Evaluate(MemorySample now)
     {
-        long at = _time.GetTimestamp();
+        long timestamp = _time.GetTimestamp();
         long nonCacheBytes = now.Resident - now.Cache;
-        while (_nonCacheSamples.TryPeek(out var oldest) && _time.GetElapsedTime(oldest.At, at) > PeakWindow)
+        RemoveExpiredSamples(timestamp);
+        _nonCacheSamples.Enqueue(new NonCacheSample(timestamp, nonCacheBytes));
+
+        long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
+        long cacheLimit = Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
+
+        if (now.FullCollections != _fullCollections)
         {
-            _nonCacheSamples.Dequeue();
+            _fullCollections = now.FullCollections;
+            _collectedAt = timestamp;
         }
 
-        _nonCacheSamples.Enqueue((at, nonCacheBytes));
-        long bound = Math.Clamp(_targetBytes - _nonCacheSamples.Max(static r => r.Bytes), _minCache, _maxCache);
-        return (bound, ShouldCollect(now, nonCacheBytes, bound, at));
+        bool shouldCollect = ShouldCollect(now, nonCacheBytes, cacheLimit, timestamp);
+        if (shouldCollect)
+        {
+            _collectedAt = timestamp;
+            _nonCacheSamples.Clear(); // The samples from before the collection no longer apply.
+        }
+
+        return (cacheLimit, shouldCollect);
+    }
+
+    private void RemoveExpiredSamples(long timestamp)
+    {
+        while (_nonCacheSamples.TryPeek(out NonCacheSample oldest))
+        {
+            if (_time.GetElapsedTime(oldest.Timestamp, timestamp) <= PeakWindow)
+            {
+                return;
+            }
+
+            _nonCacheSamples.Dequeue();
+        }
     }
 
     /// <summary>
@@ -66,27 +100,25 @@ internal sealed class CacheAutotuner
     /// from small writes can linger. A collection is worthwhile if the cache had to evict useful data, or if the
     /// process uses too much memory even with the smallest cache.
     /// </summary>
-    private bool ShouldCollect(MemorySample now, long nonCacheBytes, long bound, long at)
+    private bool ShouldCollect(MemorySample now, long nonCacheBytes, long cacheLimit, long timestamp)
     {
-        if (now.FullCollections != _fullCollections)
-        {
-            (_fullCollections, _collectedAt) = (now.FullCollections, at);
-        }
-
-        bool needsMemory =
-            nonCacheBytes + Math.Min(now.Cache, bound) > _targetBytes || (now.HasEvicted && bound < _maxCache);
-        int divisor = nonCacheBytes > _nearTarget ? GcTimeDivisorNearTarget : GcTimeDivisor;
-        if (
-            !needsMemory
-            || now.Garbage < _minGarbage
-            || _time.GetElapsedTime(_collectedAt, at) < divisor * now.FullPause
-        )
+        bool exceedsTarget = nonCacheBytes + Math.Min(now.Cache, cacheLimit) > _targetBytes;
+        bool isCacheTooSmall = now.HasEvicted && cacheLimit < _maxCache;
+        if (!exceedsTarget && !isCacheTooSmall)
         {
             return false;
         }
 
-        _collectedAt = at;
-        _nonCacheSamples.Clear(); // The samples from before the collection no longer apply.
-        return true;
+        if (now.Garbage < _minGarbage)
+        {
+            return false;
+        }
+
+        int divisor = nonCacheBytes > _nearTarget ? GcTimeDivisorNearTarget : GcTimeDivisor;
+        TimeSpan sinceLastCollection = _time.GetElapsedTime(_collectedAt, timestamp);
+        return sinceLastCollection >= divisor * now.FullPause;
     }
+
+    /// <summary>The memory that the process used for everything but the cache at one time.</summary>
+    private readonly record struct NonCacheSample(long Timestamp, long Bytes);
 }

@@ -32,10 +32,11 @@ internal sealed class OsdMemoryManager
         PooledBuffer.OnGrowth = ScheduleCacheTuning;
     }
 
-    /// <summary>Called every second.</summary>
+    /// <summary>Frees idle buffers and resizes the cache. The OSD calls this every second.</summary>
     public void Tick()
     {
-        if (++_ticks % IdleTicks == 0)
+        _ticks++;
+        if (_ticks % IdleTicks == 0)
         {
             PooledBuffer.DecommitIdle();
         }
@@ -43,9 +44,11 @@ internal sealed class OsdMemoryManager
         TuneCache();
     }
 
+    /// <summary>Resizes the cache on the thread pool, because the buffer pool's callback must not block.</summary>
     private void ScheduleCacheTuning()
     {
-        if (Interlocked.Exchange(ref _isTuningScheduled, 1) == 0)
+        bool wasScheduled = Interlocked.Exchange(ref _isTuningScheduled, 1) != 0;
+        if (!wasScheduled)
         {
             ThreadPool.UnsafeQueueUserWorkItem(static self => self.RunScheduledCacheTuning(), this, preferLocal: false);
         }
@@ -61,18 +64,7 @@ internal sealed class OsdMemoryManager
     {
         lock (_lock)
         {
-            GCMemoryInfo any = GC.GetGCMemoryInfo(GCKind.Any);
-            GCMemoryInfo full = GC.GetGCMemoryInfo(GCKind.FullBlocking);
-            long evictions = _store.CacheEvictions;
-            var sample = new MemorySample(
-                Environment.WorkingSet,
-                _store.CacheBytes,
-                evictions > _evictions,
-                any.TotalCommittedBytes - full.HeapSizeBytes,
-                GC.CollectionCount(GC.MaxGeneration),
-                full.PauseDurations[0]
-            );
-            _evictions = evictions;
+            MemorySample sample = TakeSample();
             (long maxCacheBytes, bool collect) = _autotuner.Evaluate(sample);
             _store.SetCacheLimit(maxCacheBytes);
             if (collect)
@@ -80,6 +72,25 @@ internal sealed class OsdMemoryManager
                 RunFullGc();
             }
         }
+    }
+
+    /// <summary>Measures the memory use of the process. The caller holds the lock.</summary>
+    private MemorySample TakeSample()
+    {
+        GCMemoryInfo lastGc = GC.GetGCMemoryInfo(GCKind.Any);
+        GCMemoryInfo lastFullGc = GC.GetGCMemoryInfo(GCKind.FullBlocking);
+        long evictions = _store.CacheEvictions;
+        var sample = new MemorySample(
+            Resident: Environment.WorkingSet,
+            Cache: _store.CacheBytes,
+            HasEvicted: evictions > _evictions,
+            Garbage: lastGc.TotalCommittedBytes - lastFullGc.HeapSizeBytes,
+            FullCollections: GC.CollectionCount(GC.MaxGeneration),
+            FullPause: lastFullGc.PauseDurations[0]
+        );
+
+        _evictions = evictions;
+        return sample;
     }
 
     /// <summary>

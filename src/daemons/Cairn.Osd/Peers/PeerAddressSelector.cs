@@ -38,9 +38,13 @@ internal readonly record struct PeerAddressSelector(bool HasClusterNetwork)
             );
         }
 
-        return candidates.Contains(IPAddress.Parse(publicAddress.Host))
-            ? null
-            : HostPort.From(new IPEndPoint(candidates[0], publicAddress.Port));
+        IPAddress publicHost = IPAddress.Parse(publicAddress.Host);
+        if (candidates.Contains(publicHost))
+        {
+            return null;
+        }
+
+        return HostPort.From(new IPEndPoint(candidates[0], publicAddress.Port));
     }
 
     /// <summary>Lazily enumerates the addresses of this host.</summary>

@@ -20,13 +20,23 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
 
     private readonly Lock _lock = new();
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Queue<(Frame Frame, IDisposable? Release)> _waiting = new();
+
+    /// <summary>The frames that wait for a connection.</summary>
+    private readonly Queue<QueuedFrame> _waiting = new();
     private DataConnection? _connection;
+
+    /// <summary>The connection that <see cref="RetireIfOutdated"/> last took out of use.</summary>
     private DataConnection? _retired;
     private long _waitingBytes;
     private bool _connecting;
     private bool _closed;
 
+    /// <summary>
+    /// Sends a frame, or queues it until there is a connection. The frame is dropped if the link is closed or the queue
+    /// is full.
+    /// </summary>
+    /// <param name="frame">The frame to send.</param>
+    /// <param name="release">The owner of the frame's data. It is disposed when the frame is sent or dropped.</param>
     public void Send(Frame frame, IDisposable? release)
     {
         lock (_lock)
@@ -38,17 +48,13 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
                 return;
             }
 
-            if (
-                _closed
-                || _waiting.Count >= MaxQueuedFrames
-                || (_waiting.Count > 0 && _waitingBytes + frame.PayloadLength > MaxQueuedBytes)
-            )
+            if (_closed || !HasRoomInQueue(frame))
             {
                 release?.Dispose();
                 return;
             }
 
-            _waiting.Enqueue((frame, release));
+            _waiting.Enqueue(new QueuedFrame(frame, release));
             _waitingBytes += frame.PayloadLength;
             if (!_connecting)
             {
@@ -68,7 +74,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         {
             if (_connection is { HasOutdatedMode: true } connection)
             {
-                (_retired, _connection) = (connection, null);
+                _retired = connection;
+                _connection = null;
                 connection.Send(new PingFrame(whoami, Epoch.None, 0));
             }
         }
@@ -87,7 +94,7 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         _retired?.Close();
     }
 
-    // The peer replies over its own link, except to the last ping.
+    // The peer sends its messages over its own link. It uses this one only to answer the ping on a retired connection.
     void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         payload.Dispose();
@@ -100,10 +107,28 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
     void IFrameHandler.OnClosed(DataConnection connection, Exception? reason) =>
         logger.PeerLinkClosed(peer, reason?.Message ?? "closed");
 
+    /// <summary>
+    /// Whether another frame may be queued. An empty queue accepts a frame of any size. The caller holds the lock.
+    /// </summary>
+    private bool HasRoomInQueue(Frame frame)
+    {
+        if (_waiting.Count >= MaxQueuedFrames)
+        {
+            return false;
+        }
+
+        return _waiting.Count == 0 || _waitingBytes + frame.PayloadLength <= MaxQueuedBytes;
+    }
+
+    /// <summary>Connects to the peer, and retries until that succeeds or the link is closed.</summary>
     /// <param name="previous">A connection whose messages must arrive first.</param>
     private async Task ConnectAsync(DataConnection? previous)
     {
-        await (previous?.Closed ?? Task.CompletedTask);
+        if (previous is not null)
+        {
+            await previous.Closed;
+        }
+
         while (!_stopping.IsCancellationRequested)
         {
             try
@@ -114,30 +139,16 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
                     this,
                     _stopping.Token
                 );
-                lock (_lock)
-                {
-                    _connection = connection;
-                    _connecting = false;
-                    while (_waiting.TryDequeue(out (Frame Frame, IDisposable? Release) next))
-                    {
-                        connection.Send(next.Frame, next.Release);
-                    }
-
-                    _waitingBytes = 0;
-
-                    if (_closed)
-                    {
-                        connection.Close();
-                    }
-                }
-
+                OnConnected(connection);
                 return;
             }
             catch (Exception e) when (e is IOException or TimeoutException)
             {
                 logger.PeerUnreachable(peer, e.Message);
-                await Task.Delay(RetryDelay, connector.Time, _stopping.Token)
-                    .ContinueWith(static _ => { }, TaskScheduler.Default);
+
+                // The empty continuation keeps a canceled delay from throwing. The loop's condition then ends the loop.
+                Task delay = Task.Delay(RetryDelay, connector.Time, _stopping.Token);
+                await delay.ContinueWith(static _ => { }, TaskScheduler.Default);
             }
             catch (OperationCanceledException)
             {
@@ -146,13 +157,38 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         }
     }
 
+    /// <summary>Starts to use a new connection, and sends the queued frames on it.</summary>
+    private void OnConnected(DataConnection connection)
+    {
+        lock (_lock)
+        {
+            _connection = connection;
+            _connecting = false;
+            while (_waiting.TryDequeue(out QueuedFrame next))
+            {
+                connection.Send(next.Frame, next.Release);
+            }
+
+            _waitingBytes = 0;
+
+            // The link may have been closed while this connection was being established.
+            if (_closed)
+            {
+                connection.Close();
+            }
+        }
+    }
+
+    /// <summary>Empties the queue and releases the data of its frames. The caller holds the lock.</summary>
     private void DropQueuedFrames()
     {
-        while (_waiting.TryDequeue(out (Frame Frame, IDisposable? Release) dropped))
+        while (_waiting.TryDequeue(out QueuedFrame dropped))
         {
             dropped.Release?.Dispose();
         }
 
         _waitingBytes = 0;
     }
+
+    private readonly record struct QueuedFrame(Frame Frame, IDisposable? Release);
 }

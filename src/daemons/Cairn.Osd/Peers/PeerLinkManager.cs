@@ -15,8 +15,10 @@ internal sealed class PeerLinkManager(
 )
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<OsdId, (PeerLink Link, Epoch UpFrom)> _links = [];
+    private readonly Dictionary<OsdId, LinkEntry> _links = [];
     private OsdMap? _map;
+
+    /// <summary>The epoch at which this OSD was marked up, or <see cref="Epoch.None"/> while it is down.</summary>
     private Epoch _upFrom;
 
     /// <summary>
@@ -30,24 +32,28 @@ internal sealed class PeerLinkManager(
         lock (_lock)
         {
             _map = map;
-            Epoch own = map.GetOsd(whoami) is { Up: true } self ? self.UpFrom : Epoch.None;
-            bool isNewIncarnation = own != _upFrom;
-            _upFrom = own;
-            foreach ((OsdId osd, (PeerLink link, Epoch upFrom)) in _links.ToList())
+            Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
+            bool isNewIncarnation = ownUpFrom != _upFrom;
+            _upFrom = ownUpFrom;
+
+            foreach ((OsdId peer, LinkEntry entry) in _links.ToList())
             {
-                if (isNewIncarnation || map.GetOsd(osd) is not { Up: true } state || state.UpFrom != upFrom)
+                if (isNewIncarnation || GetUpFrom(map, peer) != entry.UpFrom)
                 {
-                    stale.Add(link);
-                    _links.Remove(osd);
+                    stale.Add(entry.Link);
+                    _links.Remove(peer);
                 }
                 else
                 {
-                    link.RetireIfOutdated();
+                    entry.Link.RetireIfOutdated();
                 }
             }
         }
 
-        stale.ForEach(static link => link.Close());
+        foreach (PeerLink link in stale)
+        {
+            link.Close();
+        }
     }
 
     /// <summary>
@@ -70,9 +76,9 @@ internal sealed class PeerLinkManager(
     {
         lock (_lock)
         {
-            foreach ((PeerLink link, _) in _links.Values)
+            foreach (LinkEntry entry in _links.Values)
             {
-                link.Close();
+                entry.Link.Close();
             }
 
             _links.Clear();
@@ -80,26 +86,45 @@ internal sealed class PeerLinkManager(
         }
     }
 
+    /// <summary>Returns the epoch that identifies an OSD's current incarnation, or null if the OSD is not up.</summary>
+    private static Epoch? GetUpFrom(OsdMap map, OsdId osd)
+    {
+        OsdState? state = map.GetOsd(osd);
+        if (state is null || !state.Up)
+        {
+            return null;
+        }
+
+        return state.UpFrom;
+    }
+
+    /// <summary>Returns the link to an OSD, or null if the OSD is not up or has no valid address.</summary>
     private PeerLink? GetOrCreateLink(OsdId to)
     {
         lock (_lock)
         {
-            if (_links.TryGetValue(to, out (PeerLink Link, Epoch UpFrom) known))
+            if (_links.TryGetValue(to, out LinkEntry known))
             {
                 return known.Link;
             }
 
-            if (
-                _map?.GetOsd(to) is not { Up: true } state
-                || !HostPort.TryParse(addressSelector.GetReplicationAddress(state), out HostPort address)
-            )
+            OsdState? state = _map?.GetOsd(to);
+            if (state is null || !state.Up)
+            {
+                return null;
+            }
+
+            if (!HostPort.TryParse(addressSelector.GetReplicationAddress(state), out HostPort address))
             {
                 return null;
             }
 
             var link = new PeerLink(whoami, to, address, connector, logger);
-            _links.Add(to, (link, state.UpFrom));
+            _links.Add(to, new LinkEntry(link, state.UpFrom));
             return link;
         }
     }
+
+    /// <summary>A link to the incarnation of a peer that was marked up at <paramref name="UpFrom"/>.</summary>
+    private readonly record struct LinkEntry(PeerLink Link, Epoch UpFrom);
 }

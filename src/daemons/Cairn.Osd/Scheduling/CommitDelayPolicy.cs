@@ -22,10 +22,19 @@ internal sealed class CommitDelayPolicy
     /// <summary>The maximum number of eligible iterations between two delays.</summary>
     private const int MaxInterval = 1024;
 
+    /// <summary>The number of transactions that were submitted in this iteration.</summary>
     private int _submitted;
+
+    /// <summary>The number of those transactions that are small client writes with replicas.</summary>
     private int _delayable;
+
+    /// <summary>The current number of eligible iterations from one delay to the next.</summary>
     private int _interval = 1;
+
+    /// <summary>The number of eligible iterations that remain until the next delay.</summary>
     private int _untilNext = 1;
+
+    /// <summary>Whether the previous iteration delayed its commit.</summary>
     private bool _isDelaying;
 
     /// <summary>Records that a transaction was submitted to the store.</summary>
@@ -34,22 +43,40 @@ internal sealed class CommitDelayPolicy
     /// <summary>Records that the last transaction was a client write.</summary>
     /// <param name="replicas">The number of OSDs that must acknowledge the write, including this one.</param>
     /// <param name="bytes">The size of the write. Large writes should start immediately.</param>
-    public void OnWrite(int replicas, int bytes) =>
-        _delayable += replicas > 1 && bytes < IObjectStore.MinBorrowedBytes ? 1 : 0;
+    public void OnWrite(int replicas, int bytes)
+    {
+        if (replicas > 1 && bytes < IObjectStore.MinBorrowedBytes)
+        {
+            _delayable++;
+        }
+    }
 
     /// <summary>Decides whether to delay the commit. The shard calls this at the end of each iteration.</summary>
     public bool ShouldDelay()
     {
-        (int submitted, int delayable) = (_submitted, _delayable);
-        (_submitted, _delayable) = (0, 0);
+        int submitted = _submitted;
+        int delayable = _delayable;
+        _submitted = 0;
+        _delayable = 0;
+
         if (_isDelaying)
         {
+            // The delay was useful only if more transactions have arrived to share the commit.
+            bool wasUseful = submitted > 0;
             _isDelaying = false;
-            _untilNext = _interval = submitted > 0 ? 1 : Math.Min(_interval * 2, MaxInterval);
+            _interval = wasUseful ? 1 : Math.Min(_interval * 2, MaxInterval);
+            _untilNext = _interval;
             return false;
         }
 
-        _isDelaying = submitted >= MinWrites && submitted == delayable && --_untilNext <= 0;
+        bool isEligible = submitted >= MinWrites && submitted == delayable;
+        if (!isEligible)
+        {
+            return false;
+        }
+
+        _untilNext--;
+        _isDelaying = _untilNext <= 0;
         return _isDelaying;
     }
 }

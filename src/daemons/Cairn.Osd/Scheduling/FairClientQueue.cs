@@ -31,19 +31,23 @@ internal sealed class FairClientQueue<T>
     private const long MinPauseUs = 4_000;
 
     private readonly Dictionary<EntityName, ClientState> _accounts = [];
+
+    /// <summary>The clients that have queued requests.</summary>
     private readonly List<ClientState> _waiting = [];
+
+    /// <summary>The client that sent the latest request.</summary>
     private ClientState? _last;
     private long _contendedUntilUs = long.MinValue;
     private long _round;
 
     /// <summary>The queued requests.</summary>
-    public IEnumerable<T> Waiting => _waiting.SelectMany(static a => a.Requests);
+    public IEnumerable<T> Waiting => _waiting.SelectMany(static client => client.Requests);
 
     /// <summary>Whether any request is waiting.</summary>
     public bool HasWaiting => _waiting.Count > 0;
 
     /// <summary>The earliest time at which a queued request may start, in a new round.</summary>
-    public long NextAtUs => _waiting.Min(static a => a.BusyUntilUs) - MinPauseUs;
+    public long NextAtUs => _waiting.Min(static client => client.BusyUntilUs) - MinPauseUs;
 
     /// <summary>Begins a round. The shard accepts new requests between rounds.</summary>
     public void BeginRound() => _round++;
@@ -53,31 +57,29 @@ internal sealed class FairClientQueue<T>
     /// </summary>
     public bool IsContended(long nowUs) => nowUs < _contendedUntilUs;
 
+    /// <summary>Admits a request that may start now, and queues any other.</summary>
     /// <returns>False if the request was queued; <see cref="TryDequeue"/> returns it later.</returns>
     public bool TryAdmit(EntityName client, T request, long nowUs)
     {
-        ClientState? clientState = _last;
-        if (clientState?.Client != client)
+        ClientState clientState = RecordArrival(client, nowUs);
+        if (clientState.Requests.Count > 0)
         {
-            _contendedUntilUs = clientState is null ? _contendedUntilUs : nowUs + ContentionWindowUs;
-            if (!_accounts.TryGetValue(client, out clientState))
-            {
-                _accounts.Add(client, clientState = new ClientState(client));
-            }
-
-            _last = clientState;
+            // The request must not overtake the earlier requests of its client.
+            clientState.Requests.Enqueue(request);
+            return false;
         }
 
-        if (clientState!.Requests.Count == 0)
+        if (!IsContended(nowUs))
         {
-            if (!IsContended(nowUs) || TryConsumeQuota(clientState, nowUs))
-            {
-                return true;
-            }
-
-            _waiting.Add(clientState);
+            return true;
         }
 
+        if (TryConsumeQuota(clientState, nowUs))
+        {
+            return true;
+        }
+
+        _waiting.Add(clientState);
         clientState.Requests.Enqueue(request);
         return false;
     }
@@ -109,18 +111,47 @@ internal sealed class FairClientQueue<T>
     {
         if (_accounts.TryGetValue(client, out ClientState? clientState))
         {
-            clientState.BusyUntilUs = Math.Max(clientState.BusyUntilUs, fromUs) + (PauseFactor * (toUs - fromUs));
+            long pauseUs = PauseFactor * (toUs - fromUs);
+            clientState.BusyUntilUs = Math.Max(clientState.BusyUntilUs, fromUs) + pauseUs;
         }
     }
 
+    /// <summary>Marks the shard as contended if the previous request came from a different client.</summary>
+    /// <returns>The state of the client, which is created for its first request.</returns>
+    private ClientState RecordArrival(EntityName client, long nowUs)
+    {
+        if (_last is not null)
+        {
+            if (_last.Client == client)
+            {
+                return _last;
+            }
+
+            _contendedUntilUs = nowUs + ContentionWindowUs;
+        }
+
+        if (!_accounts.TryGetValue(client, out ClientState? clientState))
+        {
+            clientState = new ClientState(client);
+            _accounts.Add(client, clientState);
+        }
+
+        _last = clientState;
+        return clientState;
+    }
+
+    /// <summary>Counts one request against the client's quota for this round.</summary>
+    /// <returns>False if the quota is used up or the client is paused.</returns>
     private bool TryConsumeQuota(ClientState clientState, long nowUs)
     {
         if (clientState.Round != _round)
         {
-            (clientState.Round, clientState.Admitted) = (_round, 0);
+            clientState.Round = _round;
+            clientState.Admitted = 0;
         }
 
-        if (clientState.Admitted >= RequestsPerRound || clientState.BusyUntilUs - MinPauseUs > nowUs)
+        bool isPaused = clientState.BusyUntilUs - MinPauseUs > nowUs;
+        if (clientState.Admitted >= RequestsPerRound || isPaused)
         {
             return false;
         }
@@ -135,6 +166,7 @@ internal sealed class FairClientQueue<T>
 
         public Queue<T> Requests { get; } = new();
 
+        /// <summary>The time at which the pause for the client's expensive requests ends.</summary>
         public long BusyUntilUs { get; set; }
 
         public long Round { get; set; }

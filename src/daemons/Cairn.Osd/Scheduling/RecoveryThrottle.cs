@@ -61,14 +61,24 @@ internal sealed class RecoveryThrottle
     /// </summary>
     private const long IdleThresholdUs = 250_000;
 
+    /// <summary>
+    /// A time so far in the past that it counts as idle, but that can be subtracted without overflow.
+    /// </summary>
+    private const long LongAgoUs = long.MinValue / 2;
+
+    /// <summary>The estimated 25th percentile of the write latency, or 0 before the first write.</summary>
     private double _baselineUs;
 
-    // An initial estimate, until writes without recovery have been observed.
+    /// <summary>The fraction of writes that are slow without recovery. The initial value is only an estimate.</summary>
     private double _baselineSlowRatio = MaxSlowRatio / 2;
+
+    /// <summary>The factor applied to the share for each operation that is not slow.</summary>
     private double _increase;
     private double _share = InitialShare;
-    private long _lastReplyUs = long.MinValue / 2;
-    private long _lastQueryUs = long.MinValue / 2;
+    private long _lastReplyUs = LongAgoUs;
+
+    /// <summary>The last time at which recovery had work, that is, the last call of <see cref="GetShare"/>.</summary>
+    private long _lastQueryUs = LongAgoUs;
 
     /// <summary>
     /// <c>osd_recovery_latency_target</c>. If 0, the throttle is based on the write latency without recovery.
@@ -80,28 +90,34 @@ internal sealed class RecoveryThrottle
         {
             if (field != value)
             {
-                (field, _share, _lastQueryUs) = (value, InitialShare, long.MinValue / 2); // Restart the search.
+                field = value;
+
+                // The search for the right share starts over with the new target.
+                _share = InitialShare;
+                _lastQueryUs = LongAgoUs;
             }
         }
     }
+
+    private bool HasTarget => TargetUs > 0;
 
     /// <summary>
     /// Returns the share of its limit that recovery may use now. Call this only while recovery has work.
     /// </summary>
     public double GetShare(long nowUs)
     {
-        if (nowUs - _lastQueryUs >= IdleThresholdUs)
+        if (IsRecoveryIdle(nowUs))
         {
-            // Chosen so that decreases and increases cancel out when exactly the tolerated fraction of writes is slow.
-            double tolerated =
-                TargetUs > 0
-                    ? SlowRatioWithTarget
-                    : Math.Clamp(SlowRatioGrowth * _baselineSlowRatio, MinSlowRatio, MaxSlowRatio);
+            // With this factor, decreases and increases cancel out when exactly the tolerated fraction of writes is
+            // slow.
+            double tolerated = GetToleratedSlowRatio();
             _increase = Math.Pow(DecreaseFactor, -tolerated / (1 - tolerated));
         }
 
         _lastQueryUs = nowUs;
-        return nowUs - _lastReplyUs < IdleThresholdUs ? _share : 1;
+
+        bool areClientsBusy = nowUs - _lastReplyUs < IdleThresholdUs;
+        return areClientsBusy ? _share : 1;
     }
 
     /// <summary>
@@ -110,9 +126,9 @@ internal sealed class RecoveryThrottle
     /// </summary>
     public void OnRead(long latencyUs, long nowUs)
     {
-        if (TargetUs > 0)
+        if (HasTarget)
         {
-            AdjustShare(latencyUs > TargetUs, nowUs);
+            AdjustShare(isSlow: latencyUs > TargetUs, nowUs);
         }
     }
 
@@ -126,22 +142,46 @@ internal sealed class RecoveryThrottle
             _baselineUs = Math.Max(1, latencyUs);
         }
 
-        bool isSlow = latencyUs > SlowFactor * _baselineUs;
-        if (nowUs - _lastQueryUs >= IdleThresholdUs)
+        bool isSlowForBaseline = latencyUs > SlowFactor * _baselineUs;
+        if (IsRecoveryIdle(nowUs))
         {
-            _baselineSlowRatio += ((isSlow ? 1 : 0) - _baselineSlowRatio) * AverageWeight;
+            double sample = isSlowForBaseline ? 1 : 0;
+            _baselineSlowRatio += (sample - _baselineSlowRatio) * AverageWeight;
         }
 
-        AdjustShare(TargetUs > 0 ? latencyUs > TargetUs : isSlow, nowUs);
+        bool isSlow = HasTarget ? latencyUs > TargetUs : isSlowForBaseline;
+        AdjustShare(isSlow, nowUs);
+
         _baselineUs *= latencyUs > _baselineUs ? EstimateIncreaseFactor : EstimateDecreaseFactor;
+    }
+
+    private bool IsRecoveryIdle(long nowUs) => nowUs - _lastQueryUs >= IdleThresholdUs;
+
+    private double GetToleratedSlowRatio()
+    {
+        if (HasTarget)
+        {
+            return SlowRatioWithTarget;
+        }
+
+        return Math.Clamp(SlowRatioGrowth * _baselineSlowRatio, MinSlowRatio, MaxSlowRatio);
     }
 
     private void AdjustShare(bool isSlow, long nowUs)
     {
         _lastReplyUs = nowUs;
-        _share =
-            nowUs - _lastQueryUs >= IdleThresholdUs ? InitialShare
-            : isSlow ? Math.Max(_share * DecreaseFactor, MinShare)
-            : Math.Min(_share * _increase, TargetUs > 0 ? MaxShareWithTarget : 1);
+        if (IsRecoveryIdle(nowUs))
+        {
+            _share = InitialShare;
+        }
+        else if (isSlow)
+        {
+            _share = Math.Max(_share * DecreaseFactor, MinShare);
+        }
+        else
+        {
+            double maxShare = HasTarget ? MaxShareWithTarget : 1;
+            _share = Math.Min(_share * _increase, maxShare);
+        }
     }
 }

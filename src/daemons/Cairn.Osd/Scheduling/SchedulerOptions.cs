@@ -31,11 +31,16 @@ internal sealed record SchedulerOptions
     public WorkScheduler<T> CreateScheduler<T>(int shards) => new(GetPerShardShares(shards), ClientIdleTimeoutUs);
 
     /// <summary>Returns one shard's portion of <see cref="Shares"/>.</summary>
-    public IReadOnlyDictionary<WorkClass, QosParameters> GetPerShardShares(int shards) =>
-        Shares.ToDictionary(
-            static s => s.Key,
-            s => new QosParameters(s.Value.Reservation / shards, s.Value.Weight, s.Value.Limit / shards)
-        );
+    public IReadOnlyDictionary<WorkClass, QosParameters> GetPerShardShares(int shards)
+    {
+        var perShard = new Dictionary<WorkClass, QosParameters>();
+        foreach ((WorkClass workClass, QosParameters share) in Shares)
+        {
+            perShard.Add(workClass, new QosParameters(share.Reservation / shards, share.Weight, share.Limit / shards));
+        }
+
+        return perShard;
+    }
 
     public static SchedulerOptions From(CairnConfig config)
     {
@@ -47,17 +52,19 @@ internal sealed record SchedulerOptions
             LatencyTargetUs = (long)config.GetDuration("osd_recovery_latency_target").TotalMicroseconds,
             Shares = new Dictionary<WorkClass, QosParameters>
             {
-                [WorkClass.Client] = ReadShare("client"),
-                [WorkClass.Recovery] = ReadShare("background_recovery"),
-                [WorkClass.Scrub] = ReadShare("background_best_effort"),
+                [WorkClass.Client] = ReadShare(config, "client", iops),
+                [WorkClass.Recovery] = ReadShare(config, "background_recovery", iops),
+                [WorkClass.Scrub] = ReadShare(config, "background_best_effort", iops),
             },
         };
+    }
 
-        QosParameters ReadShare(string name) =>
-            new(
-                iops * config.GetRatio($"osd_mclock_scheduler_{name}_res"),
-                config.GetInt64($"osd_mclock_scheduler_{name}_wgt"),
-                iops * config.GetRatio($"osd_mclock_scheduler_{name}_lim")
-            );
+    /// <summary>Reads the options of one class. Its reservation and limit are fractions of the disk's IOPS.</summary>
+    private static QosParameters ReadShare(CairnConfig config, string className, double iops)
+    {
+        double reservation = iops * config.GetRatio($"osd_mclock_scheduler_{className}_res");
+        double weight = config.GetInt64($"osd_mclock_scheduler_{className}_wgt");
+        double limit = iops * config.GetRatio($"osd_mclock_scheduler_{className}_lim");
+        return new QosParameters(reservation, weight, limit);
     }
 }

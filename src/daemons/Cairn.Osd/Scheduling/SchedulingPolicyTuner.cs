@@ -24,25 +24,34 @@ internal sealed class SchedulingPolicyTuner
     /// </summary>
     private const double BatchExitThreshold = 0.1;
 
-    private long _idle;
-    private long _all;
+    // The columns of /proc/stat are user, nice, system, idle, iowait, irq, softirq and steal. The two further columns,
+    // for virtual machines, are contained in user.
+    private const int TimeColumns = 8;
+    private const int IdleColumn = 3;
+    private const int IoWaitColumn = 4;
+
+    private long _lastIdleTime;
+    private long _lastTotalTime;
     private bool _isBatch;
 
     /// <summary>
-    /// Measures CPU idle time since the last call, and sets the policy accordingly. Called every second.
+    /// Measures CPU idle time since the last call, and sets the policy accordingly. The OSD calls this every second.
     /// </summary>
     public void Tick()
     {
         try
         {
             using var stat = new StreamReader("/proc/stat");
-            (long idle, long all) = ParseCpuTimes(stat.ReadLine()!);
+            (long idleTime, long totalTime) = ParseCpuTimes(stat.ReadLine()!);
+            double idleFraction = (double)(idleTime - _lastIdleTime) / Math.Max(1, totalTime - _lastTotalTime);
+            _lastIdleTime = idleTime;
+            _lastTotalTime = totalTime;
+
             bool wasBatch = _isBatch;
-            _isBatch = ShouldUseSchedBatch(wasBatch, (double)(idle - _idle) / Math.Max(1, all - _all));
-            (_idle, _all) = (idle, all);
+            _isBatch = ShouldUseSchedBatch(wasBatch, idleFraction);
             if (_isBatch != wasBatch)
             {
-                SetPolicy(_isBatch);
+                SetPolicy(useBatch: _isBatch);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -61,16 +70,11 @@ internal sealed class SchedulingPolicyTuner
     /// <param name="line">The first line of /proc/stat, see proc(5).</param>
     internal static (long Idle, long All) ParseCpuTimes(string line)
     {
-        // user, nice, system, idle, iowait, irq, softirq, steal. The last two columns, for virtual machines, are
-        // contained in user.
-        long[] times =
-        [
-            .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries)
-                .Skip(1)
-                .Take(8)
-                .Select(static t => long.Parse(t, CultureInfo.InvariantCulture)),
-        ];
-        return (times[3] + times[4], times.Sum());
+        // The first word is the label "cpu".
+        string[] words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        IEnumerable<string> columns = words.Skip(1).Take(TimeColumns);
+        long[] times = [.. columns.Select(static column => long.Parse(column, CultureInfo.InvariantCulture))];
+        return (times[IdleColumn] + times[IoWaitColumn], times.Sum());
     }
 
     /// <summary>
@@ -79,15 +83,16 @@ internal sealed class SchedulingPolicyTuner
     /// </summary>
     internal static unsafe void SetPolicy(bool useBatch)
     {
-        (int from, int to) = useBatch ? (SchedOther, SchedBatch) : (SchedBatch, SchedOther);
+        int oldPolicy = useBatch ? SchedOther : SchedBatch;
+        int newPolicy = useBatch ? SchedBatch : SchedOther;
         int priority = 0;
-        foreach (string thread in Directory.EnumerateDirectories("/proc/self/task"))
+        foreach (string threadDirectory in Directory.EnumerateDirectories("/proc/self/task"))
         {
-            int id = int.Parse(Path.GetFileName(thread), CultureInfo.InvariantCulture);
-            if (Libc.sched_getscheduler(id) == from)
+            int threadId = int.Parse(Path.GetFileName(threadDirectory), CultureInfo.InvariantCulture);
+            if (Libc.sched_getscheduler(threadId) == oldPolicy)
             {
-                // This fails for a thread that has just exited, or without permission. Both are harmless.
-                _ = Libc.sched_setscheduler(id, to, &priority);
+                // The call fails for a thread that has just exited, or without permission. Both are harmless.
+                _ = Libc.sched_setscheduler(threadId, newPolicy, &priority);
             }
         }
     }

@@ -7,15 +7,24 @@ namespace Cairn.Osd.Scheduling;
 /// within a class stays in order.
 /// </summary>
 /// <remarks>
+/// Each class has three tags for its first queued item: the time at which its reservation entitles it to run, the time
+/// at which its limit allows it to run, and its position in the order by weight. Each item advances the tags by its
+/// cost divided by the reservation, the limit and the weight.
+/// <para>
 /// This class does no I/O; callers pass in the time, in microseconds of one monotonic clock. Source: Gulati et al.,
 /// "mClock: Handling Throughput Variability for Hypervisor IO Scheduling", OSDI 2010; Ceph, "mClock config reference".
+/// </para>
 /// </remarks>
 /// <typeparam name="T">The type of a work item.</typeparam>
 internal sealed class WorkScheduler<T>
 {
+    private const double MicrosecondsPerSecond = 1e6;
+
     private readonly ClassQueue[] _classes;
     private readonly long _clientIdleTimeoutUs;
     private long _lastClientUs = long.MinValue / 2;
+
+    /// <summary>The highest weight tag of the work that has run so far.</summary>
     private double _virtualTime;
     private int _count;
 
@@ -23,7 +32,7 @@ internal sealed class WorkScheduler<T>
     /// <param name="clientIdleTimeoutUs">How long clients are considered busy after a client operation.</param>
     public WorkScheduler(IReadOnlyDictionary<WorkClass, QosParameters> shares, long clientIdleTimeoutUs)
     {
-        _classes = [.. Enum.GetValues<WorkClass>().Select(c => new ClassQueue(shares[c]))];
+        _classes = [.. Enum.GetValues<WorkClass>().Select(workClass => new ClassQueue(shares[workClass]))];
         _clientIdleTimeoutUs = clientIdleTimeoutUs;
     }
 
@@ -33,14 +42,14 @@ internal sealed class WorkScheduler<T>
     public int GetCount(WorkClass workClass) => _classes[(int)workClass].Waiting.Count;
 
     public IEnumerable<T> GetQueuedItems(WorkClass workClass) =>
-        _classes[(int)workClass].Waiting.Select(static w => w.Work);
+        _classes[(int)workClass].Waiting.Select(static item => item.Work);
 
     /// <summary>Changes the shares. Queued work keeps its position.</summary>
     public void SetShares(IReadOnlyDictionary<WorkClass, QosParameters> shares)
     {
         foreach ((WorkClass workClass, QosParameters share) in shares)
         {
-            _classes[(int)workClass].Share = share;
+            _classes[(int)workClass].SetShare(share);
         }
     }
 
@@ -54,13 +63,13 @@ internal sealed class WorkScheduler<T>
     public void Charge(WorkClass workClass, double cost, long nowUs)
     {
         ClassQueue queue = _classes[(int)workClass];
-        double reservation = queue.ReservationTag;
+        double previousReservationTag = queue.ReservationTag;
         queue.UpdateTags(cost, nowUs, _virtualTime);
-        if (reservation > nowUs)
+        if (previousReservationTag > nowUs)
         {
             // The class has already exceeded its reservation, so this work is served by weight and does not count
             // against the reservation.
-            queue.ReservationTag = reservation;
+            queue.ReservationTag = previousReservationTag;
         }
 
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
@@ -72,6 +81,8 @@ internal sealed class WorkScheduler<T>
         ClassQueue queue = _classes[(int)workClass];
         queue.Waiting.Enqueue(new QueuedItem(work, cost, nowUs));
         _count++;
+
+        // The tags describe the first item of a class. A later item gets its tags when it reaches the front.
         if (queue.Waiting.Count == 1)
         {
             queue.UpdateTags(cost, nowUs, _virtualTime);
@@ -83,22 +94,22 @@ internal sealed class WorkScheduler<T>
     /// <summary>Dequeues the next work item, if one may run now.</summary>
     public bool TryDequeue(long nowUs, out T work)
     {
-        bool byReservation = true;
-        ClassQueue? next = SelectByReservation(nowUs);
-        if (next is null)
+        ClassQueue? queue = SelectByReservation(nowUs);
+        if (queue is not null)
         {
-            byReservation = false;
-            next = SelectByWeight(nowUs);
+            work = DequeueFrom(queue, byReservation: true, nowUs);
+            return true;
         }
 
-        if (next is null)
+        queue = SelectByWeight(nowUs);
+        if (queue is not null)
         {
-            work = default!;
-            return false;
+            work = DequeueFrom(queue, byReservation: false, nowUs);
+            return true;
         }
 
-        work = DequeueFrom(next, byReservation, nowUs);
-        return true;
+        work = default!;
+        return false;
     }
 
     /// <summary>
@@ -110,17 +121,20 @@ internal sealed class WorkScheduler<T>
         Queue<QueuedItem> queue = _classes[(int)workClass].Waiting;
         bool isFound = false;
         work = default!;
+
+        // A queue cannot remove from its middle, so the loop rotates the entire queue once, which preserves the order.
         for (int left = queue.Count; left > 0; left--)
         {
             QueuedItem next = queue.Dequeue();
             if (!isFound && predicate(next.Work))
             {
-                (isFound, work) = (true, next.Work);
+                isFound = true;
+                work = next.Work;
                 _count--;
             }
             else
             {
-                queue.Enqueue(next); // Rotate the entire queue once, to preserve the order.
+                queue.Enqueue(next);
             }
         }
 
@@ -135,7 +149,8 @@ internal sealed class WorkScheduler<T>
         {
             if (queue.Waiting.Count > 0)
             {
-                earliest = Math.Min(earliest, Math.Min(queue.ReservationTag, queue.LimitTag));
+                double eligibleAt = Math.Min(queue.ReservationTag, queue.LimitTag);
+                earliest = Math.Min(earliest, eligibleAt);
             }
         }
 
@@ -144,19 +159,27 @@ internal sealed class WorkScheduler<T>
             return null;
         }
 
-        return Math.Max(nowUs, Math.Min((long)Math.Ceiling(earliest), _lastClientUs + _clientIdleTimeoutUs));
+        // The limits no longer apply once the clients are idle, which may be sooner.
+        long clientsIdleAtUs = _lastClientUs + _clientIdleTimeoutUs;
+        long retryAtUs = Math.Min((long)Math.Ceiling(earliest), clientsIdleAtUs);
+        return Math.Max(nowUs, retryAtUs);
     }
 
+    /// <summary>
+    /// Returns the class with queued work that is furthest below its reservation, or null.
+    /// </summary>
     private ClassQueue? SelectByReservation(long nowUs)
     {
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
         {
-            if (
-                queue.Waiting.Count > 0
-                && queue.ReservationTag <= nowUs
-                && (best is null || queue.ReservationTag < best.ReservationTag)
-            )
+            bool isEligible = queue.Waiting.Count > 0 && queue.ReservationTag <= nowUs;
+            if (!isEligible)
+            {
+                continue;
+            }
+
+            if (best is null || queue.ReservationTag < best.ReservationTag)
             {
                 best = queue;
             }
@@ -165,17 +188,22 @@ internal sealed class WorkScheduler<T>
         return best;
     }
 
+    /// <summary>
+    /// Returns the class that is next by weight, among those with queued work that no limit holds back.
+    /// </summary>
     private ClassQueue? SelectByWeight(long nowUs)
     {
-        bool limited = nowUs - _lastClientUs < _clientIdleTimeoutUs;
+        bool areClientsBusy = nowUs - _lastClientUs < _clientIdleTimeoutUs;
         ClassQueue? best = null;
         foreach (ClassQueue queue in _classes)
         {
-            if (
-                queue.Waiting.Count > 0
-                && (!limited || queue.LimitTag <= nowUs)
-                && (best is null || queue.WeightTag < best.WeightTag)
-            )
+            bool isWithinLimit = !areClientsBusy || queue.LimitTag <= nowUs;
+            if (queue.Waiting.Count == 0 || !isWithinLimit)
+            {
+                continue;
+            }
+
+            if (best is null || queue.WeightTag < best.WeightTag)
             {
                 best = queue;
             }
@@ -184,6 +212,7 @@ internal sealed class WorkScheduler<T>
         return best;
     }
 
+    /// <summary>Removes the first item of a class, and computes the tags of the item after it.</summary>
     private T DequeueFrom(ClassQueue queue, bool byReservation, long nowUs)
     {
         QueuedItem taken = queue.Waiting.Dequeue();
@@ -220,25 +249,15 @@ internal sealed class WorkScheduler<T>
     {
         private QosParameters _share = share;
 
-        public QosParameters Share
-        {
-            set
-            {
-                _share = value;
-                ReservationTag =
-                    value.Reservation > 0 && double.IsPositiveInfinity(ReservationTag) ? double.NegativeInfinity
-                    : value.Reservation > 0 ? ReservationTag
-                    : double.PositiveInfinity;
-                // Otherwise a previous, lower limit would continue to delay the work that it had postponed.
-                LimitTag = double.NegativeInfinity;
-            }
-        }
-
         public Queue<QueuedItem> Waiting { get; } = new();
 
+        /// <summary>The fraction of its limit that the class may use.</summary>
         public double LimitShare { get; set; } = 1;
 
-        /// <summary>The time at which the class's reservation entitles the first queued item to run.</summary>
+        /// <summary>
+        /// The time at which the class's reservation entitles the first queued item to run. It is positive infinity if
+        /// the class has no reservation.
+        /// </summary>
         public double ReservationTag { get; set; } =
             share.Reservation > 0 ? double.NegativeInfinity : double.PositiveInfinity;
 
@@ -252,18 +271,47 @@ internal sealed class WorkScheduler<T>
         /// </summary>
         public double WeightTag { get; private set; }
 
-        // An idle class starts from the current time, with neither credit nor debt.
+        public void SetShare(QosParameters newShare)
+        {
+            _share = newShare;
+
+            bool hasReservation = newShare.Reservation > 0;
+            if (!hasReservation)
+            {
+                ReservationTag = double.PositiveInfinity;
+            }
+            else if (double.IsPositiveInfinity(ReservationTag))
+            {
+                // The class had no reservation until now, so it has not used any of the new one.
+                ReservationTag = double.NegativeInfinity;
+            }
+
+            // Without this reset, a previous, lower limit would continue to delay the work that it had postponed.
+            LimitTag = double.NegativeInfinity;
+        }
+
+        /// <summary>
+        /// Advances the tags by the cost of the class's next item. A class that was idle starts from the current time,
+        /// with neither credit nor debt.
+        /// </summary>
         public void UpdateTags(double cost, long arrivedUs, double virtualTime)
         {
             ReservationTag = Math.Max(arrivedUs, ReservationTag + GetReservationTagIncrement(cost));
-            LimitTag =
-                _share.Limit > 0
-                    ? Math.Max(arrivedUs, LimitTag + (cost * 1e6 / (_share.Limit * LimitShare)))
-                    : arrivedUs;
+
+            if (_share.Limit > 0)
+            {
+                double limitIncrement = cost * MicrosecondsPerSecond / (_share.Limit * LimitShare);
+                LimitTag = Math.Max(arrivedUs, LimitTag + limitIncrement);
+            }
+            else
+            {
+                LimitTag = arrivedUs;
+            }
+
             WeightTag = Math.Max(virtualTime, WeightTag + (cost / _share.Weight));
         }
 
         public double GetReservationTagIncrement(double cost) =>
-            _share.Reservation > 0 ? cost * 1e6 / _share.Reservation : 0;
+            _share.Reservation > 0 ? cost * MicrosecondsPerSecond / _share.Reservation : 0;
     }
 }

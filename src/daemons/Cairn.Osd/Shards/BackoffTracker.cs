@@ -18,8 +18,13 @@ internal readonly record struct BackoffNotice(uint Number, bool IsPerObject);
 /// <remarks>Source: Ceph documentation, "Backoff".</remarks>
 internal sealed class BackoffTracker
 {
+    /// <summary>The number of the outstanding backoff of each object that has one.</summary>
     private readonly Dictionary<ObjectId, uint> _objectBackoffs = [];
+
+    /// <summary>The number of the outstanding backoff for the entire PG, or 0 for none.</summary>
     private uint _pgBackoff;
+
+    /// <summary>The number of the latest backoff of either kind.</summary>
     private uint _newest;
 
     /// <summary>

@@ -28,47 +28,64 @@ internal sealed class BufferRegistry
             return null;
         }
 
-        if (_newest is { } older)
+        if (_newest is not null)
         {
-            _byArray[older.Array] = older;
+            _byArray[_newest.Array] = _newest;
         }
 
-        return _newest = new RefCountedBuffer(segment.Array!, owner);
+        _newest = new RefCountedBuffer(segment.Array!, owner);
+        return _newest;
     }
 
     /// <summary>Adds a reference to the buffer that contains a slice. Returns null if no buffer does.</summary>
-    public RefCountedBuffer? Retain(ReadOnlyMemory<byte> slice) =>
-        MemoryMarshal.TryGetArray(slice, out ArraySegment<byte> segment)
-        && segment.Array is { } array
-        && Find(array) is { } buffer
-        && buffer.TryRetain()
-            ? buffer
-            : null;
+    public RefCountedBuffer? Retain(ReadOnlyMemory<byte> slice)
+    {
+        if (!MemoryMarshal.TryGetArray(slice, out ArraySegment<byte> segment) || segment.Array is null)
+        {
+            return null;
+        }
+
+        RefCountedBuffer? buffer = Find(segment.Array);
+        if (buffer is null)
+        {
+            return null;
+        }
+
+        return buffer.TryRetain() ? buffer : null;
+    }
 
     /// <summary>Retains the buffers that contain the slices until the returned object is disposed.</summary>
     /// <param name="slices">The slices. Those that belong to no buffer are ignored.</param>
     public IDisposable? Retain(IReadOnlyList<ReadOnlyMemory<byte>> slices)
     {
+        // A single buffer is returned as it is, so the group is allocated only for a second one.
         RefCountedBuffer? first = null;
-        RefCountedBufferGroup? all = null;
+        RefCountedBufferGroup? group = null;
         for (int i = 0; i < slices.Count; i++)
         {
-            if (slices[i].Length == 0 || Retain(slices[i]) is not { } owner)
+            if (slices[i].Length == 0)
+            {
+                continue;
+            }
+
+            RefCountedBuffer? buffer = Retain(slices[i]);
+            if (buffer is null)
             {
                 continue;
             }
 
             if (first is null)
             {
-                first = owner;
+                first = buffer;
             }
             else
             {
-                (all ??= new RefCountedBufferGroup(first)).Add(owner);
+                group ??= new RefCountedBufferGroup(first);
+                group.Add(buffer);
             }
         }
 
-        return all is null ? first : all;
+        return group is null ? first : group;
     }
 
     /// <summary>
@@ -109,28 +126,36 @@ internal sealed class RefCountedBuffer(byte[] array, IDisposable owner) : IDispo
 
     public byte[] Array { get; } = array;
 
+    /// <summary>Adds a reference, which the caller must release with <see cref="Dispose"/>.</summary>
+    /// <returns>False if the last reference has already been released.</returns>
     public bool TryRetain()
     {
-        for (int seen = Volatile.Read(ref _references); seen > 0; seen = Volatile.Read(ref _references))
+        while (true)
         {
+            int seen = Volatile.Read(ref _references);
+            if (seen <= 0)
+            {
+                return false;
+            }
+
             if (Interlocked.CompareExchange(ref _references, seen + 1, seen) == seen)
             {
                 return true;
             }
         }
-
-        return false;
     }
 
     public void Dispose()
     {
-        if (Interlocked.Decrement(ref _references) == 0)
+        int remaining = Interlocked.Decrement(ref _references);
+        if (remaining == 0)
         {
             owner.Dispose();
         }
     }
 }
 
+/// <summary>References to several buffers, which are released together.</summary>
 internal sealed class RefCountedBufferGroup(RefCountedBuffer first) : IDisposable
 {
     private readonly List<RefCountedBuffer> _buffers = [first];

@@ -12,11 +12,13 @@ internal sealed class ClientCapsCache
 {
     private readonly ConcurrentDictionary<Credential, ClientPermissions> _capsByCredential = new();
 
-    public ClientPermissions Get(Credential credential) =>
-        _capsByCredential.GetOrAdd(credential, static h => new ClientPermissions(
-            $"{h.User ?? h.Name}",
-            h.Generation,
-            h.KeyId,
-            h.User is null ? null : $"{h.Name}"
-        ));
+    public ClientPermissions Get(Credential credential) => _capsByCredential.GetOrAdd(credential, CreatePermissions);
+
+    private static ClientPermissions CreatePermissions(Credential credential)
+    {
+        // A credential with a user belongs to a gateway that acts on behalf of that user.
+        string entity = $"{credential.User ?? credential.Name}";
+        string? gateway = credential.User is null ? null : $"{credential.Name}";
+        return new ClientPermissions(entity, credential.Generation, credential.KeyId, gateway);
+    }
 }

@@ -21,6 +21,12 @@ internal sealed class ClientLoadTracker(long nowMs)
     /// </summary>
     private const int WindowSeconds = 5;
 
+    /// <summary>A tick that comes sooner than this after the previous one does not close the second.</summary>
+    private const long MinIntervalMs = 500;
+
+    private const double MillisecondsPerSecond = 1e3;
+    private const double MicrosecondsPerSecond = 1e6;
+
     // Clients that do not fit share one extra entry per pool.
     private readonly Dictionary<ClientKey, Counters> _counters = new(2 * MaxClients);
     private volatile IntervalSample[] _samples = [];
@@ -35,8 +41,11 @@ internal sealed class ClientLoadTracker(long nowMs)
         get
         {
             IntervalSample[] samples = _samples;
-            double perSecond = 1000.0 / Math.Max(1000, samples.Sum(static s => s.LengthMs));
-            return samples.SelectMany(static s => s.Clients).Select(c => ToClientLoad(c.Key, c.Value, perSecond));
+            long windowMs = samples.Sum(static sample => sample.LengthMs);
+            double perSecond = MillisecondsPerSecond / Math.Max(MillisecondsPerSecond, windowMs);
+            return samples
+                .SelectMany(static sample => sample.Clients)
+                .Select(entry => ToClientLoad(entry.Key, entry.Value, perSecond));
         }
     }
 
@@ -45,7 +54,7 @@ internal sealed class ClientLoadTracker(long nowMs)
         ClientKey clientKey = new(client, host, pool);
         if (_counters.Count >= MaxClients && !_counters.ContainsKey(clientKey))
         {
-            clientKey = new ClientKey(null, "", pool);
+            clientKey = new ClientKey(Client: null, Host: "", pool);
         }
 
         ref Counters counters = ref CollectionsMarshal.GetValueRefOrAddDefault(_counters, clientKey, out _);
@@ -60,12 +69,16 @@ internal sealed class ClientLoadTracker(long nowMs)
     /// </summary>
     public void Tick(long nowMs)
     {
-        if (nowMs - _sinceMs >= 500)
+        long lengthMs = nowMs - _sinceMs;
+        if (lengthMs < MinIntervalMs)
         {
-            _samples = [.. _samples.TakeLast(WindowSeconds - 1), new IntervalSample(nowMs - _sinceMs, [.. _counters])];
-            _counters.Clear();
-            _sinceMs = nowMs;
+            return;
         }
+
+        var sample = new IntervalSample(lengthMs, [.. _counters]);
+        _samples = [.. _samples.TakeLast(WindowSeconds - 1), sample];
+        _counters.Clear();
+        _sinceMs = nowMs;
     }
 
     private static ClientLoad ToClientLoad(ClientKey clientKey, Counters counters, double perSecond) =>
@@ -78,8 +91,8 @@ internal sealed class ClientLoadTracker(long nowMs)
             WriteOps = counters.Writes.Operations * perSecond,
             ReadBytes = counters.Reads.Bytes * perSecond,
             WriteBytes = counters.Writes.Bytes * perSecond,
-            ReadSeconds = counters.Reads.LatencyUs / 1e6 * perSecond,
-            WriteSeconds = counters.Writes.LatencyUs / 1e6 * perSecond,
+            ReadSeconds = counters.Reads.LatencyUs / MicrosecondsPerSecond * perSecond,
+            WriteSeconds = counters.Writes.LatencyUs / MicrosecondsPerSecond * perSecond,
         };
 
     /// <param name="Client">The client, or null for the aggregate of all clients that did not fit in the table.</param>

@@ -17,26 +17,33 @@ internal sealed class ClientReplySender(
     ShardTracer tracer
 )
 {
+    /// <summary>The memory of the current reply. The list is reused to avoid an allocation.</summary>
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
     /// <summary>The operations that wait for other clients. See <see cref="ParkClientOp"/>.</summary>
-    private readonly Dictionary<long, (IFrameSink Connection, Epoch MapEpoch)> _parked = [];
+    private readonly Dictionary<long, ParkedRequest> _parked = [];
 
+    /// <summary>Sends the reply to an in-flight or parked request, and releases the request.</summary>
     public void SendReply(long token, OsdOpReply reply)
     {
         if (!requestTable.TryRemove(token, out ClientRequest? request))
         {
-            _ = _parked.Remove(token, out var parked) && parked.Connection.Send(new OsdOpReplyFrame(reply));
+            if (_parked.Remove(token, out ParkedRequest parked))
+            {
+                parked.Connection.Send(new OsdOpReplyFrame(reply));
+            }
+
             return;
         }
 
         _data.Clear();
         CollectReplyBuffers(reply, _data);
         long bytes = ReplySizeEstimator.GetActualSize(reply);
-        request.Connection.Send(
-            new OsdOpReplyFrame(reply),
-            RetainBudgetUntilSent(request, bytes, buffers.Retain(_data))
-        );
+        var frame = new OsdOpReplyFrame(reply);
+        IDisposable? dataOwners = buffers.Retain(_data);
+        IDisposable? budgetOwner = RetainBudgetUntilSent(request, bytes);
+        request.Connection.Send(frame, CombineOwners(dataOwners, budgetOwner));
+
         long now = services.Clock.MonotonicUs;
         RecordStats(request, bytes, now - request.ArrivedUs);
         services.SlowOps.Record(request, reply.Status, now, services.Clock);
@@ -54,20 +61,23 @@ internal sealed class ClientReplySender(
         {
             uint backoff = drop.IsBackoff ? host.IssueBackoff(request) : 0;
             request.Connection.Send(new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff));
-            tracer.OnFinished(request, null);
+            tracer.OnFinished(request, status: null);
             requestTable.Release(request);
         }
-        else if (_parked.Remove(drop.ConnectionToken, out var parked))
+        else if (_parked.Remove(drop.ConnectionToken, out ParkedRequest parked))
         {
             parked.Connection.Send(new OpRejectedFrame(drop.Id, parked.MapEpoch, drop.MapEpoch));
         }
     }
 
+    /// <summary>
+    /// Releases a request that now waits for other clients, and keeps only what is needed to answer it later.
+    /// </summary>
     public void Park(long token)
     {
         if (requestTable.TryRemove(token, out ClientRequest? request))
         {
-            _parked.Add(token, (request.Connection, request.Op.MapEpoch));
+            _parked.Add(token, new ParkedRequest(request.Connection, request.Op.MapEpoch));
             tracer.OnFinished(request, OpStatus.Ok);
             requestTable.Release(request);
         }
@@ -94,35 +104,47 @@ internal sealed class ClientReplySender(
     {
         bool isWrite = request.Op.IsWrite;
         long bytes = isWrite ? request.Payload.Length : replyBytes;
-        (isWrite ? opCounters.Writes : opCounters.Reads).Add(bytes, latencyUs);
-        opCounters.Clients.Add(
-            request.Connection.Peer,
-            request.Connection.Host,
-            request.Op.Pg.Pool,
-            isWrite,
-            bytes,
-            latencyUs
-        );
+        OpLatencyHistogram histogram = isWrite ? opCounters.Writes : opCounters.Reads;
+        histogram.Add(bytes, latencyUs);
+
+        IFrameSink client = request.Connection;
+        opCounters.Clients.Add(client.Peer, client.Host, request.Op.Pg.Pool, isWrite, bytes, latencyUs);
     }
 
     /// <summary>
     /// Makes a reply hold its request's share of the OSD's memory budget until the client has received it, so that a
     /// slow reader cannot take memory from other clients.
     /// </summary>
-    /// <param name="bytes">The size of the reply.</param>
-    /// <param name="owners">The owners of the data that the reply is sent from.</param>
-    private static IDisposable? RetainBudgetUntilSent(ClientRequest request, long bytes, IDisposable? owners)
+    /// <returns>A reference to the request's payload, which carries that share, or null if none is held.</returns>
+    private static IDisposable? RetainBudgetUntilSent(ClientRequest request, long replyBytes)
     {
-        request.Payload.ReserveForReply(bytes);
-        IDisposable? part =
-            bytes == 0 ? null
-            : request.Buffer is not { } buffer ? request.Payload.Retain()
-            : buffer.TryRetain() ? buffer
-            : null;
-        return part is null ? owners
-            : owners is null ? part
-            : new DisposablePair(owners, part);
+        request.Payload.ReserveForReply(replyBytes);
+        if (replyBytes == 0)
+        {
+            return null;
+        }
+
+        // A payload with data is owned by its registered buffer, which counts the references to it.
+        RefCountedBuffer? buffer = request.Buffer;
+        if (buffer is null)
+        {
+            return request.Payload.Retain();
+        }
+
+        return buffer.TryRetain() ? buffer : null;
     }
+
+    private static IDisposable? CombineOwners(IDisposable? first, IDisposable? second)
+    {
+        if (first is null || second is null)
+        {
+            return first ?? second;
+        }
+
+        return new DisposablePair(first, second);
+    }
+
+    private readonly record struct ParkedRequest(IFrameSink Connection, Epoch MapEpoch);
 
     /// <summary>Combines two owners, because a frame can have only one.</summary>
     private sealed class DisposablePair(IDisposable one, IDisposable other) : IDisposable

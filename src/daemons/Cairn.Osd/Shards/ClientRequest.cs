@@ -30,14 +30,18 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     /// <summary>The request's span at this OSD, if it is traced.</summary>
     public Activity? Span { get; set; }
 
+    /// <summary>
+    /// The owner of the payload once the PG has started the request, or null if the payload is empty.
+    /// </summary>
     public RefCountedBuffer? Buffer { get; set; }
 
     /// <summary>The buffers that the PG has allocated for this request.</summary>
     public List<RefCountedBuffer?>? Allocated { get; set; }
 
-    /// <summary>The memory that the PG has reserved for it, beyond what its payload accounts for.</summary>
+    /// <summary>The memory that the PG has reserved for this request, beyond what its payload accounts for.</summary>
     public long ReservedBytes { get; set; }
 
+    /// <summary>The time at which <see cref="ReservedBytes"/> became nonzero.</summary>
     public long ReservedAtMs { get; set; }
 
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
@@ -56,8 +60,8 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     int IPendingItem.Bytes => Payload.Length;
 
     /// <summary>
-    /// False: the client waits for this reply and does not resend the request. The request budget bounds the number of
-    /// such requests.
+    /// Always false, because the client waits for the reply and does not resend the request. The request budget bounds
+    /// the number of such requests.
     /// </summary>
     bool IPendingItem.IsRetransmitted => false;
 }

@@ -42,8 +42,9 @@ internal sealed class DiskScheduler(
     /// </summary>
     public bool UseZeroCopyReads { get; set; }
 
+    /// <summary>The client requests that are queued in the scheduler.</summary>
     public IEnumerable<ClientRequest> Waiting =>
-        _scheduler.GetQueuedItems(WorkClass.Client).Select(static w => w.Request!);
+        _scheduler.GetQueuedItems(WorkClass.Client).Select(static work => work.Request!);
 
     private bool HasCapacity => _inFlight < services.Scheduling.MaxDepth;
 
@@ -58,7 +59,8 @@ internal sealed class DiskScheduler(
 
     public void OnIoCompleted() => _inFlight--;
 
-    /// <returns>False if the request was queued in the scheduler.</returns>
+    /// <summary>Admits a request if the store has capacity and no other client request is queued.</summary>
+    /// <returns>False if the request was queued in the scheduler; <see cref="TryDequeue"/> returns it later.</returns>
     public bool TryAdmit(ClientRequest request)
     {
         double cost = services.Scheduling.GetCost(request.Payload.Length);
@@ -68,15 +70,12 @@ internal sealed class DiskScheduler(
             return true;
         }
 
-        _scheduler.Enqueue(
-            WorkClass.Client,
-            cost,
-            new ScheduledWork(request, default, null),
-            services.Clock.MonotonicUs
-        );
+        var work = new ScheduledWork(request, Pg: default, Read: null);
+        _scheduler.Enqueue(WorkClass.Client, cost, work, services.Clock.MonotonicUs);
         return false;
     }
 
+    /// <summary>Starts a read that a client is waiting for, and queues any other.</summary>
     public void ScheduleRead(PgId pg, ReadData read)
     {
         WorkClass workClass = read.Purpose switch
@@ -85,23 +84,18 @@ internal sealed class DiskScheduler(
             ReadPurpose.Scrub => WorkClass.Scrub,
             _ => WorkClass.Client,
         };
-        if (
-            workClass == WorkClass.Client
-            || (workClass == WorkClass.Recovery && requestTable.HasPendingWrite(pg, read.Object))
-        )
+
+        bool blocksClientWrite = workClass == WorkClass.Recovery && requestTable.HasPendingWrite(pg, read.Object);
+        if (workClass == WorkClass.Client || blocksClientWrite)
         {
             // A client operation that has already been scheduled is waiting for this read.
             StartRead(pg, read);
+            return;
         }
-        else
-        {
-            _scheduler.Enqueue(
-                workClass,
-                services.Scheduling.GetCost(read.Length),
-                new ScheduledWork(null, pg, read),
-                services.Clock.MonotonicUs
-            );
-        }
+
+        double cost = services.Scheduling.GetCost(read.Length);
+        var work = new ScheduledWork(Request: null, pg, read);
+        _scheduler.Enqueue(workClass, cost, work, services.Clock.MonotonicUs);
     }
 
     /// <summary>
@@ -110,15 +104,14 @@ internal sealed class DiskScheduler(
     /// </summary>
     public void PrioritizeRecovery(PgId pg, ObjectId? id)
     {
-        if (
-            id is not null
-            && _scheduler.GetCount(WorkClass.Recovery) > 0
-            && _scheduler.TryRemove(
-                WorkClass.Recovery,
-                w => w.Pg == pg && w.Read!.Object.Equals(id),
-                out ScheduledWork work
-            )
-        )
+        if (id is null || _scheduler.GetCount(WorkClass.Recovery) == 0)
+        {
+            return;
+        }
+
+        bool ReadsObject(ScheduledWork queued) => queued.Pg == pg && queued.Read!.Object.Equals(id);
+
+        if (_scheduler.TryRemove(WorkClass.Recovery, ReadsObject, out ScheduledWork work))
         {
             StartRead(work.Pg, work.Read!);
         }
@@ -153,10 +146,16 @@ internal sealed class DiskScheduler(
             StartRead(work.Pg, work.Read!);
         }
 
-        // If the store is busy, its next completion triggers another call.
-        if (HasCapacity && _scheduler.GetNextEligibleTimeUs(now) is { } next)
+        // A busy store needs no timer, because its next completion makes the shard call this method again.
+        if (!HasCapacity)
         {
-            shard.ScheduleWakeup((next / 1000) + 1);
+            return false;
+        }
+
+        long? nextEligibleUs = _scheduler.GetNextEligibleTimeUs(now);
+        if (nextEligibleUs is not null)
+        {
+            shard.ScheduleWakeupAfter(nextEligibleUs.Value);
         }
 
         return false;
@@ -167,13 +166,14 @@ internal sealed class DiskScheduler(
     /// </summary>
     public void OnReplied(ClientRequest request, long replyBytes, long nowUs)
     {
+        long latencyUs = nowUs - request.ArrivedUs;
         if (request.Payload.Length is > 0 and <= SmallBytes)
         {
-            _recoveryThrottle.OnWrite(nowUs - request.ArrivedUs, nowUs);
+            _recoveryThrottle.OnWrite(latencyUs, nowUs);
         }
         else if (request.Payload.Length == 0 && replyBytes is > 0 and <= SmallBytes)
         {
-            _recoveryThrottle.OnRead(nowUs - request.ArrivedUs, nowUs);
+            _recoveryThrottle.OnRead(latencyUs, nowUs);
         }
     }
 
@@ -183,30 +183,14 @@ internal sealed class DiskScheduler(
         _ = ReadAsync(pg, read, isForSend: UseZeroCopyReads && read.Purpose == ReadPurpose.ClientReply);
     }
 
+    /// <summary>Reads from the store, and posts the data or the error to the shard.</summary>
     private async Task ReadAsync(PgId pg, ReadData read, bool isForSend)
     {
         StoreBuffer? buffer = null;
         string? error = null;
         try
         {
-            buffer =
-                read.Purpose == ReadPurpose.Scrub
-                    ? await services.Store.ReadUncachedAsync(
-                        pg,
-                        read.Object,
-                        read.Offset,
-                        read.Length,
-                        CancellationToken.None
-                    )
-                : isForSend
-                    ? await services.Store.ReadForSendAsync(
-                        pg,
-                        read.Object,
-                        read.Offset,
-                        read.Length,
-                        CancellationToken.None
-                    )
-                : await services.Store.ReadAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None);
+            buffer = await ReadFromStoreAsync(pg, read, isForSend);
         }
         catch (Exception e) when (e is ObjectCorruptException or StoreFailedException)
         {
@@ -219,6 +203,22 @@ internal sealed class DiskScheduler(
         }
 
         shard.Post(new ReadCompletedWorkItem(pg, read, buffer, error));
+    }
+
+    private ValueTask<StoreBuffer?> ReadFromStoreAsync(PgId pg, ReadData read, bool isForSend)
+    {
+        IObjectStore store = services.Store;
+        if (read.Purpose == ReadPurpose.Scrub)
+        {
+            return store.ReadUncachedAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None);
+        }
+
+        if (isForSend)
+        {
+            return store.ReadForSendAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None);
+        }
+
+        return store.ReadAsync(pg, read.Object, read.Offset, read.Length, CancellationToken.None);
     }
 }
 

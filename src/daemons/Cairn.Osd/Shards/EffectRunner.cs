@@ -24,8 +24,11 @@ internal sealed class EffectRunner(
 {
     private readonly MessageSender _messages = new(services, buffers, shard.Tracer);
     private readonly ClientReplySender _replies = new(services, requestTable, buffers, disk, opCounters, shard.Tracer);
+
+    /// <summary>The data of the current transaction. The list is reused to avoid an allocation.</summary>
     private readonly List<ReadOnlyMemory<byte>> _data = [];
 
+    /// <summary>Executes a PG's effects, and clears the list.</summary>
     public void Execute(PgHost host, EffectList effects)
     {
         for (int i = 0; i < effects.Count; i++)
@@ -85,19 +88,10 @@ internal sealed class EffectRunner(
                 pgs.OnSplit(split);
                 break;
             case SplitCompleted split:
-                foreach (PgId child in split.Children)
-                {
-                    services.Shards.GetShard(child).Post(new PgInputWorkItem(child, new SplitDurable()));
-                }
-
+                NotifySplitChildren(split);
                 break;
             case PgRemoved:
-                pgs.OnRemoved(host);
-                if (pgs.Find(pg.WithoutShard) is null) // Another shard on this OSD can be the primary.
-                {
-                    services.Stats.Remove(pg.WithoutShard);
-                }
-
+                OnPgRemoved(host);
                 break;
             case PgEvent pgEvent:
                 services.Logger.PgEvent(pgEvent);
@@ -107,32 +101,47 @@ internal sealed class EffectRunner(
         }
     }
 
-    private void SubmitTransaction(PgHost host, PersistTransaction persistTransaction)
+    private void NotifySplitChildren(SplitCompleted split)
+    {
+        foreach (PgId child in split.Children)
+        {
+            Shard childShard = services.Shards.GetShard(child);
+            childShard.Post(new PgInputWorkItem(child, new SplitDurable()));
+        }
+    }
+
+    private void OnPgRemoved(PgHost host)
+    {
+        PgId pg = host.Group.Id.WithoutShard;
+        pgs.OnRemoved(host);
+
+        // This OSD may hold another shard of an erasure-coded PG. If that one is the primary, the statistics must stay.
+        if (pgs.Find(pg) is null)
+        {
+            services.Stats.Remove(pg);
+        }
+    }
+
+    /// <summary>
+    /// Submits a transaction for the PG's own collection, or for that of a child in a split. The shard starts the
+    /// commit later, at the end of a run, so that several transactions can share it.
+    /// </summary>
+    private void SubmitTransaction(PgHost host, PersistTransaction persist)
     {
         PgId pg = host.Group.Id;
         commitDelay.OnSubmitted();
-        if (persistTransaction.Collection is { } child)
+        if (persist.Collection is PgId child)
         {
-            services.Store.Submit(
-                child,
-                persistTransaction.Transaction,
-                new ChildCommitSink(shard, pg),
-                persistTransaction.Token,
-                more: true
-            );
+            var childSink = new ChildCommitSink(shard, pg);
+            services.Store.Submit(child, persist.Transaction, childSink, persist.Token, more: true);
             return;
         }
 
         disk.OnIoStarted();
-        host.LastToken = persistTransaction.Token;
-        services.Store.Submit(
-            pg,
-            persistTransaction.Transaction,
-            CreateCommitSink(persistTransaction.Transaction),
-            persistTransaction.Token,
-            shouldCache: host.Group.IsPrimary,
-            more: true
-        );
+        host.LastToken = persist.Token;
+        ICommitSink sink = CreateCommitSink(persist.Transaction);
+        bool isPrimary = host.Group.IsPrimary;
+        services.Store.Submit(pg, persist.Transaction, sink, persist.Token, shouldCache: isPrimary, more: true);
     }
 
     /// <summary>
@@ -155,7 +164,13 @@ internal sealed class EffectRunner(
             }
         }
 
-        return buffers.Retain(_data) is { } owners ? new BufferReleasingCommitSink(shard, owners) : shard;
+        IDisposable? owners = buffers.Retain(_data);
+        if (owners is null)
+        {
+            return shard;
+        }
+
+        return new BufferReleasingCommitSink(shard, owners);
     }
 
     /// <summary>Notifies a splitting PG when the first transaction of its child is durable.</summary>

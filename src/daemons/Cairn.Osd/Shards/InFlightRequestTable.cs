@@ -11,37 +11,48 @@ namespace Cairn.Osd.Shards;
 /// </summary>
 internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> getNowMs)
 {
-    /// <summary>Smaller arrays are cheap for the garbage collector.</summary>
+    /// <summary>The size from which buffers are pooled. Smaller arrays are cheap for the garbage collector.</summary>
     private const int MinPooledBytes = 16 << 10;
 
     /// <summary>
-    /// The budget for requests limits payloads, and thus buffers up to this factor and this many more bytes.
+    /// A request may use buffers of this many times its payload without a reservation. The budget for requests limits
+    /// payloads, and thus limits these buffers too.
     /// </summary>
-    private const long UnreservedFactor = 4,
-        UnreservedBytes = 256 << 10;
+    private const long UnreservedFactor = 4;
+
+    /// <summary>The bytes that a request may use without a reservation, in addition to that multiple.</summary>
+    private const long UnreservedBytes = 256 << 10;
 
     /// <summary>
-    /// The limit for all other buffers. The request that has reserved first may exceed it, so that it can finish.
+    /// The limit for all reservations together. The request that has reserved first may exceed it, so that it can
+    /// finish.
     /// </summary>
     private const long MaxReservedBytes = 16 << 20;
 
     /// <summary>
-    /// A request that takes longer is probably stuck in an inactive PG, and must no longer hold up those of other PGs.
+    /// How long a reservation counts. A request that takes longer is probably stuck in an inactive PG, and must no
+    /// longer hold up those of other PGs.
     /// </summary>
     private const long ReservationTimeoutMs = 5000;
 
     private readonly Dictionary<long, ClientRequest> _requests = [];
+
+    /// <summary>The requests that have a reservation, oldest reservation first.</summary>
     private readonly List<ClientRequest> _reserving = [];
     private long _lastToken;
     private long _reservedBytes;
 
     public IEnumerable<ClientRequest> All => _requests.Values;
 
-    /// <returns>The token.</returns>
+    /// <summary>Adds a request, and registers its payload so that frames and transactions can retain it.</summary>
+    /// <returns>The request's token.</returns>
     public long Add(ClientRequest request)
     {
-        request.Buffer = request.Payload.Length > 0 ? buffers.Register(request.Payload.Memory, request.Payload) : null;
-        _requests.Add(++_lastToken, request);
+        PooledBuffer payload = request.Payload;
+        request.Buffer = payload.Length > 0 ? buffers.Register(payload.Memory, payload) : null;
+
+        _lastToken++;
+        _requests.Add(_lastToken, request);
         return _lastToken;
     }
 
@@ -51,35 +62,34 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     /// <inheritdoc cref="Pg.PgEnvironment.TryReserve"/>
     public bool TryReserve(long token, long bytes)
     {
-        long more = !_requests.TryGetValue(token, out ClientRequest? request)
-            ? 0
-            : bytes - (UnreservedFactor * request.Payload.Length) - UnreservedBytes - request.ReservedBytes;
-        if (more <= 0)
+        if (!_requests.TryGetValue(token, out ClientRequest? request))
         {
             return true;
         }
 
-        while (
-            _reserving is [var oldest, ..]
-            && oldest != request
-            && getNowMs() - oldest.ReservedAtMs >= ReservationTimeoutMs
-        )
+        long allowance = (UnreservedFactor * request.Payload.Length) + UnreservedBytes;
+        long additionalBytes = bytes - allowance - request.ReservedBytes;
+        if (additionalBytes <= 0)
         {
-            EndReservation(oldest);
+            return true;
         }
 
-        if (_reservedBytes + more > MaxReservedBytes && _reserving.Count > 0 && _reserving[0] != request)
+        ExpireReservationsBefore(request);
+
+        bool isFirst = _reserving.Count == 0 || _reserving[0] == request;
+        if (!isFirst && _reservedBytes + additionalBytes > MaxReservedBytes)
         {
             return false;
         }
 
-        if (request!.ReservedBytes == 0)
+        if (request.ReservedBytes == 0)
         {
             request.ReservedAtMs = getNowMs();
             _reserving.Add(request);
         }
 
-        (_reservedBytes, request.ReservedBytes) = (_reservedBytes + more, request.ReservedBytes + more);
+        _reservedBytes += additionalBytes;
+        request.ReservedBytes += additionalBytes;
         return true;
     }
 
@@ -92,7 +102,9 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
         }
 
         PooledBuffer buffer = PooledBuffer.Rent(length, out Memory<byte> memory);
-        (request.Allocated ??= []).Add(buffers.Register(memory, buffer));
+        RefCountedBuffer? registered = buffers.Register(memory, buffer);
+        request.Allocated ??= [];
+        request.Allocated.Add(registered);
         return memory;
     }
 
@@ -100,10 +112,17 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     public void Release(ClientRequest request)
     {
         EndReservation(request);
-        request.Allocated?.ForEach(buffers.Unregister);
-        if (request.Buffer is { } buffer)
+        if (request.Allocated is not null)
         {
-            buffers.Unregister(buffer);
+            foreach (RefCountedBuffer? allocated in request.Allocated)
+            {
+                buffers.Unregister(allocated);
+            }
+        }
+
+        if (request.Buffer is not null)
+        {
+            buffers.Unregister(request.Buffer);
         }
         else
         {
@@ -117,12 +136,28 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     public bool HasPendingWrite(PgId pg, ObjectId id) =>
         _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
 
+    /// <summary>Ends the reservations that have timed out and are older than that of the given request.</summary>
+    private void ExpireReservationsBefore(ClientRequest request)
+    {
+        while (_reserving.Count > 0)
+        {
+            ClientRequest oldest = _reserving[0];
+            if (oldest == request || getNowMs() - oldest.ReservedAtMs < ReservationTimeoutMs)
+            {
+                return;
+            }
+
+            EndReservation(oldest);
+        }
+    }
+
     private void EndReservation(ClientRequest request)
     {
         if (request.ReservedBytes > 0)
         {
             _reserving.Remove(request);
-            (_reservedBytes, request.ReservedBytes) = (_reservedBytes - request.ReservedBytes, 0);
+            _reservedBytes -= request.ReservedBytes;
+            request.ReservedBytes = 0;
         }
     }
 }

@@ -15,7 +15,6 @@ namespace Cairn.Osd.Shards;
 /// A PG borrows such a buffer for one input. The frames and transactions that use it hold their own references.
 /// </remarks>
 internal sealed class MessageDispatcher(
-    ShardServices services,
     Shard shard,
     PgRegistry<PgHost> pgs,
     BufferRegistry buffers,
@@ -23,6 +22,7 @@ internal sealed class MessageDispatcher(
     DiskScheduler disk
 )
 {
+    /// <summary>The number of the newest connection on which a message from each OSD has arrived.</summary>
     private readonly Dictionary<OsdId, long> _newestConnections = [];
 
     /// <summary>
@@ -32,6 +32,7 @@ internal sealed class MessageDispatcher(
 
     public void RefreshFullness() => space.RefreshFullness();
 
+    /// <summary>Delivers a message to its PG, leaves it queued in the registry, or drops it.</summary>
     public void Receive(PeerMessageWorkItem work)
     {
         if (CloseIfSuperseded(work))
@@ -41,27 +42,49 @@ internal sealed class MessageDispatcher(
         }
 
         RoutingResult routingResult = pgs.Route(work.From, work.Message, work, out PgHost? host);
-        if (routingResult == RoutingResult.Deliverable && !space.ShouldDropForLackOfSpace(work))
+        if (routingResult == RoutingResult.Queued)
         {
-            Dispatch(work, host!);
+            // The registry keeps the message with its payload, and redelivers it later.
+            return;
         }
-        else if (routingResult != RoutingResult.Queued)
+
+        if (routingResult == RoutingResult.Undeliverable)
         {
             work.Payload.Dispose();
+            return;
         }
+
+        if (space.ShouldDropForLackOfSpace(work))
+        {
+            work.Payload.Dispose();
+            return;
+        }
+
+        Dispatch(work, host!);
     }
 
+    /// <summary>Passes the result of a read to its PG, if the shard still has the PG.</summary>
     public void DeliverReadResult(ReadCompletedWorkItem read)
     {
-        ReadErrors += read.Error is null || read.Read.Purpose == ReadPurpose.Scrub ? 0 : 1;
-        if (pgs.Find(read.Pg) is not { } host)
+        if (read.Error is not null && read.Read.Purpose != ReadPurpose.Scrub)
+        {
+            ReadErrors++;
+        }
+
+        PgHost? host = pgs.Find(read.Pg);
+        if (host is null)
         {
             read.Buffer?.Dispose();
             return;
         }
 
         ReadOnlyMemory<byte>? data = read.Buffer?.Memory;
-        RefCountedBuffer? buffer = read.Buffer is null ? null : buffers.Register(data!.Value, read.Buffer);
+        RefCountedBuffer? buffer = null;
+        if (read.Buffer is not null)
+        {
+            buffer = buffers.Register(data!.Value, read.Buffer);
+        }
+
         shard.HandleInput(host, new DataRead(read.Read.Token, data, read.Error));
         buffers.Unregister(buffer);
     }
@@ -70,21 +93,23 @@ internal sealed class MessageDispatcher(
     {
         PgMessage message = work.Message;
         RefCountedBuffer? buffer = buffers.Register(work.Data, work.Payload);
-        ulong before = host.LastToken;
+        ulong tokenBefore = host.LastToken;
         shard.HandleInput(host, new MessageReceived(work.From, message));
+
         if (message is Pull { IsUrgent: true } pull)
         {
             disk.PrioritizeRecovery(pull.Pg, pull.Object);
         }
 
-        // An object was removed, so space may be available again. The primary must know this before it acknowledges the
-        // removal, because the client may write as soon as it gets the reply.
-        if (space.IsLowOnSpace && message is RepOp { Entry.Kind: LogEntryKind.Delete } && space.RefreshFullness())
+        // After an object is removed, space may be available again. The primary must know this before it acknowledges
+        // the removal, because the client may write as soon as it gets the reply.
+        if (space.IsLowOnSpace && message is RepOp { Entry.Kind: LogEntryKind.Delete })
         {
-            services.Shards.PostToAllShards(TickWorkItem.AllPgs);
+            space.RefreshAndAnnounceFullness();
         }
 
-        if (host.LastToken != before)
+        bool hasSubmittedTransaction = host.LastToken != tokenBefore;
+        if (hasSubmittedTransaction)
         {
             shard.Tracer.EndSpanOnCommit(work.Span, host.Group.Id, host.LastToken);
         }
@@ -93,13 +118,15 @@ internal sealed class MessageDispatcher(
     }
 
     /// <summary>
-    /// Whether a message arrived on a connection that its sender has since replaced. The sender resends all
+    /// Closes the connection of a message if its sender has since replaced that connection. The sender resends all
     /// unacknowledged messages on the new one. Old messages can still arrive after this OSD was paused, and would undo
     /// later work.
     /// </summary>
+    /// <returns>True if the connection was superseded, so that the message must be dropped.</returns>
     private bool CloseIfSuperseded(PeerMessageWorkItem work)
     {
-        if (work.Connection is not { } connection)
+        PeerConnection? connection = work.Connection;
+        if (connection is null)
         {
             return false;
         }
@@ -108,12 +135,14 @@ internal sealed class MessageDispatcher(
         if (connection.Number < newest)
         {
             connection.Close();
+            return true;
         }
-        else if (connection.Number > newest)
+
+        if (connection.Number > newest)
         {
             _newestConnections[work.From] = connection.Number;
         }
 
-        return connection.Number < newest;
+        return false;
     }
 }

@@ -27,12 +27,13 @@ internal sealed class MessageSender(ShardServices services, BufferRegistry buffe
         {
             Trace = tracer.GetTraceParent(message),
         };
-        services.Peers.Send(to, frame, buffers.Retain(_last.Data));
+        IDisposable? dataOwners = buffers.Retain(_last.Data);
+        services.Peers.Send(to, frame, dataOwners);
     }
 
     /// <summary>
-    /// Clears the cached message, because its data may now be released. Called after all effects of an input have been
-    /// executed.
+    /// Clears the cached message, because its data may now be released. The effect runner calls this after it has
+    /// executed all effects of an input.
     /// </summary>
     public void ClearLastMessage() => _last = default;
 

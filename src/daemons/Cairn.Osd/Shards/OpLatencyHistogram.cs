@@ -12,6 +12,9 @@ internal sealed class OpLatencyHistogram
     private const int FirstBoundLog = 7;
     private const int Bounds = 18;
 
+    private const double MicrosecondsPerSecond = 1e6;
+
+    /// <summary>One bucket for each bound, and a last one for the operations above all bounds.</summary>
     private readonly long[] _counts = new long[Bounds + 1];
 
     public long Operations { get; private set; }
@@ -22,8 +25,7 @@ internal sealed class OpLatencyHistogram
 
     public void Add(long bytes, long latencyUs)
     {
-        int bucket = BitOperations.Log2((ulong)Math.Max(0, latencyUs - 1) >> (FirstBoundLog - 1));
-        _counts[Math.Min(bucket, Bounds)]++;
+        _counts[GetBucket(latencyUs)]++;
         Operations++;
         Bytes += bytes;
         TotalLatencyUs += latencyUs;
@@ -33,6 +35,22 @@ internal sealed class OpLatencyHistogram
     /// Adds up several histograms, bucket by bucket. The counts are not cumulative, and operations above the last bound
     /// are left out.
     /// </summary>
-    public static IEnumerable<(double BoundSeconds, long Count)> Sum(IReadOnlyCollection<OpLatencyHistogram> all) =>
-        Enumerable.Range(0, Bounds).Select(i => ((1L << (FirstBoundLog + i)) / 1e6, all.Sum(c => c._counts[i])));
+    public static IEnumerable<(double BoundSeconds, long Count)> Sum(IReadOnlyCollection<OpLatencyHistogram> all)
+    {
+        for (int bucket = 0; bucket < Bounds; bucket++)
+        {
+            long boundUs = 1L << (FirstBoundLog + bucket);
+            long count = all.Sum(histogram => histogram._counts[bucket]);
+            yield return (boundUs / MicrosecondsPerSecond, count);
+        }
+    }
+
+    /// <summary>Returns the first bucket whose bound is at least the latency.</summary>
+    private static int GetBucket(long latencyUs)
+    {
+        // Bounds are inclusive. Subtracting 1 keeps a latency that equals a bound in the bucket of that bound.
+        ulong belowUs = (ulong)Math.Max(0, latencyUs - 1);
+        int bucket = BitOperations.Log2(belowUs >> (FirstBoundLog - 1));
+        return Math.Min(bucket, Bounds);
+    }
 }

@@ -9,11 +9,13 @@ namespace Cairn.Osd.Shards;
 /// <summary>A PG in its shard, with the shard's state for it.</summary>
 internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 {
+    /// <summary>The backoffs of each client connection, or null until the first backoff is issued.</summary>
     private ConditionalWeakTable<IFrameSink, BackoffTracker>? _backoffs;
 
     /// <summary>The token of the last transaction that was submitted to the store.</summary>
     public ulong LastToken { get; set; }
 
+    /// <summary>The earliest time at which the PG has asked to be ticked, or <see cref="long.MaxValue"/>.</summary>
     public long WakeAtMs { get; set; } = long.MaxValue;
 
     /// <summary>Whether the PG was blocking clients at the last check, a second ago.</summary>
@@ -27,28 +29,42 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
     {
         OsdOp op = request.Op;
-        if (
-            _backoffs is not null
-            && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker)
-            && tracker.CheckRequest(op) is { } backoff
-        )
+        if (_backoffs is not null && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker))
         {
-            return backoff;
+            // A request must not overtake the requests of its client that were rejected earlier.
+            BackoffNotice? backoff = tracker.CheckRequest(op);
+            if (backoff is not null)
+            {
+                return backoff;
+            }
         }
 
-        if (op.Backoff == 0 || !budget.IsHalfUsed)
+        bool supportsBackoff = op.Backoff != 0;
+        if (!supportsBackoff || !budget.IsHalfUsed)
         {
             return null;
         }
 
-        bool isPerObject = !Group.IsBlockingClients;
-        return isPerObject && !Group.IsUnfound(op.Object) ? null : GetBackoffTracker(request).Issue(op, isPerObject);
+        if (Group.IsBlockingClients)
+        {
+            return GetBackoffTracker(request).Issue(op, isPerObject: false);
+        }
+
+        if (Group.IsUnfound(op.Object))
+        {
+            return GetBackoffTracker(request).Issue(op, isPerObject: true);
+        }
+
+        return null;
     }
 
     /// <summary>Issues a backoff for a request that was admitted and that the PG now rejects.</summary>
     public uint IssueBackoff(ClientRequest request) =>
         GetBackoffTracker(request).Issue(request.Op, isPerObject: false).Number;
 
-    private BackoffTracker GetBackoffTracker(ClientRequest request) =>
-        (_backoffs ??= []).GetValue(request.Connection, static _ => new BackoffTracker());
+    private BackoffTracker GetBackoffTracker(ClientRequest request)
+    {
+        _backoffs ??= [];
+        return _backoffs.GetValue(request.Connection, static _ => new BackoffTracker());
+    }
 }

@@ -32,26 +32,20 @@ internal sealed class PgLoader(
     /// Waits, without a timeout, until the monitors have the maps that this OSD has seen and continue that history.
     /// </summary>
     /// <param name="known">The newest map that this OSD had.</param>
-    /// <returns>
-    /// All required maps in order, and each PG with the map at which it was stored, or the oldest available one after
-    /// it.
-    /// </returns>
-    public async Task<(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored)> LoadPgsAndMapsAsync(
-        OsdMap? known,
-        CancellationToken stopping
-    )
+    public async Task<LoadResult> LoadPgsAndMapsAsync(OsdMap? known, CancellationToken stopping)
     {
         StoredPgIndex pgs = StoredPgIndex.Load(store);
-        Epoch needed = known is null || pgs.Newest > known.Epoch ? pgs.Newest : known.Epoch;
+        Epoch needed = pgs.Newest;
+        if (known is not null && known.Epoch > needed)
+        {
+            needed = known.Epoch;
+        }
+
         while (true)
         {
             try
             {
-                if (await checkWithLeader(stopping) is { Length: > 0 } lost)
-                {
-                    fetcher.SwitchMonitor(); // There may be two leaders if a monitor was promoted.
-                    throw new DivergentMapException(lost);
-                }
+                await VerifyHistoryWithLeaderAsync(stopping);
 
                 (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(known, stopping);
                 if (newest.Epoch >= needed)
@@ -61,37 +55,45 @@ internal sealed class PgLoader(
 
                 // A monitor that has just started does not know yet how much of its log is committed. If it stays
                 // behind, it has lost data.
-                if (_logThrottle.ShouldLog(time))
-                {
-                    logger.MonitorMapsOutdated(newest.Epoch, needed);
-                }
+                LogThrottled(() => logger.MonitorMapsOutdated(newest.Epoch, needed));
             }
             catch (DivergentMapException e)
             {
-                if (_logThrottle.ShouldLog(time))
-                {
-                    logger.MapHistoryDiverged(e.Message);
-                }
+                LogThrottled(() => logger.MapHistoryDiverged(e.Message));
             }
             catch (MonitorException e)
                 when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
             {
                 // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any
                 // longer.
-                if (_logThrottle.ShouldLog(time))
-                {
-                    logger.WaitingForMonitors(e.Message);
-                }
+                LogThrottled(() => logger.WaitingForMonitors(e.Message));
             }
 
             await Task.Delay(RetryDelay, time, stopping);
         }
     }
 
-    private async Task<(
-        IReadOnlyList<OsdMap> Maps,
-        IReadOnlyList<(PgId Pg, OsdMap Map)> Stored
-    )> FetchRequiredMapsAsync(
+    /// <exception cref="DivergentMapException">The leader's maps do not continue this OSD's history.</exception>
+    private async Task VerifyHistoryWithLeaderAsync(CancellationToken stopping)
+    {
+        string reason = await checkWithLeader(stopping);
+        if (!string.IsNullOrEmpty(reason))
+        {
+            fetcher.SwitchMonitor(); // There may be two leaders if a monitor was promoted.
+            throw new DivergentMapException(reason);
+        }
+    }
+
+    private void LogThrottled(Action log)
+    {
+        if (_logThrottle.ShouldLog(time))
+        {
+            log();
+        }
+    }
+
+    /// <summary>Fetches the maps from the epoch of the oldest PG to the newest, and finds the map of each PG.</summary>
+    private async Task<LoadResult> FetchRequiredMapsAsync(
         StoredPgIndex pgs,
         OsdMap? known,
         OsdMap newest,
@@ -106,20 +108,36 @@ internal sealed class PgLoader(
             first = oldestAvailable;
         }
 
-        IReadOnlyList<OsdMap> maps =
-            first >= newest.Epoch ? [newest] : await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
-        var byEpoch = maps.ToDictionary(static m => m.Epoch);
-        foreach ((PgId pg, Epoch at) in pgs.GetLoadEpochs(first))
+        IReadOnlyList<OsdMap> maps = [newest];
+        if (first < newest.Epoch)
+        {
+            maps = await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
+        }
+
+        var byEpoch = maps.ToDictionary(static map => map.Epoch);
+        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
         {
             // The stored map cannot reveal this mismatch if the PG was imported into a new store.
-            if (pgs[pg] >= first && !byEpoch[at].Pools.ContainsKey(pg.Pool))
+            bool isStoredEpochAvailable = pgs[pg] >= first;
+            if (isStoredEpochAvailable && !byEpoch[epoch].Pools.ContainsKey(pg.Pool))
             {
                 throw new DivergentMapException(
-                    $"pg {pg} was stored at epoch {at}, but the monitors' map {at} has no pool {pg.Pool}"
+                    $"pg {pg} was stored at epoch {epoch}, but the monitors' map {epoch} has no pool {pg.Pool}"
                 );
             }
         }
 
-        return (maps, [.. pgs.GetLoadEpochs(first).Select(p => (p.Pg, byEpoch[p.At]))]);
+        List<(PgId Pg, OsdMap Map)> stored = [];
+        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
+        {
+            stored.Add((pg, byEpoch[epoch]));
+        }
+
+        return new LoadResult(maps, stored);
     }
+
+    /// <summary>The maps and PGs with which an OSD starts.</summary>
+    /// <param name="Maps">All required maps, in order.</param>
+    /// <param name="Stored">Each PG with the map at which it was stored, or the oldest available one after it.</param>
+    public readonly record struct LoadResult(IReadOnlyList<OsdMap> Maps, IReadOnlyList<(PgId Pg, OsdMap Map)> Stored);
 }

@@ -11,6 +11,7 @@ internal sealed class RecentReadTracker
     private const int Capacity = 1024;
     private readonly RequestId[] _last = new RequestId[Capacity];
 
+    /// <summary>Records a read. It replaces the earlier read whose sequence number has the same slot.</summary>
     /// <returns>False if this read is a repeat.</returns>
     public bool TryAdd(RequestId id)
     {

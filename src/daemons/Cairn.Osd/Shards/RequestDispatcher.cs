@@ -28,6 +28,7 @@ internal sealed class RequestDispatcher(
     /// </summary>
     public const long MapTimeoutMs = 10_000;
 
+    /// <summary>An operation with more steps than this counts as expensive, whatever the steps are.</summary>
     private const int MaxSimpleSteps = 8;
 
     private static readonly BackoffRequested ShedRequestsInput = new();
@@ -37,12 +38,11 @@ internal sealed class RequestDispatcher(
 
     /// <summary>The client requests in flight, each with its current state.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> InFlight =>
-        inFlightRequests
-            .All.Select(static r => (r, "in pg"))
-            .Concat(pgs.Waiting.OfType<ClientRequest>().Select(static r => (r, "waiting for pg")))
-            .Concat(prefetching.Waiting.Select(static r => (r, "reading metadata")))
-            .Concat(disk.Waiting.Select(static r => (r, "queued")))
-            .Concat(FairQueue.Waiting.Select(static r => (r, "queued (client fairness)")));
+        WithState(inFlightRequests.All, "in pg")
+            .Concat(WithState(pgs.Waiting.OfType<ClientRequest>(), "waiting for pg"))
+            .Concat(WithState(prefetching.Waiting, "reading metadata"))
+            .Concat(WithState(disk.Waiting, "queued"))
+            .Concat(WithState(FairQueue.Waiting, "queued (client fairness)"));
 
     /// <summary>Requests pass this per-client queue first, and then the disk scheduler.</summary>
     public FairClientQueue<ClientRequest> FairQueue { get; } = new();
@@ -57,28 +57,34 @@ internal sealed class RequestDispatcher(
         }
 
         EntityName client = request.Connection.Peer;
-        long from = services.Clock.MonotonicUs;
+        long startedUs = services.Clock.MonotonicUs;
         RouteRequest(request);
-        FairQueue.Charge(client, from, services.Clock.MonotonicUs);
+        FairQueue.Charge(client, startedUs, services.Clock.MonotonicUs);
     }
 
+    /// <summary>Delivers a request to its PG, leaves it queued in the registry, or rejects it.</summary>
     public void RouteRequest(ClientRequest request)
     {
         OsdOp op = request.Op;
         ClientPermissions caps = services.Clients.Get(request.Connection.Credential);
         RoutingResult routingResult = pgs.Route(op, caps, request, out PgHost? host, out OsdOpReply? refusal);
+        if (routingResult == RoutingResult.Queued)
+        {
+            // The registry keeps the request, and redelivers it later.
+            return;
+        }
+
         if (routingResult == RoutingResult.Deliverable)
         {
             DispatchToPg(request, host!, caps);
         }
-        else if (routingResult == RoutingResult.Undeliverable)
+        else if (refusal is not null)
         {
-            request.Connection.Reject(
-                refusal is null
-                    ? new OpRejectedFrame(op.Id, op.MapEpoch, pgs.Map!.Epoch)
-                    : new OsdOpReplyFrame(refusal),
-                request.Payload
-            );
+            request.Connection.Reject(new OsdOpReplyFrame(refusal), request.Payload);
+        }
+        else
+        {
+            ReturnToClient(request);
         }
     }
 
@@ -87,34 +93,24 @@ internal sealed class RequestDispatcher(
     /// </summary>
     public void RejectRequestsWithFutureEpoch()
     {
-        long now = services.Clock.MonotonicMs;
-        foreach (
-            ClientRequest request in pgs.RemoveWaiting(a =>
-                    a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && now - r.ArrivedMs >= MapTimeoutMs
-                )
-                .Cast<ClientRequest>()
-        )
+        long nowMs = services.Clock.MonotonicMs;
+        bool HasTimedOut(ClientRequest request) => NeedsNewerMap(request) && nowMs - request.ArrivedMs >= MapTimeoutMs;
+
+        foreach (ClientRequest request in RemoveWaitingRequests(HasTimedOut))
         {
             string reason =
-                $"the request requires map epoch {request.Op.RequiredEpoch}, but the monitors' latest epoch is {pgs.Map!.Epoch}";
-            request.Connection.Reject(
-                new OsdOpReplyFrame(new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], reason)),
-                request.Payload
-            );
+                $"the request requires map epoch {request.Op.RequiredEpoch}, "
+                + $"but the monitors' latest epoch is {pgs.Map!.Epoch}";
+            var reply = new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], reason);
+            request.Connection.Reject(new OsdOpReplyFrame(reply), request.Payload);
         }
 
         // While other requests are waiting for memory, clients must wait for the map on their side.
-        foreach (
-            ClientRequest request in pgs.RemoveWaiting(a =>
-                    a is ClientRequest r && r.Op.RequiredEpoch > pgs.Map?.Epoch && services.RequestBudget.HasWaiters
-                )
-                .Cast<ClientRequest>()
-        )
+        bool HoldsNeededMemory(ClientRequest request) => NeedsNewerMap(request) && services.RequestBudget.HasWaiters;
+
+        foreach (ClientRequest request in RemoveWaitingRequests(HoldsNeededMemory))
         {
-            request.Connection.Reject(
-                new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, pgs.Map!.Epoch),
-                request.Payload
-            );
+            ReturnToClient(request);
         }
     }
 
@@ -124,10 +120,7 @@ internal sealed class RequestDispatcher(
     /// </summary>
     public void DropDisconnectedClientRequests()
     {
-        foreach (
-            ClientRequest request in pgs.RemoveWaiting(static a => a is ClientRequest { Connection.IsClosed: true })
-                .Cast<ClientRequest>()
-        )
+        foreach (ClientRequest request in RemoveWaitingRequests(static waiting => waiting.Connection.IsClosed))
         {
             request.Payload.Dispose();
         }
@@ -149,33 +142,42 @@ internal sealed class RequestDispatcher(
         host.WasBlockingClients = isBlocking;
     }
 
+    /// <summary>Counts the requests in flight, and logs slow ones if the previous call found none.</summary>
     public ShardStats CollectStats(long nowMs)
     {
-        int inFlightRequests = 0;
-        int slow = 0;
-        long oldest = 0;
+        int opsInFlight = 0;
+        int slowOps = 0;
+        long oldestOpMs = 0;
         foreach ((ClientRequest request, _) in InFlight)
         {
-            inFlightRequests++;
-            long age = nowMs - request.ArrivedMs;
-            slow += age >= services.OpComplaintMs ? 1 : 0;
-            oldest = Math.Max(oldest, age);
+            long ageMs = nowMs - request.ArrivedMs;
+            opsInFlight++;
+            oldestOpMs = Math.Max(oldestOpMs, ageMs);
+            if (ageMs >= services.OpComplaintMs)
+            {
+                slowOps++;
+            }
         }
 
-        if (slow > 0 && _slowOps == 0)
+        if (slowOps > 0 && _slowOps == 0)
         {
-            services.Logger.SlowOps(slow, oldest);
+            services.Logger.SlowOps(slowOps, oldestOpMs);
         }
 
-        _slowOps = slow;
+        _slowOps = slowOps;
         return new ShardStats
         {
-            SlowOps = slow,
-            OldestOpMs = oldest,
-            OpsInFlight = inFlightRequests,
+            SlowOps = slowOps,
+            OldestOpMs = oldestOpMs,
+            OpsInFlight = opsInFlight,
             OpsQueued = disk.Waiting.Count(),
         };
     }
+
+    private static IEnumerable<(ClientRequest Request, string Where)> WithState(
+        IEnumerable<ClientRequest> requests,
+        string state
+    ) => requests.Select(request => (request, state));
 
     /// <summary>
     /// Whether to time an operation. Simple reads and writes are not timed: they take microseconds, and would be
@@ -183,43 +185,73 @@ internal sealed class RequestDispatcher(
     /// </summary>
     private static bool IsExpensive(OsdOp op)
     {
-        bool isCostly = op.Object is null || op.Steps.Count > MaxSimpleSteps;
-        for (int i = 0; i < op.Steps.Count && !isCostly; i++)
+        if (op.Object is null || op.Steps.Count > MaxSimpleSteps)
         {
-            isCostly =
-                op.Steps[i]
-                    is OmapGetRangeOp
-                        or OmapGetKeysOp
-                        or GetXattrsOp
-                        or ListExtentsOp
-                        or ListChangedExtentsOp
-                        or OmapRemoveRangeOp
-                        or ChecksumOp
-                        or WriteSameOp
-                        or NotifyOp;
+            return true;
         }
 
-        return isCostly;
+        for (int i = 0; i < op.Steps.Count; i++)
+        {
+            if (IsExpensive(op.Steps[i]))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
-    private static int GetRepeatedBytes(OsdOp op) =>
-        op.Steps is [WriteOp]
-            ? 0
-            : (int)
-                Math.Min(
-                    op.Steps.OfType<WriteSameOp>().Sum(static s => s.ReplyBytes),
-                    Objects.ObjectLimits.MaxWriteSameBytes
-                );
+    private static bool IsExpensive(ObjectOp step) =>
+        step switch
+        {
+            OmapGetRangeOp or OmapGetKeysOp or OmapRemoveRangeOp => true,
+            GetXattrsOp or ListExtentsOp or ListChangedExtentsOp => true,
+            ChecksumOp or WriteSameOp or NotifyOp => true,
+            _ => false,
+        };
 
+    /// <summary>Returns how many bytes an operation writes by repeating a pattern from its payload.</summary>
+    private static int GetRepeatedBytes(OsdOp op)
+    {
+        // A plain write is the common case, and skips the allocations of the query below.
+        if (op.Steps is [WriteOp])
+        {
+            return 0;
+        }
+
+        // The reply size of a write-same step is the length that it writes.
+        long bytes = op.Steps.OfType<WriteSameOp>().Sum(static step => step.ReplyBytes);
+        return (int)Math.Min(bytes, Objects.ObjectLimits.MaxWriteSameBytes);
+    }
+
+    /// <summary>Whether a request needs a later epoch than the shard's map. False if the shard has no map.</summary>
+    private bool NeedsNewerMap(ClientRequest request) =>
+        pgs.Map is not null && request.Op.RequiredEpoch > pgs.Map.Epoch;
+
+    /// <summary>Removes the matching requests from those that wait for a map or for their PG to be created.</summary>
+    private IEnumerable<ClientRequest> RemoveWaitingRequests(Predicate<ClientRequest> match)
+    {
+        IReadOnlyList<IPendingItem> removed = pgs.RemoveWaiting(item =>
+            item is ClientRequest request && match(request)
+        );
+        return removed.Cast<ClientRequest>();
+    }
+
+    /// <summary>Rejects a request with the epoch of the shard's map. The client resends it.</summary>
+    private void ReturnToClient(ClientRequest request)
+    {
+        var rejection = new OpRejectedFrame(request.Op.Id, request.Op.MapEpoch, pgs.Map!.Epoch);
+        request.Connection.Reject(rejection, request.Payload);
+    }
+
+    /// <summary>Passes a request to its PG, unless its client has to back off.</summary>
     private void DispatchToPg(ClientRequest request, PgHost host, ClientPermissions caps)
     {
         OsdOp op = request.Op;
-        if (host.MaybeIssueBackoff(request, services.RequestBudget) is { } backoff)
+        BackoffNotice? backoff = host.MaybeIssueBackoff(request, services.RequestBudget);
+        if (backoff is not null)
         {
-            request.Connection.Reject(
-                new OpRejectedFrame(op.Id, op.MapEpoch, host.Group.Map.Epoch, backoff.Number, backoff.IsPerObject),
-                request.Payload
-            );
+            RejectWithBackoff(request, host, backoff.Value);
             return;
         }
 
@@ -228,32 +260,69 @@ internal sealed class RequestDispatcher(
             space.RefreshFullness();
         }
 
-        long token = inFlightRequests.Add(request);
-        disk.UseZeroCopyReads = !op.IsWrite && request.Connection.SupportsSendFile && _recentReadTracker.TryAdd(op.Id);
-        ulong before = host.LastToken;
+        long requestToken = inFlightRequests.Add(request);
+        disk.UseZeroCopyReads = TryClaimZeroCopyRead(request);
+        ulong commitTokenBefore = host.LastToken;
         request.StartedUs = services.Clock.MonotonicUs;
         shard.Tracer.OnStarted(request);
-        shard.HandleInput(
-            host,
-            new ClientOp(op.WithDelay((request.StartedUs / 1000) - request.ArrivedMs), token, caps)
+
+        long queuedMs = (request.StartedUs / TimeSpan.MicrosecondsPerMillisecond) - request.ArrivedMs;
+        shard.HandleInput(host, new ClientOp(op.WithDelay(queuedMs), requestToken, caps));
+
+        // The PG's commit token increases by one with each transaction that it submits.
+        ulong submittedTransactions = host.LastToken - commitTokenBefore;
+        OnDispatched(request, host, submittedTransactions);
+        disk.UseZeroCopyReads = false;
+    }
+
+    private static void RejectWithBackoff(ClientRequest request, PgHost host, BackoffNotice backoff)
+    {
+        OsdOp op = request.Op;
+        var rejection = new OpRejectedFrame(
+            op.Id,
+            op.MapEpoch,
+            host.Group.Map.Epoch,
+            backoff.Number,
+            backoff.IsPerObject
         );
-        if (op.IsWrite && host.LastToken != before)
+        request.Connection.Reject(rejection, request.Payload);
+    }
+
+    /// <summary>
+    /// Decides whether the reply to a request may be sent directly from the page cache. If so, the read is recorded, so
+    /// that a repeat of it is not sent that way.
+    /// </summary>
+    private bool TryClaimZeroCopyRead(ClientRequest request)
+    {
+        if (request.Op.IsWrite || !request.Connection.SupportsSendFile)
+        {
+            return false;
+        }
+
+        return _recentReadTracker.TryAdd(request.Op.Id);
+    }
+
+    /// <summary>Updates the space accounting, tracing and scheduling after a PG has received a request.</summary>
+    private void OnDispatched(ClientRequest request, PgHost host, ulong submittedTransactions)
+    {
+        OsdOp op = request.Op;
+        if (op.IsWrite && submittedTransactions > 0)
         {
             // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it
             // full.
-            space.AccountForWrite(space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op));
+            int storedBytes = space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op);
+            space.AccountForWrite(storedBytes);
             shard.Tracer.OnSubmitted(request, host.LastToken);
         }
 
-        if (host.LastToken == before + 1)
+        if (submittedTransactions == 1)
         {
             commitDelay.OnWrite(host.Group.Interval.ActingCount, request.Payload.Length);
         }
         else if (op.IsWrite)
         {
+            // The write may be waiting for its object to be recovered.
             disk.PrioritizeRecovery(op.Pg, op.Object);
         }
-
-        disk.UseZeroCopyReads = false;
     }
 }

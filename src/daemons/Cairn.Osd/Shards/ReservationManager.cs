@@ -32,7 +32,8 @@ internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
     {
         lock (_lock)
         {
-            NotifyChanges(kind, GetReserver(kind).Request(pg, priority));
+            IReadOnlyList<ReservationChange> changes = GetReserver(kind).Request(pg, priority);
+            NotifyChanges(kind, changes);
         }
     }
 
@@ -40,7 +41,8 @@ internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
     {
         lock (_lock)
         {
-            NotifyChanges(kind, GetReserver(kind).Release(pg));
+            IReadOnlyList<ReservationChange> changes = GetReserver(kind).Release(pg);
+            NotifyChanges(kind, changes);
         }
     }
 
@@ -49,8 +51,11 @@ internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
     {
         lock (_lock)
         {
-            NotifyChanges(ReservationKind.Local, _local.Resize(maxBackfills));
-            NotifyChanges(ReservationKind.Remote, _remote.Resize(maxBackfills));
+            IReadOnlyList<ReservationChange> localChanges = _local.Resize(maxBackfills);
+            NotifyChanges(ReservationKind.Local, localChanges);
+
+            IReadOnlyList<ReservationChange> remoteChanges = _remote.Resize(maxBackfills);
+            NotifyChanges(ReservationKind.Remote, remoteChanges);
         }
     }
 
@@ -64,6 +69,7 @@ internal sealed class ReservationManager(ShardSet shards, int maxBackfills)
             _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "unknown reservation kind"),
         };
 
+    /// <summary>Posts each grant or revocation to the shard of its PG. The caller holds the lock.</summary>
     private void NotifyChanges(ReservationKind kind, IReadOnlyList<ReservationChange> changes)
     {
         foreach (ReservationChange change in changes)

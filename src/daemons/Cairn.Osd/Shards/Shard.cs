@@ -54,8 +54,14 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private readonly RequestDispatcher _requests;
     private readonly MessageDispatcher _messages;
     private readonly EffectRunner _runner;
+
+    /// <summary>The time for which the wakeup timer is set, or <see cref="long.MaxValue"/>.</summary>
     private long _wakeAtMs = long.MaxValue;
+
+    /// <summary>Whether the registry has asked for its waiting items to be retried at the next tick.</summary>
     private bool _recheckPending;
+
+    /// <summary>1 while the shard is running or is queued to run, and otherwise 0.</summary>
     private int _scheduled;
     private bool _stopped;
 
@@ -74,6 +80,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan
         );
+
         var requestTable = new InFlightRequestTable(_buffers, () => services.Clock.MonotonicMs);
         _environment = services.CreatePgEnvironment() with
         {
@@ -87,23 +94,24 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             services.Maps.Find,
             static group => new PgHost(group)
         );
+
         OpCounters = new OpCounters(services.Clock.MonotonicMs);
         Tracer = new ShardTracer(services);
         var space = new ShardSpaceTracker(services, _pgs);
         _disk = new DiskScheduler(services, this, requestTable, onFatalError);
         _prefetching = new PrefetchQueue(services.Store, this);
         _requests = new RequestDispatcher(services, this, _pgs, requestTable, space, _disk, _commitDelay, _prefetching);
-        _messages = new MessageDispatcher(services, this, _pgs, _buffers, space, _disk);
+        _messages = new MessageDispatcher(this, _pgs, _buffers, space, _disk);
         _runner = new EffectRunner(services, this, _pgs, requestTable, _buffers, _disk, _commitDelay, OpCounters);
     }
 
-    public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static h => h.Group);
+    public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static host => host.Group);
 
     /// <summary>
     /// Finds a PG by the ID that users know. Of several shards of an erasure-coded PG, the primary is preferred.
     /// </summary>
     public PlacementGroup? FindPg(PgId pg) =>
-        _pgs.Find(pg)?.Group ?? PlacementGroups.FirstOrDefault(g => g.Id.WithoutShard == pg);
+        _pgs.Find(pg)?.Group ?? PlacementGroups.FirstOrDefault(group => group.Id.WithoutShard == pg);
 
     /// <summary>The shard's statistics, updated every second. Other threads may read them.</summary>
     public ShardStats Stats { get; private set; } = new();
@@ -123,16 +131,21 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// <summary>The client requests in flight, each with its current state.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> OpsInFlight => _requests.InFlight;
 
+    /// <summary>Queues a work item, and makes sure that the shard runs. Any thread may call this.</summary>
     public void Post(ShardWorkItem work)
     {
         _queue.Enqueue(work);
+        if (!TryMarkScheduled())
+        {
+            return;
+        }
+
         // An event loop that posts work runs it inline at the end of its iteration, because waking another thread costs
         // more than most operations. The loop that answers heartbeats is an exception, since it must never block on a
         // disk.
-        if (
-            Interlocked.Exchange(ref _scheduled, 1) == 0
-            && (EventLoop.AcceptLoop.IsCurrent || !LoopIteration.TryDefer(this))
-        )
+        bool mayRunInline = !EventLoop.AcceptLoop.IsCurrent;
+        bool willRunInline = mayRunInline && LoopIteration.TryDefer(this);
+        if (!willRunInline)
         {
             _loop.Queue(this);
         }
@@ -151,6 +164,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// <summary>Passes an input to a PG and executes the resulting effects.</summary>
     public void HandleInput(PgHost host, PgInput input)
     {
+        // The PG must catch up with the shard's map before it receives any other input.
         while (host.IsBehind && _pgs.TryAdvancePg(host, _services.Clock.Now, _effects))
         {
             _runner.Execute(host, _effects);
@@ -163,15 +177,18 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// <summary>Schedules a tick, at or shortly after the given time, for the PGs whose timers have expired.</summary>
     public void ScheduleWakeup(long atMs)
     {
-        if (atMs < _wakeAtMs)
+        if (atMs >= _wakeAtMs)
         {
-            _wakeAtMs = atMs;
-            _wake.Change(
-                TimeSpan.FromMilliseconds(Math.Max(0, atMs - _services.Clock.MonotonicMs)),
-                Timeout.InfiniteTimeSpan
-            );
+            return;
         }
+
+        _wakeAtMs = atMs;
+        long delayMs = Math.Max(0, atMs - _services.Clock.MonotonicMs);
+        _wake.Change(TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
     }
+
+    /// <summary>Schedules a tick for the first millisecond after a time that is given in microseconds.</summary>
+    public void ScheduleWakeupAfter(long timeUs) => ScheduleWakeup((timeUs / TimeSpan.MicrosecondsPerMillisecond) + 1);
 
     void ILoopWorkItem.RunOnLoop()
     {
@@ -189,38 +206,18 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
     void IThreadPoolWorkItem.Execute() => Run();
 
+    /// <summary>Marks the shard as scheduled.</summary>
+    /// <returns>True if it was not scheduled before. The caller must then arrange for it to run.</returns>
+    private bool TryMarkScheduled() => Interlocked.Exchange(ref _scheduled, 1) == 0;
+
+    /// <summary>Runs one round of work, and queues the shard on its home loop if more work remains.</summary>
     private void Run()
     {
         // Everything that this run sends to one peer is batched, and sent at the end of the run.
         LoopIteration.Begin();
         try
         {
-            Progress++;
-            _requests.FairQueue.BeginRound();
-            for (int done = 0; done < WorkPerRun && _queue.TryDequeue(out ShardWorkItem? work); done++, Progress++)
-            {
-                if (!_stopped || work is CallbackWorkItem)
-                {
-                    HandleWork(work);
-                    AdvancePgs();
-                }
-            }
-
-            if (!_stopped && _requests.FairQueue.HasWaiting)
-            {
-                RunFairQueue();
-            }
-
-            while (!_stopped && _disk.TryDequeue(out ClientRequest? request))
-            {
-                _requests.StartRequest(request);
-                AdvancePgs();
-            }
-
-            if (!_commitDelay.ShouldDelay() || _stopped)
-            {
-                _services.Store.Kick();
-            }
+            RunRound();
         }
         catch (Exception e)
         {
@@ -236,9 +233,56 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         // This is a full memory barrier: either a concurrent poster sees that no thread is running, or the check below
         // sees its work.
         Interlocked.Exchange(ref _scheduled, 0);
-        if (!_queue.IsEmpty && Interlocked.Exchange(ref _scheduled, 1) == 0)
+        if (!_queue.IsEmpty && TryMarkScheduled())
         {
             _loop.Queue(this);
+        }
+    }
+
+    /// <summary>
+    /// Handles the posted work, starts the queued requests whose turn has come, and starts the commit.
+    /// </summary>
+    private void RunRound()
+    {
+        Progress++;
+        _requests.FairQueue.BeginRound();
+        RunPostedWork();
+
+        if (!_stopped && _requests.FairQueue.HasWaiting)
+        {
+            RunFairQueue();
+        }
+
+        while (!_stopped && _disk.TryDequeue(out ClientRequest? request))
+        {
+            _requests.StartRequest(request);
+            AdvancePgs();
+        }
+
+        bool shouldDelayCommit = _commitDelay.ShouldDelay();
+        if (!shouldDelayCommit || _stopped)
+        {
+            _services.Store.Kick();
+        }
+    }
+
+    /// <summary>Handles up to <see cref="WorkPerRun"/> items. A stopped shard discards all but callbacks.</summary>
+    private void RunPostedWork()
+    {
+        for (int done = 0; done < WorkPerRun; done++)
+        {
+            if (!_queue.TryDequeue(out ShardWorkItem? work))
+            {
+                return;
+            }
+
+            if (!_stopped || work is CallbackWorkItem)
+            {
+                HandleWork(work);
+                AdvancePgs();
+            }
+
+            Progress++;
         }
     }
 
@@ -266,7 +310,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
         else
         {
-            ScheduleWakeup((fairQueue.NextAtUs / 1000) + 1);
+            ScheduleWakeupAfter(fairQueue.NextAtUs);
         }
     }
 
@@ -274,50 +318,33 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     {
         switch (work)
         {
-            case ClientRequestWorkItem or PeerMessageWorkItem:
-                if (
-                    !_prefetching.TryHold(
-                        (work as ClientRequestWorkItem)?.Request.Op.Pg ?? ((PeerMessageWorkItem)work).Message.Pg,
-                        work
-                    )
-                )
-                {
-                    Receive(work);
-                }
-
+            case ClientRequestWorkItem client:
+                ReceiveOrHold(client.Request.Op.Pg, work);
                 break;
-            case PrefetchCompletedWorkItem { Pg: var loaded }:
-                for (; _prefetching.Release(loaded) is { } held; AdvancePgs())
-                {
-                    Receive(held);
-                }
-
+            case PeerMessageWorkItem peer:
+                ReceiveOrHold(peer.Message.Pg, work);
+                break;
+            case PrefetchCompletedWorkItem prefetched:
+                ReceiveHeldItems(prefetched.Pg);
                 break;
             case CommitCompletedWorkItem committed:
-                _disk.OnIoCompleted();
-                Tracer.OnDurable(committed.Pg, committed.Token);
-                if (_pgs.Find(committed.Pg) is { } persisted)
-                {
-                    HandleInput(persisted, new Persisted(committed.Token));
-                }
-
+                HandleCommit(committed);
                 break;
             case ReadCompletedWorkItem read:
                 _disk.OnIoCompleted();
                 _messages.DeliverReadResult(read);
                 break;
-            case PgInputWorkItem { Pg: var pg, Input: var input }:
-                if (_pgs.Find(pg) is { } host)
-                {
-                    HandleInput(host, input);
-                }
-
+            case PgInputWorkItem input:
+                HandleInputIfPresent(input.Pg, input.Input);
                 break;
-            case TickWorkItem { All: var all }:
-                Tick(all);
+            case TickWorkItem { All: true }:
+                TickAllPgs();
                 break;
-            case CallbackWorkItem { Run: var run }:
-                run(this);
+            case TickWorkItem:
+                TickExpiredPgs();
+                break;
+            case CallbackWorkItem callback:
+                callback.Run(this);
                 break;
             default:
                 HandlePgLifecycleWork(work);
@@ -325,17 +352,71 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
+    /// <summary>Receives a request or message now, unless it must wait for metadata to be read.</summary>
+    private void ReceiveOrHold(PgId pg, ShardWorkItem work)
+    {
+        if (!_prefetching.TryHold(pg, work))
+        {
+            Receive(work);
+        }
+    }
+
+    /// <summary>Receives the requests and messages of a PG that no longer have to wait for metadata.</summary>
+    private void ReceiveHeldItems(PgId pg)
+    {
+        while (true)
+        {
+            ShardWorkItem? held = _prefetching.Release(pg);
+            if (held is null)
+            {
+                return;
+            }
+
+            Receive(held);
+            AdvancePgs();
+        }
+    }
+
     private void Receive(ShardWorkItem work)
     {
-        if (work is not ClientRequestWorkItem { Request: var request })
+        if (work is ClientRequestWorkItem client)
+        {
+            AdmitRequest(client.Request);
+        }
+        else
         {
             _messages.Receive((PeerMessageWorkItem)work);
         }
-        else if (
-            _requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs) && _disk.TryAdmit(request)
-        )
+    }
+
+    /// <summary>Starts a request, unless the fair queue or the disk scheduler queues it for later.</summary>
+    private void AdmitRequest(ClientRequest request)
+    {
+        if (!_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs))
+        {
+            return;
+        }
+
+        if (_disk.TryAdmit(request))
         {
             _requests.StartRequest(request);
+        }
+    }
+
+    private void HandleCommit(CommitCompletedWorkItem committed)
+    {
+        _disk.OnIoCompleted();
+        Tracer.OnDurable(committed.Pg, committed.Token);
+        HandleInputIfPresent(committed.Pg, new Persisted(committed.Token));
+    }
+
+    /// <summary>Passes an input to a PG. The input is dropped if the shard does not have the PG.</summary>
+    private void HandleInputIfPresent(PgId pg, PgInput input)
+    {
+        PgHost? host = _pgs.Find(pg);
+        if (host is not null)
+        {
+            HandleInput(host, input);
         }
     }
 
@@ -343,24 +424,24 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     {
         switch (work)
         {
-            case InitialMapWorkItem { Newest: var newest }:
-                _pgs.Start(newest);
+            case InitialMapWorkItem initialMap:
+                _pgs.Start(initialMap.Newest);
                 break;
-            case NewMapWorkItem { Newest: var newest }:
-                _pgs.AdvanceMap(newest);
+            case NewMapWorkItem newMap:
+                _pgs.AdvanceMap(newMap.Newest);
                 break;
             case MapFetchCompletedWorkItem:
                 _requests.RejectRequestsWithFutureEpoch();
                 _pgs.RetryWaiting();
                 break;
-            case LoadPgWorkItem { Pg: var stored, Map: var at }:
-                _pgs.Load(stored, at);
+            case LoadPgWorkItem stored:
+                _pgs.Load(stored.Pg, stored.Map);
                 break;
-            case SplitChildWorkItem { Group: var child }:
-                _pgs.AdoptSplitChild(child);
+            case SplitChildWorkItem child:
+                _pgs.AdoptSplitChild(child.Group);
                 break;
-            case MapHistoryWorkItem { Pg: var pg, Maps: var maps }:
-                _pgs.OnMapHistoryFetched(pg, maps, _services.Clock.MonotonicMs);
+            case MapHistoryWorkItem history:
+                _pgs.OnMapHistoryFetched(history.Pg, history.Maps, _services.Clock.MonotonicMs);
                 break;
             default:
                 throw new InvariantException($"unhandled work item {work.GetType().Name}");
@@ -370,9 +451,11 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// <summary>Advances all PGs to the newest map. Usually they already have it.</summary>
     private void AdvancePgs()
     {
-        for (Progress++; !_pgs.IsIdle; Progress++)
+        Progress++;
+        while (!_pgs.IsIdle)
         {
-            if (_pgs.ProcessNextPg(_services.Clock.Now, _effects) is { } host)
+            PgHost? host = _pgs.ProcessNextPg(_services.Clock.Now, _effects);
+            if (host is not null)
             {
                 _runner.Execute(host, _effects);
             }
@@ -380,6 +463,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             {
                 ExecuteEffect(effect);
             }
+
+            Progress++;
         }
     }
 
@@ -402,8 +487,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             case ReplyForAbsentPg answer:
                 _runner.Send(answer.To, answer.Message);
                 break;
-            case TransferSplitChild { Child: var child }:
-                _services.Shards.GetShard(child.Id).Post(new SplitChildWorkItem(child));
+            case TransferSplitChild transfer:
+                Shard childShard = _services.Shards.GetShard(transfer.Child.Id);
+                childShard.Post(new SplitChildWorkItem(transfer.Child));
                 break;
             case ScheduleRecheck:
                 _recheckPending = true;
@@ -414,52 +500,74 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
-    /// <param name="all">If false, only the PGs that asked to be woken at this time are ticked.</param>
-    private void Tick(bool all)
+    /// <summary>Ticks every PG, does the shard's periodic work, and publishes its statistics.</summary>
+    private void TickAllPgs()
     {
-        long now = _services.Clock.MonotonicMs;
+        long nowMs = _services.Clock.MonotonicMs;
+        BeginTick();
+        _messages.RefreshFullness();
+        _pgs.OnTick(nowMs);
+
+        // The loop uses a copy, because a tick may add or remove PGs.
+        foreach (PgHost host in _pgs.All.ToList())
+        {
+            TickPg(host);
+            _requests.ShedBlockedRequests(host);
+        }
+
+        SchedulePgWakeups();
+
+        OpCounters.Clients.Tick(nowMs);
+        _requests.DropDisconnectedClientRequests();
+        Stats = _requests.CollectStats(nowMs) with
+        {
+            Pgs = _pgs.All.Count,
+            Orphans = _pgs.All.Count(static host => host.Group.IsOrphan),
+            ReadErrors = _messages.ReadErrors,
+        };
+    }
+
+    /// <summary>Ticks only the PGs that asked to be woken by this time.</summary>
+    private void TickExpiredPgs()
+    {
+        long nowMs = _services.Clock.MonotonicMs;
+        BeginTick();
+
+        // The loop uses a copy, because a tick may add or remove PGs.
+        foreach (PgHost host in _pgs.All.ToList())
+        {
+            if (host.WakeAtMs <= nowMs)
+            {
+                TickPg(host);
+            }
+        }
+
+        SchedulePgWakeups();
+    }
+
+    /// <summary>Marks the wakeup timer as unset, and performs the recheck that the registry has asked for.</summary>
+    private void BeginTick()
+    {
         _wakeAtMs = long.MaxValue;
         if (_recheckPending)
         {
             _recheckPending = false;
             _pgs.RetryWaiting();
         }
+    }
 
-        if (all)
-        {
-            _messages.RefreshFullness();
-            _pgs.OnTick(now);
-        }
+    private void TickPg(PgHost host)
+    {
+        host.WakeAtMs = long.MaxValue;
+        HandleInput(host, TickInput);
+    }
 
-        foreach (PgHost host in _pgs.All.ToList())
-        {
-            if (all || host.WakeAtMs <= now)
-            {
-                host.WakeAtMs = long.MaxValue;
-                HandleInput(host, TickInput);
-            }
-
-            if (all)
-            {
-                _requests.ShedBlockedRequests(host);
-            }
-        }
-
+    /// <summary>Sets the wakeup timer for the earliest time that any PG has asked for.</summary>
+    private void SchedulePgWakeups()
+    {
         foreach (PgHost host in _pgs.All)
         {
             ScheduleWakeup(host.WakeAtMs);
-        }
-
-        if (all)
-        {
-            OpCounters.Clients.Tick(now);
-            _requests.DropDisconnectedClientRequests();
-            Stats = _requests.CollectStats(now) with
-            {
-                Pgs = _pgs.All.Count,
-                Orphans = _pgs.All.Count(static h => h.Group.IsOrphan),
-                ReadErrors = _messages.ReadErrors,
-            };
         }
     }
 }

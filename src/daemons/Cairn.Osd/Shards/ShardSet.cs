@@ -28,15 +28,15 @@ internal sealed class ShardSet
     public void Start(int count, bool useIoUring, Func<EventLoop, int, Shard> create)
     {
         DiskIo = useIoUring ? "io_uring" : "threads (osd_io_uring is false)";
-        _loops =
-        [
-            .. Enumerable
-                .Range(0, count)
-                .Select(i => new EventLoop(
-                    string.Create(CultureInfo.InvariantCulture, $"shard-{i}"),
-                    useIoUring ? TryCreateIoUring() : null
-                )),
-        ];
+        var loops = new EventLoop[count];
+        for (int i = 0; i < count; i++)
+        {
+            string name = string.Create(CultureInfo.InvariantCulture, $"shard-{i}");
+            IoUringEventSource? ring = useIoUring ? TryCreateIoUring() : null;
+            loops[i] = new EventLoop(name, ring);
+        }
+
+        _loops = loops;
         Progress = new PgShardTracker(count);
         _shards = [.. _loops.Select(create)];
     }
@@ -45,7 +45,11 @@ internal sealed class ShardSet
     /// Returns the loop for a new connection. Connections are spread over all loops, since each carries operations for
     /// all shards.
     /// </summary>
-    public EventLoop GetNextLoop() => _loops[Interlocked.Increment(ref _connections) % (uint)_loops.Length];
+    public EventLoop GetNextLoop()
+    {
+        uint connectionNumber = Interlocked.Increment(ref _connections);
+        return _loops[connectionNumber % (uint)_loops.Length];
+    }
 
     public Shard GetShard(PgId pg) => _shards[Progress.GetShard(pg)];
 
@@ -63,6 +67,7 @@ internal sealed class ShardSet
     /// <summary>Drains the shards and then stops them. The store can be closed afterwards.</summary>
     public Task StopAsync() => RunOnAllShardsAsync(static shard => shard.Stop());
 
+    /// <summary>Creates an io_uring. If that fails, it returns null and records why in <see cref="DiskIo"/>.</summary>
     private IoUringEventSource? TryCreateIoUring()
     {
         try
@@ -76,19 +81,28 @@ internal sealed class ShardSet
         }
     }
 
-    private Task RunOnAllShardsAsync(Action<Shard> visit) =>
-        Task.WhenAll(
-            _shards.Select(shard =>
-            {
-                var visited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-                shard.Post(
-                    new CallbackWorkItem(s =>
-                    {
-                        visit(s);
-                        visited.SetResult();
-                    })
-                );
-                return visited.Task;
-            })
-        );
+    private Task RunOnAllShardsAsync(Action<Shard> visit)
+    {
+        List<Task> visits = [];
+        foreach (Shard shard in _shards)
+        {
+            visits.Add(RunOnShardAsync(shard, visit));
+        }
+
+        return Task.WhenAll(visits);
+    }
+
+    /// <summary>Runs an action on a shard's thread, after all work that was posted earlier.</summary>
+    private static Task RunOnShardAsync(Shard shard, Action<Shard> visit)
+    {
+        var visited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var work = new CallbackWorkItem(current =>
+        {
+            visit(current);
+            visited.SetResult();
+        });
+
+        shard.Post(work);
+        return visited.Task;
+    }
 }

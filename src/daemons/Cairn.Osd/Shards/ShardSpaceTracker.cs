@@ -10,8 +10,8 @@ namespace Cairn.Osd.Shards;
 /// <summary>Notifies a shard's PGs of the store's fullness, and drops messages whose data does not fit.</summary>
 internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHost> pgs)
 {
-    // In the second between two checks, other OSDs may send more than the store's headroom, so also check after this
-    // many bytes.
+    // In the second between two checks, other OSDs may send more than the store's headroom, so the fullness is also
+    // checked after this many bytes.
     private const long CheckBytes = 8 << 20;
     private const int PerWriteOverheadBytes = 4096;
 
@@ -35,6 +35,19 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     }
 
     /// <summary>
+    /// Queries the store's fullness. If it has changed, all PGs of the OSD are ticked, so that they notify their
+    /// primaries immediately.
+    /// </summary>
+    public void RefreshAndAnnounceFullness()
+    {
+        bool hasChanged = RefreshFullness();
+        if (hasChanged)
+        {
+            services.Shards.PostToAllShards(TickWorkItem.AllPgs);
+        }
+    }
+
+    /// <summary>
     /// Accounts for data that is about to be stored. If this fills the store, all PGs notify their primaries
     /// immediately.
     /// </summary>
@@ -42,27 +55,30 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     {
         services.Space.AddPendingBytes(bytes);
         _bytesSinceCheck += bytes + PerWriteOverheadBytes;
-        if (_bytesSinceCheck >= CheckBytes && RefreshFullness())
+        if (_bytesSinceCheck >= CheckBytes)
         {
-            services.Shards.PostToAllShards(TickWorkItem.AllPgs);
+            RefreshAndAnnounceFullness();
         }
     }
 
     /// <summary>
     /// Whether a message carries more data than fits, because its primary does not know yet that this store is full.
-    /// Dropping it is safe, since the primary resends unacknowledged messages.
+    /// Dropping it is safe, since the primary resends unacknowledged messages. The data of a message that is not
+    /// dropped is accounted for.
     /// </summary>
     public bool ShouldDropForLackOfSpace(PeerMessageWorkItem work)
     {
-        if (work.Message is not (Push or RepOp { Entry.Kind: LogEntryKind.Modify }))
+        bool mayStoreData = work.Message is Push or RepOp { Entry.Kind: LogEntryKind.Modify };
+        if (!mayStoreData)
         {
             return false;
         }
 
-        if (
-            !services.Space.HasSpaceFor(work.Data.Length + PerWriteOverheadBytes, isLogged: work.Message is RepOp)
-            && AddsData(work.Message)
-        )
+        bool fits = services.Space.HasSpaceFor(
+            work.Data.Length + PerWriteOverheadBytes,
+            isLogged: work.Message is RepOp
+        );
+        if (!fits && AddsData(work.Message))
         {
             return true; // The message will be resent repeatedly, and must not be charged each time.
         }
@@ -72,9 +88,16 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     }
 
     /// <summary>
-    /// Snapshot trimming, truncation and the removal of an object that has clones are logged as modifications, but free
-    /// space. The store accepts them when it is full.
+    /// Whether a push or a replicated write needs more space. Snapshot trimming, truncation and the removal of an
+    /// object that has clones are logged as modifications, but free space. The store accepts them when it is full.
     /// </summary>
-    internal static bool AddsData(PgMessage message) =>
-        message is not RepOp write || write.Transaction.Ops.Any(static op => op is WriteData or SetOmap or SetXattr);
+    internal static bool AddsData(PgMessage message)
+    {
+        if (message is not RepOp write)
+        {
+            return true;
+        }
+
+        return write.Transaction.Ops.Any(static op => op is WriteData or SetOmap or SetXattr);
+    }
 }

@@ -85,9 +85,9 @@ internal sealed record MapHistoryWorkItem(PgId Pg, IReadOnlyList<OsdMap> Maps) :
 /// <param name="All">If false, only the PGs that asked to be woken at this time are ticked.</param>
 internal sealed record TickWorkItem(bool All) : ShardWorkItem
 {
-    public static TickWorkItem AllPgs { get; } = new(true);
+    public static TickWorkItem AllPgs { get; } = new(All: true);
 
-    public static TickWorkItem ExpiredTimers { get; } = new(false);
+    public static TickWorkItem ExpiredTimers { get; } = new(All: false);
 }
 
 /// <summary>Runs a function on the shard's thread, while no PG is being modified.</summary>

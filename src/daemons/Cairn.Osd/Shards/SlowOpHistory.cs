@@ -14,6 +14,10 @@ internal sealed class SlowOpHistory
 
     private readonly Lock _lock = new();
     private readonly Queue<Op> _newest = new();
+
+    /// <summary>
+    /// The slowest of the operations that have left <see cref="_newest"/>. The fastest is evicted first.
+    /// </summary>
     private readonly PriorityQueue<Op, ulong> _slowest = new();
 
     /// <summary><c>osd_op_history_slow_op_threshold</c>.</summary>
@@ -30,6 +34,7 @@ internal sealed class SlowOpHistory
         Op op = request.Describe(status.ToString(), nowUs / 1000);
         op.ArrivedUnixMs = clock.Now.UnixMs - (long)op.AgeMs;
         op.QueuedMs = (ulong)Math.Max(0, request.StartedUs - request.ArrivedUs) / 1000;
+
         lock (_lock)
         {
             _newest.Enqueue(op);
@@ -51,13 +56,8 @@ internal sealed class SlowOpHistory
     {
         lock (_lock)
         {
-            return
-            [
-                .. _slowest
-                    .UnorderedItems.Select(static i => i.Element)
-                    .Concat(_newest)
-                    .Select(static op => op.Clone()),
-            ];
+            IEnumerable<Op> slowest = _slowest.UnorderedItems.Select(static item => item.Element);
+            return [.. slowest.Concat(_newest).Select(static op => op.Clone())];
         }
     }
 }

@@ -19,8 +19,8 @@ internal sealed class ShardTracer(ShardServices services)
 
     private static readonly ActivitySource Source = new(SourceName);
 
-    private readonly Dictionary<(ulong Client, ulong Sequence), Activity> _operations = [];
-    private readonly List<(PgId Pg, ulong Token, Activity Span)> _commits = [];
+    private readonly Dictionary<OperationKey, Activity> _operations = [];
+    private readonly List<PendingCommit> _commits = [];
 
     /// <summary>Begins the span of a write that has just arrived at a replica.</summary>
     public static Activity? StartReplicaSpan(TraceParent? parent) =>
@@ -32,12 +32,20 @@ internal sealed class ShardTracer(ShardServices services)
     public void OnStarted(ClientRequest request)
     {
         OsdOp op = request.Op;
-        if (
-            !Source.HasListeners()
-            || (op.Trace is null && Random.Shared.NextDouble() >= services.TraceRatio)
-            || Source.StartSpan(op.IsWrite ? "primary write" : "primary read", ActivityKind.Server, op.Trace)
-                is not { } span
-        )
+        if (!Source.HasListeners())
+        {
+            return;
+        }
+
+        // An operation that its client traces is always traced. The OSD traces a random sample of the others.
+        if (op.Trace is null && Random.Shared.NextDouble() >= services.TraceRatio)
+        {
+            return;
+        }
+
+        string name = op.IsWrite ? "primary write" : "primary read";
+        Activity? span = Source.StartSpan(name, ActivityKind.Server, op.Trace);
+        if (span is null)
         {
             return;
         }
@@ -48,37 +56,55 @@ internal sealed class ShardTracer(ShardServices services)
         span.SetTag("cairn.pg", op.Pg.ToString());
         span.SetTag("cairn.object", op.Object?.ToString());
         span.SetTag("cairn.bytes_received", request.Payload.Length);
+
         request.Span = span;
-        _operations[(op.Id.Client, op.Id.Sequence)] = span;
+        _operations[OperationKey.From(op.Id)] = span;
     }
 
     /// <summary>Ends the span of a request that was answered or rejected.</summary>
     /// <param name="status">The status of the reply, or null if the request was rejected.</param>
     public void OnFinished(ClientRequest request, OpStatus? status)
     {
-        if (request.Span is { } span)
+        Activity? span = request.Span;
+        if (span is null)
         {
-            _operations.Remove((request.Op.Id.Client, request.Op.Id.Sequence));
-            span.EndSpan(status == OpStatus.Ok ? null : status?.ToString() ?? "rejected; the client will resend");
+            return;
         }
+
+        _operations.Remove(OperationKey.From(request.Op.Id));
+        string? error = status switch
+        {
+            null => "rejected; the client will resend",
+            OpStatus.Ok => null,
+            _ => status.Value.ToString(),
+        };
+        span.EndSpan(error);
     }
 
     /// <summary>
     /// Returns the trace context to send with a message, or null unless the message is a traced write.
     /// </summary>
-    public TraceParent? GetTraceParent(PgMessage message) =>
-        _operations.Count > 0 && message is RepOp { Entry.Request: RequestId id }
-            ? _operations.GetValueOrDefault((id.Client, id.Sequence))?.ToTraceParent()
-            : null;
+    public TraceParent? GetTraceParent(PgMessage message)
+    {
+        if (_operations.Count == 0 || message is not RepOp write)
+        {
+            return null;
+        }
+
+        Activity? span = _operations.GetValueOrDefault(OperationKey.From(write.Entry.Request));
+        return span?.ToTraceParent();
+    }
 
     /// <summary>
     /// Begins the commit span after the primary has submitted a request's transaction to its own store.
     /// </summary>
     public void OnSubmitted(ClientRequest request, ulong token)
     {
-        if (request.Span?.ToTraceParent() is { } parent)
+        TraceParent? parent = request.Span?.ToTraceParent();
+        if (parent is not null)
         {
-            EndSpanOnCommit(Source.StartSpan("primary commit", ActivityKind.Internal, parent), request.Op.Pg, token);
+            Activity? span = Source.StartSpan("primary commit", ActivityKind.Internal, parent);
+            EndSpanOnCommit(span, request.Op.Pg, token);
         }
     }
 
@@ -87,7 +113,7 @@ internal sealed class ShardTracer(ShardServices services)
     {
         if (span is not null)
         {
-            _commits.Add((pg, token, span));
+            _commits.Add(new PendingCommit(pg, token, span));
         }
     }
 
@@ -96,11 +122,21 @@ internal sealed class ShardTracer(ShardServices services)
     {
         for (int i = _commits.Count - 1; i >= 0; i--)
         {
-            if (_commits[i].Pg == pg && _commits[i].Token <= token)
+            PendingCommit commit = _commits[i];
+            if (commit.Pg == pg && commit.Token <= token)
             {
-                _commits[i].Span.EndSpan();
+                commit.Span.EndSpan();
                 _commits.RemoveAt(i);
             }
         }
     }
+
+    /// <summary>A request ID without its sender.</summary>
+    private readonly record struct OperationKey(ulong Client, ulong Sequence)
+    {
+        public static OperationKey From(RequestId id) => new(id.Client, id.Sequence);
+    }
+
+    /// <summary>A span that ends when a transaction of a PG is durable.</summary>
+    private readonly record struct PendingCommit(PgId Pg, ulong Token, Activity Span);
 }

@@ -32,7 +32,9 @@ internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : I
         }
 
         TracerProvider? old = _provider;
-        (_endpoint, _provider) = (endpoint, endpoint is null ? null : CreateTracerProvider(endpoint));
+        _provider = endpoint is null ? null : CreateTracerProvider(endpoint);
+        _endpoint = endpoint;
+
         if (old is not null)
         {
             _ = Task.Run(old.Dispose); // Disposing flushes the spans to a collector that may not respond.
@@ -57,14 +59,15 @@ internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : I
             .CreateEmpty()
             .AddService("cairn-osd", fsid.ToString(), ReleaseVersion.Text, serviceInstanceId: whoami.ToString())
             .AddAttributes([new("host.name", Environment.MachineName)]);
-        return Sdk.CreateTracerProviderBuilder()
+
+        TracerProviderBuilder builder = Sdk.CreateTracerProviderBuilder()
             .AddSource(ShardTracer.SourceName)
             .SetSampler(new AlwaysOnSampler()) // ShardTracer has already made the sampling decision.
-            .SetResourceBuilder(resource)
-            .AddProcessor(
-                new BatchActivityExportProcessor(new LoggingOtlpExporter(options, logger), MaxQueued, ExportIntervalMs)
-            )
-            .Build();
+            .SetResourceBuilder(resource);
+
+        var exporter = new LoggingOtlpExporter(options, logger);
+        var batchExport = new BatchActivityExportProcessor(exporter, MaxQueued, ExportIntervalMs);
+        return builder.AddProcessor(batchExport).Build();
     }
 
     /// <summary>The library's exporter fails silently. This one logs when exports begin to fail.</summary>
@@ -75,7 +78,11 @@ internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : I
         private bool _hasFailed;
 
         public LoggingOtlpExporter(OtlpExporterOptions options, ILogger logger)
-            : base(options) => (_collector, _logger) = (options.Endpoint.Authority, logger);
+            : base(options)
+        {
+            _collector = options.Endpoint.Authority;
+            _logger = logger;
+        }
 
         public override ExportResult Export(in Batch<Activity> activityBatch)
         {

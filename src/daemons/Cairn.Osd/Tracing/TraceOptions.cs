@@ -7,19 +7,19 @@ namespace Cairn.Osd.Tracing;
 /// <param name="Ratio">The fraction of operations without a client trace for which the OSD starts one.</param>
 internal sealed record TraceOptions(Uri? Endpoint, double Ratio)
 {
-    public static TraceOptions From(CairnConfig config) =>
-        new(
-            config.GetText("osd_trace_endpoint") is { Length: > 0 } url
-                ? GetTracesUri(new UriBuilder(new Uri(url)))
-                : null,
-            config.GetRatio("osd_trace_ratio")
-        );
+    public static TraceOptions From(CairnConfig config)
+    {
+        string? collectorUrl = config.GetText("osd_trace_endpoint");
+        Uri? endpoint = string.IsNullOrEmpty(collectorUrl) ? null : GetTracesUri(collectorUrl);
+        return new TraceOptions(endpoint, config.GetRatio("osd_trace_ratio"));
+    }
 
     /// <summary>
     /// Returns the traces URL. OTLP uses a separate path under the collector's URL for each kind of signal.
     /// </summary>
-    private static Uri GetTracesUri(UriBuilder collector)
+    private static Uri GetTracesUri(string collectorUrl)
     {
+        var collector = new UriBuilder(new Uri(collectorUrl));
         collector.Path = $"{collector.Path.TrimEnd('/')}/v1/traces";
         return collector.Uri;
     }
