@@ -39,6 +39,6 @@ public sealed class ChunkNumberSetTests
             numbers.Add(number);
         }
 
-        Assert.Equal([(1U, 1023U)], numbers.Ranges);
+        Assert.Equal([new ChunkNumberSet.NumberRange(1, 1023)], numbers.Ranges);
     }
 }

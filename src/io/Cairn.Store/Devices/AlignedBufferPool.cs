@@ -8,18 +8,23 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
 {
+    private const int SizeClasses = 32;
+
+    /// <summary>The free buffers, indexed by the base-2 logarithm of their capacity.</summary>
     private readonly Stack<AlignedBuffer>[] _free =
     [
-        .. Enumerable.Range(0, 32).Select(_ => new Stack<AlignedBuffer>()),
+        .. Enumerable.Range(0, SizeClasses).Select(_ => new Stack<AlignedBuffer>()),
     ];
     private long _pooledBytes;
 
+    /// <summary>Returns a buffer of at least this length. It is not zeroed.</summary>
     public AlignedBuffer Rent(int length)
     {
-        int capacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(length, IBlockFile.BlockSize));
+        int minCapacity = Math.Max(length, IBlockFile.BlockSize);
+        int capacity = (int)BitOperations.RoundUpToPowerOf2((uint)minCapacity);
         lock (_free)
         {
-            if (_free[BitOperations.Log2((uint)capacity)].TryPop(out AlignedBuffer? buffer))
+            if (GetFreeList(capacity).TryPop(out AlignedBuffer? buffer))
             {
                 _pooledBytes -= capacity;
                 return buffer;
@@ -29,6 +34,7 @@ internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
         return new AlignedBuffer(capacity);
     }
 
+    /// <summary>Keeps the buffer for reuse, or frees it if the pool is full.</summary>
     public void Return(AlignedBuffer buffer)
     {
         BufferRelease.OnReleased(buffer.Span);
@@ -37,7 +43,7 @@ internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
             if (_pooledBytes + buffer.Capacity <= maxBytes)
             {
                 _pooledBytes += buffer.Capacity;
-                _free[BitOperations.Log2((uint)buffer.Capacity)].Push(buffer);
+                GetFreeList(buffer.Capacity).Push(buffer);
                 return;
             }
         }
@@ -55,4 +61,6 @@ internal sealed class AlignedBufferPool(long maxBytes) : IDisposable
             }
         }
     }
+
+    private Stack<AlignedBuffer> GetFreeList(int capacity) => _free[BitOperations.Log2((uint)capacity)];
 }

@@ -10,9 +10,11 @@ internal static class BackgroundWriteExtensions
 
     public static void WriteInChunks(this IBlockFile file, long offset, ReadOnlySpan<byte> data)
     {
-        for (; data.Length > PieceBytes; data = data[PieceBytes..], offset += PieceBytes)
+        while (data.Length > PieceBytes)
         {
             file.Write(offset, data[..PieceBytes]);
+            data = data[PieceBytes..];
+            offset += PieceBytes;
         }
 
         file.Write(offset, data);
@@ -25,9 +27,11 @@ internal static class BackgroundWriteExtensions
     {
         using var zeroes = new AlignedBuffer((int)Math.Min(length, PieceBytes));
         zeroes.Span.Clear();
-        for (long at = 0; at < length; at += zeroes.Capacity)
+
+        for (long offset = 0; offset < length; offset += zeroes.Capacity)
         {
-            file.Write(at, zeroes.Span[..(int)Math.Min(zeroes.Capacity, length - at)]);
+            int count = (int)Math.Min(zeroes.Capacity, length - offset);
+            file.Write(offset, zeroes.Span[..count]);
         }
     }
 }

@@ -15,7 +15,12 @@ internal static class BlockStorageFactory
     /// <summary>The block file's name until mkfs has finished.</summary>
     private const string UnfinishedName = "block.new";
 
+    /// <summary>A block file is larger than the store's capacity by this many bytes, plus a fraction of it.</summary>
     private const long MinHeadroomBytes = 64 << 20;
+    private const int HeadroomDivisor = 8;
+
+    /// <summary>A device counts as empty if this many bytes at its start are zero.</summary>
+    private const int EmptyCheckBytes = 1 << 20;
 
     /// <summary>The minimum size of a fast device. The WAL of a large store needs a third of this.</summary>
     private const long MinFastBytes = 1L << 30;
@@ -41,7 +46,7 @@ internal static class BlockStorageFactory
     public static IBlockStorage Create(string directory, StoreIdentity identity, StoreOptions options)
     {
         Directory.CreateDirectory(directory);
-        if (File.Exists(Path.Combine(directory, Superblock.Name)) || PathExists(Path.Combine(directory, BlockName)))
+        if (HasSuperblockFile(directory) || PathExists(Path.Combine(directory, BlockName)))
         {
             throw new StoreFormatException(
                 ErrorCode.StoreExists,
@@ -49,17 +54,24 @@ internal static class BlockStorageFactory
             );
         }
 
-        if (new FileInfo(Path.Combine(directory, FastName)) is { LinkTarget: not null } leftover)
+        // An interrupted mkfs may have left the symlink to the DB device.
+        var fastLink = new FileInfo(Path.Combine(directory, FastName));
+        if (fastLink.LinkTarget is not null)
         {
-            leftover.Delete(); // Left over from an interrupted mkfs.
+            fastLink.Delete();
         }
 
-        return options switch
+        if (options.FastDevice is not null)
         {
-            { FastDevice: { } fast } => CreateSplitStorage(directory, fast, identity, options),
-            { BlockDevice: null, SeparateFiles: true } => new DirectoryStorage(directory),
-            _ => CreateBlockStorage(directory, options),
-        };
+            return CreateSplitStorage(directory, options.FastDevice, identity, options);
+        }
+
+        if (UsesSeparateFiles(options))
+        {
+            return new DirectoryStorage(directory);
+        }
+
+        return CreateBlockStorage(directory, options);
     }
 
     /// <summary>
@@ -76,6 +88,7 @@ internal static class BlockStorageFactory
         }
     }
 
+    /// <summary>Opens the storage of an existing store, in whichever layout it has.</summary>
     /// <exception cref="StoreFormatException">There is no store.</exception>
     /// <exception cref="StoreInUseException">Another process has the store open.</exception>
     public static IBlockStorage Open(string directory)
@@ -95,16 +108,28 @@ internal static class BlockStorageFactory
             }
         }
 
-        return File.Exists(Path.Combine(directory, Superblock.Name))
-            ? new DirectoryStorage(directory)
-            : throw new StoreFormatException(
+        if (!HasSuperblockFile(directory))
+        {
+            throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
-                $"no store found in {directory}; check that its disk is mounted, or run 'cairn-osd mkfs' if this is a new OSD"
+                $"no store found in {directory}; check that its disk is mounted, "
+                    + "or run 'cairn-osd mkfs' if this is a new OSD"
             );
+        }
+
+        return new DirectoryStorage(directory);
     }
 
+    private static bool HasSuperblockFile(string directory) => File.Exists(Path.Combine(directory, Superblock.Name));
+
+    private static bool UsesSeparateFiles(StoreOptions options) => options.BlockDevice is null && options.SeparateFiles;
+
     /// <summary>Checks whether a path exists, including as a dangling symlink.</summary>
-    private static bool PathExists(string path) => new FileInfo(path) is { Exists: true } or { LinkTarget: not null };
+    private static bool PathExists(string path)
+    {
+        var file = new FileInfo(path);
+        return file.Exists || file.LinkTarget is not null;
+    }
 
     private static DeviceStorage OpenDevice(string path)
     {
@@ -120,6 +145,7 @@ internal static class BlockStorageFactory
         }
     }
 
+    /// <summary>Pairs the data device with its DB device, or returns it alone if the store has no DB device.</summary>
     private static IBlockStorage AttachFastDevice(DeviceStorage data, string link)
     {
         DevicePairLabel? label = DevicePairLabel.Read(data);
@@ -136,11 +162,12 @@ internal static class BlockStorageFactory
         catch (IOException e) when (label is not null && e is not StoreInUseException)
         {
             int osd = label.Identity.OsdId;
+            string device = new FileInfo(link).LinkTarget ?? $"for {link}";
             throw new StoreFormatException(
                 ErrorCode.FastDeviceMissing,
-                $"cannot open the DB device {new FileInfo(link).LinkTarget ?? $"for {link}"}, which holds the WAL and index of "
-                    + $"osd.{osd}: it is missing or is a different disk ({e.Message}). If the device is lost, the OSD cannot be recovered; "
-                    + $"run 'cairn osd replace {osd}'",
+                $"cannot open the DB device {device}, which holds the WAL and index of osd.{osd}: "
+                    + $"it is missing or is a different disk ({e.Message}). "
+                    + $"If the device is lost, the OSD cannot be recovered; run 'cairn osd replace {osd}'",
                 e
             );
         }
@@ -156,10 +183,15 @@ internal static class BlockStorageFactory
         }
     }
 
-    private static DeviceStorage CreateBlockStorage(string directory, StoreOptions options) =>
-        options.BlockDevice is { } device
-            ? CreateOnDevice(device, Path.Combine(directory, BlockName))
-            : CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
+    private static DeviceStorage CreateBlockStorage(string directory, StoreOptions options)
+    {
+        if (options.BlockDevice is not null)
+        {
+            return CreateOnDevice(options.BlockDevice, Path.Combine(directory, BlockName));
+        }
+
+        return CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
+    }
 
     /// <summary>Creates a store on two devices. Neither is written until both are known to be empty.</summary>
     private static SplitStorage CreateSplitStorage(
@@ -169,7 +201,7 @@ internal static class BlockStorageFactory
         StoreOptions options
     )
     {
-        if (options is { BlockDevice: null, SeparateFiles: true })
+        if (UsesSeparateFiles(options))
         {
             throw new StoreFormatException(
                 ErrorCode.InvalidArgument,
@@ -191,6 +223,7 @@ internal static class BlockStorageFactory
 
             ThrowIfNotEmpty(raw);
             data = CreateBlockStorage(directory, options);
+
             DeviceStorage.Format(raw);
             File.CreateSymbolicLink(Path.Combine(directory, FastName), Path.GetFullPath(fastDevice));
             Posix.SyncDirectory(directory);
@@ -230,6 +263,7 @@ internal static class BlockStorageFactory
     {
         // An interrupted mkfs leaves the file. The owner of the directory could have left a symlink instead.
         File.Delete(file);
+
         const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         FileStreamOptions creation = new()
         {
@@ -239,7 +273,8 @@ internal static class BlockStorageFactory
         };
         using (FileStream stream = new(file, creation))
         {
-            stream.SetLength(AlignedBuffer.RoundUp(capacity + (capacity / 8) + MinHeadroomBytes));
+            long headroom = (capacity / HeadroomDivisor) + MinHeadroomBytes;
+            stream.SetLength(AlignedBuffer.RoundUp(capacity + headroom));
         }
 
         var raw = new RawDevice(file);
@@ -260,14 +295,17 @@ internal static class BlockStorageFactory
     /// </summary>
     private static void ThrowIfNotEmpty(RawDevice device)
     {
-        using var firstBytes = new AlignedBuffer((int)Math.Min(device.Length, 1 << 20) & -IBlockFile.BlockSize);
+        int length = (int)Math.Min(device.Length, EmptyCheckBytes);
+        int alignedLength = length & -IBlockFile.BlockSize;
+        using var firstBytes = new AlignedBuffer(alignedLength);
         device.Read(0, firstBytes.Span);
         if (firstBytes.Span.ContainsAnyExcept((byte)0))
         {
             throw new StoreFormatException(
                 ErrorCode.NotEmpty,
-                $"{device.Name} is not empty: it may contain a store, a file system or a partition table; to start an OSD that it "
-                    + "contains, run 'cairn-bootstrap-osd --activate', or to wipe it, run 'cairn-zap-disk'"
+                $"{device.Name} is not empty: it may contain a store, a file system or a partition table; "
+                    + "to start an OSD that it contains, run 'cairn-bootstrap-osd --activate', "
+                    + "or to wipe it, run 'cairn-zap-disk'"
             );
         }
     }

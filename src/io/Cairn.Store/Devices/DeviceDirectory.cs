@@ -12,8 +12,13 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
 {
+    private const int SlotCount = 2;
+    private const int LengthOffset = 4;
+    private const int GenerationOffset = 8;
     private const int HeaderBytes = 16;
     private const int MaxFiles = 1 << 24;
+
+    /// <summary>The generation of the newest intact slot.</summary>
     private ulong _generation;
 
     /// <summary>Reads the newer of the intact slots.</summary>
@@ -21,7 +26,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     public SortedDictionary<string, DeviceInode> Read()
     {
         SortedDictionary<string, DeviceInode>? newest = null;
-        for (int slot = 0; slot < 2; slot++)
+        for (int slot = 0; slot < SlotCount; slot++)
         {
             int length = ReadSlotLength(slot);
             if (length < HeaderBytes || length > layout.SlotBytes)
@@ -31,12 +36,13 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
 
             using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
             device.Read(layout.GetSlotOffset(slot), buffer.Span);
-            if (BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span) != Crc32C.Compute(buffer.Span[4..length]))
+            uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span);
+            if (checksum != Crc32C.Compute(buffer.Span[LengthOffset..length]))
             {
                 continue;
             }
 
-            ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(buffer.Span[8..]);
+            ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(buffer.Span[GenerationOffset..]);
             if (generation > _generation)
             {
                 _generation = generation;
@@ -53,7 +59,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// slot.
     /// </summary>
     /// <exception cref="DiskFullException">There is not enough space.</exception>
-    public void PreallocateSlots() => device.Allocate(layout.GetSlotOffset(0), 2L * layout.SlotBytes);
+    public void PreallocateSlots() => device.Allocate(layout.GetSlotOffset(0), (long)SlotCount * layout.SlotBytes);
 
     /// <summary>
     /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds
@@ -62,22 +68,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// <exception cref="DiskFullException">There are too many files.</exception>
     public void Write(IReadOnlyDictionary<string, DeviceInode> files)
     {
-        var content = new ArrayBufferWriter<byte>();
-        var writer = new ByteWriter(content);
-        writer.WriteVarUInt((ulong)files.Count);
-        foreach ((string name, DeviceInode inode) in files)
-        {
-            writer.WriteString(name);
-            writer.WriteVarInt(inode.Length);
-            AllocationUnitRange[] runs = inode.Runs; // The file may be growing.
-            writer.WriteVarUInt((ulong)runs.Length);
-            foreach (AllocationUnitRange run in runs)
-            {
-                writer.WriteVarUInt((ulong)run.Start);
-                writer.WriteVarUInt((ulong)run.Count);
-            }
-        }
-
+        ArrayBufferWriter<byte> content = Encode(files);
         int length = HeaderBytes + content.WrittenCount;
         if (length > layout.SlotBytes)
         {
@@ -89,11 +80,14 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         ulong generation = _generation + 1;
         using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
         buffer.Span.Clear();
-        BinaryPrimitives.WriteInt32LittleEndian(buffer.Span[4..], length);
-        BinaryPrimitives.WriteUInt64LittleEndian(buffer.Span[8..], generation);
+        BinaryPrimitives.WriteInt32LittleEndian(buffer.Span[LengthOffset..], length);
+        BinaryPrimitives.WriteUInt64LittleEndian(buffer.Span[GenerationOffset..], generation);
         content.WrittenSpan.CopyTo(buffer.Span[HeaderBytes..]);
-        BinaryPrimitives.WriteUInt32LittleEndian(buffer.Span, Crc32C.Compute(buffer.Span[4..length]));
-        device.Write(layout.GetSlotOffset((int)(generation % 2)), buffer.Span);
+        uint checksum = Crc32C.Compute(buffer.Span[LengthOffset..length]);
+        BinaryPrimitives.WriteUInt32LittleEndian(buffer.Span, checksum);
+
+        int slot = (int)(generation % SlotCount);
+        device.Write(layout.GetSlotOffset(slot), buffer.Span);
         device.Sync();
         _generation = generation;
     }
@@ -105,7 +99,30 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     {
         using var firstBlock = new AlignedBuffer(IBlockFile.BlockSize);
         device.Read(layout.GetSlotOffset(slot), firstBlock.Span);
-        return BinaryPrimitives.ReadInt32LittleEndian(firstBlock.Span[4..]);
+        return BinaryPrimitives.ReadInt32LittleEndian(firstBlock.Span[LengthOffset..]);
+    }
+
+    private static ArrayBufferWriter<byte> Encode(IReadOnlyDictionary<string, DeviceInode> files)
+    {
+        var content = new ArrayBufferWriter<byte>();
+        var writer = new ByteWriter(content);
+        writer.WriteVarUInt((ulong)files.Count);
+        foreach ((string name, DeviceInode inode) in files)
+        {
+            writer.WriteString(name);
+            writer.WriteVarInt(inode.Length);
+
+            // The file may be growing, so its runs are read only once, and after its length.
+            AllocationUnitRange[] runs = inode.Runs;
+            writer.WriteVarUInt((ulong)runs.Length);
+            foreach (AllocationUnitRange run in runs)
+            {
+                writer.WriteVarUInt((ulong)run.Start);
+                writer.WriteVarUInt((ulong)run.Count);
+            }
+        }
+
+        return content;
     }
 
     private SortedDictionary<string, DeviceInode> Decode(ReadOnlySpan<byte> content)
@@ -114,17 +131,11 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         {
             var files = new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal);
             var reader = new ByteReader(content);
-            for (int file = reader.ReadCount(MaxFiles); file > 0; file--)
+            int fileCount = reader.ReadCount(MaxFiles);
+            for (int i = 0; i < fileCount; i++)
             {
                 string name = reader.ReadString();
-                var inode = new DeviceInode { Length = reader.ReadVarInt() };
-                var runs = new AllocationUnitRange[reader.ReadCount(layout.Units)];
-                for (int run = 0; run < runs.Length; run++)
-                {
-                    runs[run] = new AllocationUnitRange(reader.ReadCount(layout.Units), reader.ReadCount(layout.Units));
-                }
-
-                inode.Runs = runs;
+                DeviceInode inode = DecodeInode(ref reader);
                 files.Add(name, inode);
             }
 
@@ -135,5 +146,20 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         {
             throw new StoreFailedException($"{device.Name}: cannot decode the store's file table: {e.Message}", e);
         }
+    }
+
+    private DeviceInode DecodeInode(ref ByteReader reader)
+    {
+        long length = reader.ReadVarInt();
+        int runCount = reader.ReadCount(layout.Units);
+        var runs = new AllocationUnitRange[runCount];
+        for (int i = 0; i < runCount; i++)
+        {
+            int start = reader.ReadCount(layout.Units);
+            int count = reader.ReadCount(layout.Units);
+            runs[i] = new AllocationUnitRange(start, count);
+        }
+
+        return new DeviceInode { Length = length, Runs = runs };
     }
 }

@@ -14,17 +14,17 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     public void Allocate(long offset, long length) =>
         storage.ExtendFile(inode, offset + length, name, isPreallocation: true);
 
-    public void Read(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: false);
+    public void Read(long offset, Span<byte> buffer) => Read(offset, buffer, usePageCache: false);
 
-    public void ReadBuffered(long offset, Span<byte> buffer) => Read(offset, buffer, isCached: true);
+    public void ReadBuffered(long offset, Span<byte> buffer) => Read(offset, buffer, usePageCache: true);
 
     public int ReadIfCached(long offset, Span<byte> buffer)
     {
         int done = 0;
         while (done < buffer.Length)
         {
-            (long at, int count) = storage.MapRange(inode, offset + done, buffer.Length - done);
-            int copied = storage.Device.ReadIfCached(at, buffer.Slice(done, count));
+            (long deviceOffset, int count) = storage.MapRange(inode, offset + done, buffer.Length - done);
+            int copied = storage.Device.ReadIfCached(deviceOffset, buffer.Slice(done, count));
             done += copied;
             if (copied < count)
             {
@@ -39,8 +39,8 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     {
         while (length > 0)
         {
-            (long at, int count) = storage.MapRange(inode, offset, length);
-            storage.Device.InvalidateCache(at, count);
+            (long deviceOffset, int count) = storage.MapRange(inode, offset, length);
+            storage.Device.InvalidateCache(deviceOffset, count);
             offset += count;
             length -= count;
         }
@@ -50,8 +50,8 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
     {
         while (length > 0)
         {
-            (long at, int count) = storage.MapRange(inode, offset, length);
-            if (!storage.Device.TryGetPhysicalRanges(at, count, ranges))
+            (long deviceOffset, int count) = storage.MapRange(inode, offset, length);
+            if (!storage.Device.TryGetPhysicalRanges(deviceOffset, count, ranges))
             {
                 return false;
             }
@@ -63,15 +63,21 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         return true;
     }
 
-    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite)
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool forWrite)
     {
-        if (offset + length > Length || (isToWrite && storage.IsDirty(inode)))
+        if (offset + length > Length)
         {
             return null;
         }
 
-        (long at, int count) = storage.MapRange(inode, offset, length);
-        return count == length ? storage.Device.FindPhysicalLocation(at, length, isToWrite) : null;
+        // A write to this file would not be durable until the directory is, and that takes a second operation.
+        if (forWrite && storage.IsDirty(inode))
+        {
+            return null;
+        }
+
+        (long deviceOffset, int count) = storage.MapRange(inode, offset, length);
+        return count == length ? storage.Device.FindPhysicalLocation(deviceOffset, length, forWrite) : null;
     }
 
     public void Write(long offset, ReadOnlySpan<byte> data)
@@ -79,8 +85,8 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         storage.ExtendFile(inode, offset + data.Length, name, isPreallocation: false);
         while (!data.IsEmpty)
         {
-            (long at, int count) = storage.MapRange(inode, offset, data.Length);
-            storage.Device.Write(at, data[..count]);
+            (long deviceOffset, int count) = storage.MapRange(inode, offset, data.Length);
+            storage.Device.Write(deviceOffset, data[..count]);
             offset += count;
             data = data[count..];
         }
@@ -88,9 +94,10 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public void Write(long offset, ReadOnlySpan<IoBuffer> pieces)
     {
-        if (TryMapContiguous(offset, pieces) is { } at)
+        long? deviceOffset = ExtendAndMapContiguous(offset, pieces);
+        if (deviceOffset is not null)
         {
-            storage.Device.Write(at, pieces);
+            storage.Device.Write(deviceOffset.Value, pieces);
             return;
         }
 
@@ -103,9 +110,10 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public void Write(long offset, ReadOnlySpan<IoBuffer> pieces, WriteGroup group)
     {
-        if (TryMapContiguous(offset, pieces) is { } at)
+        long? deviceOffset = ExtendAndMapContiguous(offset, pieces);
+        if (deviceOffset is not null)
         {
-            storage.Device.Write(at, pieces, group);
+            storage.Device.Write(deviceOffset.Value, pieces, group);
         }
         else
         {
@@ -124,16 +132,17 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
     public void Dispose() { }
 
-    /// <summary>Returns the device offset for the write, or null if it spans more than one run of units.</summary>
-    private long? TryMapContiguous(long offset, ReadOnlySpan<IoBuffer> pieces)
+    /// <summary>Extends the file to cover a write.</summary>
+    /// <returns>The device offset of the write, or null if it spans more than one run of units.</returns>
+    private long? ExtendAndMapContiguous(long offset, ReadOnlySpan<IoBuffer> pieces)
     {
         int length = (int)IoBuffer.GetTotalLength(pieces);
         storage.ExtendFile(inode, offset + length, name, isPreallocation: false);
-        (long at, int count) = storage.MapRange(inode, offset, length);
-        return count == length ? at : null;
+        (long deviceOffset, int count) = storage.MapRange(inode, offset, length);
+        return count == length ? deviceOffset : null;
     }
 
-    private void Read(long offset, Span<byte> buffer, bool isCached)
+    private void Read(long offset, Span<byte> buffer, bool usePageCache)
     {
         if (offset + buffer.Length > Length)
         {
@@ -142,14 +151,14 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
 
         while (!buffer.IsEmpty)
         {
-            (long at, int count) = storage.MapRange(inode, offset, buffer.Length);
-            if (isCached)
+            (long deviceOffset, int count) = storage.MapRange(inode, offset, buffer.Length);
+            if (usePageCache)
             {
-                storage.Device.ReadBuffered(at, buffer[..count]);
+                storage.Device.ReadBuffered(deviceOffset, buffer[..count]);
             }
             else
             {
-                storage.Device.Read(at, buffer[..count]);
+                storage.Device.Read(deviceOffset, buffer[..count]);
             }
 
             offset += count;

@@ -5,7 +5,10 @@ internal sealed class DeviceInode
 {
     private volatile AllocationUnitRange[] _runs = [];
 
-    /// <summary>The file's length. The runs grow first, so they cover any length that was read before them.</summary>
+    /// <summary>
+    /// The file's length. The runs are extended before the length is, so a reader that reads the length first and the
+    /// runs second gets runs that cover that length.
+    /// </summary>
     public long Length
     {
         get => Volatile.Read(ref field);
@@ -28,9 +31,19 @@ internal sealed class DeviceInode
         set => Volatile.Write(ref field, value);
     }
 
-    public void Append(AllocationUnitRange run) =>
-        _runs =
-            _runs is [.. var others, var last] && last.End == run.Start
-                ? [.. others, last with { Count = last.Count + run.Count }]
-                : [.. _runs, run];
+    /// <summary>Adds units to the end of the file, and merges them into its last run if they are adjacent.</summary>
+    public void Append(AllocationUnitRange run)
+    {
+        AllocationUnitRange[] runs = _runs;
+        bool continuesLastRun = runs.Length > 0 && runs[^1].End == run.Start;
+        if (continuesLastRun)
+        {
+            var merged = new AllocationUnitRange(runs[^1].Start, runs[^1].Count + run.Count);
+            _runs = [.. runs[..^1], merged];
+        }
+        else
+        {
+            _runs = [.. runs, run];
+        }
+    }
 }

@@ -15,6 +15,18 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
     private const int LabelBytes = IBlockFile.BlockSize;
     private const long SlotsOffset = 64 << 10;
     private const int DefaultUnitBytes = 256 << 10;
+    private const int MinUnits = 32;
+
+    // The magic is at the start of the label. The checksum covers everything from the unit size onward.
+    private const int VersionOffset = 8;
+    private const int ChecksumOffset = 12;
+    private const int UnitBytesOffset = 16;
+    private const int UnitsOffset = 20;
+    private const int SlotBytesOffset = 24;
+
+    /// <summary>A slot has one byte for every 4 KiB of the device, within the following limits.</summary>
+    private const int SlotBytesShift = 12;
+    private const int MinSlotBytes = 128 << 10;
 
     /// <summary>The maximum slot size. A label can come from any disk, and Cairn never writes a larger value.</summary>
     private const int MaxSlotBytes = 256 << 20;
@@ -27,11 +39,15 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
     public static DeviceLayout Create(long deviceBytes)
     {
         // The smallest file takes a few dozen bytes of the directory for its 512 KiB of data, so this is ample.
-        int slotBytes = (int)Math.Clamp(AlignedBuffer.RoundUp(deviceBytes >> 12), 128 << 10, MaxSlotBytes);
+        long proportionalBytes = AlignedBuffer.RoundUp(deviceBytes >> SlotBytesShift);
+        int slotBytes = (int)Math.Clamp(proportionalBytes, MinSlotBytes, MaxSlotBytes);
         long units = (deviceBytes - SlotsOffset - (2L * slotBytes)) / DefaultUnitBytes;
-        return units >= 32
-            ? new DeviceLayout(DefaultUnitBytes, (int)Math.Min(units, int.MaxValue), slotBytes)
-            : throw new ArgumentException($"a device of {deviceBytes} bytes is too small for a store");
+        if (units < MinUnits)
+        {
+            throw new ArgumentException($"a device of {deviceBytes} bytes is too small for a store");
+        }
+
+        return new DeviceLayout(DefaultUnitBytes, (int)Math.Min(units, int.MaxValue), slotBytes);
     }
 
     /// <returns>Null if the device has no label.</returns>
@@ -47,12 +63,13 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
             return null;
         }
 
-        if (BinaryPrimitives.ReadUInt32LittleEndian(label[12..]) != Crc32C.Compute(label[16..]))
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(label[ChecksumOffset..]);
+        if (checksum != Crc32C.Compute(label[UnitBytesOffset..]))
         {
             throw new StoreFailedException($"{device.Name}: the device label is corrupt");
         }
 
-        uint version = BinaryPrimitives.ReadUInt32LittleEndian(label[8..]);
+        uint version = BinaryPrimitives.ReadUInt32LittleEndian(label[VersionOffset..]);
         if (version != FormatVersion)
         {
             throw new StoreFormatException(
@@ -61,16 +78,18 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
             );
         }
 
-        var layout = new DeviceLayout(
-            BinaryPrimitives.ReadInt32LittleEndian(label[16..]),
-            BinaryPrimitives.ReadInt32LittleEndian(label[20..]),
-            BinaryPrimitives.ReadInt32LittleEndian(label[24..])
-        );
-        return layout.GetUnitOffset(layout.Units) <= device.Length
-            ? layout
-            : throw new StoreFailedException(
+        int unitBytes = BinaryPrimitives.ReadInt32LittleEndian(label[UnitBytesOffset..]);
+        int units = BinaryPrimitives.ReadInt32LittleEndian(label[UnitsOffset..]);
+        int slotBytes = BinaryPrimitives.ReadInt32LittleEndian(label[SlotBytesOffset..]);
+        var layout = new DeviceLayout(unitBytes, units, slotBytes);
+        if (layout.GetUnitOffset(units) > device.Length)
+        {
+            throw new StoreFailedException(
                 $"{device.Name} has shrunk to {device.Length} bytes since the store was created"
             );
+        }
+
+        return layout;
     }
 
     public void Write(IBlockFile device)
@@ -79,11 +98,12 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         Span<byte> label = buffer.Span;
         label.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(label, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(label[8..], FormatVersion);
-        BinaryPrimitives.WriteInt32LittleEndian(label[16..], UnitBytes);
-        BinaryPrimitives.WriteInt32LittleEndian(label[20..], Units);
-        BinaryPrimitives.WriteInt32LittleEndian(label[24..], SlotBytes);
-        BinaryPrimitives.WriteUInt32LittleEndian(label[12..], Crc32C.Compute(label[16..]));
+        BinaryPrimitives.WriteUInt32LittleEndian(label[VersionOffset..], FormatVersion);
+        BinaryPrimitives.WriteInt32LittleEndian(label[UnitBytesOffset..], UnitBytes);
+        BinaryPrimitives.WriteInt32LittleEndian(label[UnitsOffset..], Units);
+        BinaryPrimitives.WriteInt32LittleEndian(label[SlotBytesOffset..], SlotBytes);
+        BinaryPrimitives.WriteUInt32LittleEndian(label[ChecksumOffset..], Crc32C.Compute(label[UnitBytesOffset..]));
+
         device.Write(0, label);
         device.Sync();
     }

@@ -32,17 +32,15 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
         var reader = new ByteReader(MirroredFile.Read(device, Name, Magic, FormatVersion));
         try
         {
-            var identity = new StoreIdentity(
-                new Guid(reader.ReadBytes()),
-                new Guid(reader.ReadBytes()),
-                (int)reader.ReadVarInt()
-            );
-            return new DevicePairLabel(
-                identity,
-                reader.ReadVarInt() != 0,
-                new Guid(reader.ReadBytes()),
-                new Guid(reader.ReadBytes())
-            );
+            var fsid = new Guid(reader.ReadBytes());
+            var osdUuid = new Guid(reader.ReadBytes());
+            int osdId = (int)reader.ReadVarInt();
+            var identity = new StoreIdentity(fsid, osdUuid, osdId);
+
+            bool isFast = reader.ReadVarInt() != 0;
+            var token = new Guid(reader.ReadBytes());
+            var nextToken = new Guid(reader.ReadBytes());
+            return new DevicePairLabel(identity, isFast, token, nextToken);
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

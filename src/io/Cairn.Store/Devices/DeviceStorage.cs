@@ -12,10 +12,15 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>The maximum reserve, which is enough for a WAL file and a few index checkpoints.</summary>
     private const int MaxReserveBytes = 64 << 20;
 
+    /// <summary>The reserve is at most this fraction of the units.</summary>
+    private const int ReserveDivisor = 64;
+
     private readonly DeviceLayout _layout;
     private readonly DeviceDirectory _directory;
     private readonly ImmutableSortedDictionary<string, DeviceInode>.Builder _files;
     private readonly UnitAllocator _free;
+
+    /// <summary>The units of deleted files, oldest first. The durable directory may still refer to them.</summary>
     private readonly List<AllocationUnitRange> _released = [];
 
     /// <summary>
@@ -23,10 +28,13 @@ internal sealed class DeviceStorage : IBlockStorage
     /// </summary>
     private readonly UnitAllocator _reserve = new(0);
     private readonly int _reserveUnits;
+
+    /// <summary>Guards the files and the allocators.</summary>
     private readonly Lock _lock = new();
 
     /// <summary>
-    /// Orders the writes of the directory. They do not hold the other lock, which client I/O needs to open a segment.
+    /// Orders the writes of the directory. The write itself does not hold <see cref="_lock"/>, because client I/O needs
+    /// that lock to open a segment.
     /// </summary>
     private readonly Lock _writeLock = new();
 
@@ -45,7 +53,8 @@ internal sealed class DeviceStorage : IBlockStorage
         _layout = DeviceLayout.Read(device)
             ?? throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
-                $"no store found on {device.Name}; check that this is the right device, or run 'cairn-osd mkfs' if this is a new OSD"
+                $"no store found on {device.Name}; check that this is the right device, "
+                    + "or run 'cairn-osd mkfs' if this is a new OSD"
             );
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
@@ -53,13 +62,12 @@ internal sealed class DeviceStorage : IBlockStorage
         // A killed process may have left the directory unsynced, and the next write replaces the older copy.
         device.Sync();
         AllocateDirectory();
+
         _free = new UnitAllocator(_layout.Units);
         foreach ((string name, DeviceInode inode) in _files)
         {
-            if (
-                !Array.TrueForAll(inode.Runs, _free.TryMarkUsed)
-                || inode.Length > (long)inode.Units * _layout.UnitBytes
-            )
+            bool hasOwnUnits = Array.TrueForAll(inode.Runs, _free.TryMarkUsed);
+            if (!hasOwnUnits || inode.Length > (long)inode.Units * _layout.UnitBytes)
             {
                 throw new StoreFailedException(
                     $"{device.Name}: the allocation units of {name} overlap another file or do not cover its length"
@@ -67,7 +75,7 @@ internal sealed class DeviceStorage : IBlockStorage
             }
         }
 
-        _reserveUnits = Math.Min(_layout.Units / 64, MaxReserveBytes / _layout.UnitBytes);
+        _reserveUnits = Math.Min(_layout.Units / ReserveDivisor, MaxReserveBytes / _layout.UnitBytes);
         RefillReserve();
     }
 
@@ -113,7 +121,9 @@ internal sealed class DeviceStorage : IBlockStorage
                     throw new FileNotFoundException($"{DeviceName}:{name} is missing", name);
                 }
 
-                _files.Add(name, inode = new DeviceInode { LastChange = ++_changes });
+                _changes++;
+                inode = new DeviceInode { LastChange = _changes };
+                _files.Add(name, inode);
             }
 
             return new DeviceFile(this, name, inode);
@@ -156,25 +166,42 @@ internal sealed class DeviceStorage : IBlockStorage
         string prefix = directory.Length == 0 ? "" : directory + "/";
         lock (_lock)
         {
-            return
-            [
-                .. _files
-                    .Keys.Where(n => n.StartsWith(prefix, StringComparison.Ordinal))
-                    .Select(n => n[prefix.Length..])
-                    .Where(static n => !n.Contains('/', StringComparison.Ordinal)),
-            ];
+            List<string> names = [];
+            foreach (string path in _files.Keys)
+            {
+                if (!path.StartsWith(prefix, StringComparison.Ordinal))
+                {
+                    continue;
+                }
+
+                string name = path[prefix.Length..];
+                bool isInSubdirectory = name.Contains('/', StringComparison.Ordinal);
+                if (!isInSubdirectory)
+                {
+                    names.Add(name);
+                }
+            }
+
+            return names;
         }
     }
 
+    /// <summary>
+    /// Makes all changes to the file table durable, whichever directory is named, and then frees the units of the files
+    /// that were deleted before the call.
+    /// </summary>
     public void SyncDirectory(string directory)
     {
         lock (_writeLock)
         {
             ImmutableSortedDictionary<string, DeviceInode> files;
-            (long changes, int released) = (0, 0);
+            long changes;
+            int releasedRuns;
             lock (_lock)
             {
-                (files, changes, released) = (_files.ToImmutable(), _changes, _released.Count);
+                files = _files.ToImmutable();
+                changes = _changes;
+                releasedRuns = _released.Count;
             }
 
             if (changes == _durableChanges)
@@ -185,8 +212,8 @@ internal sealed class DeviceStorage : IBlockStorage
             _directory.Write(files);
             lock (_lock)
             {
-                _released[..released].ForEach(_free.Release);
-                _released.RemoveRange(0, released);
+                _free.ReleaseAll(_released[..releasedRuns]);
+                _released.RemoveRange(0, releasedRuns);
                 RefillReserve();
                 Volatile.Write(ref _durableChanges, changes);
             }
@@ -201,29 +228,38 @@ internal sealed class DeviceStorage : IBlockStorage
     /// </param>
     internal void ExtendFile(DeviceInode inode, long length, string name, bool isPreallocation)
     {
-        if (length > inode.Length && !TryExtend(inode, length, mayUseReserve: false))
+        if (length <= inode.Length)
         {
-            // This frees the units of deleted files, which have their space even if the file system is full.
-            SyncDirectory("");
-            if (!TryExtend(inode, length, mayUseReserve: !isPreallocation))
-            {
-                throw new DiskFullException($"{DeviceName}:{name}: no space left on device");
-            }
+            return;
+        }
+
+        if (TryExtend(inode, length, mayUseReserve: false))
+        {
+            return;
+        }
+
+        // Syncing frees the units of deleted files, which have their space even if the file system is full.
+        SyncDirectory("");
+        if (!TryExtend(inode, length, mayUseReserve: !isPreallocation))
+        {
+            throw new DiskFullException($"{DeviceName}:{name}: no space left on device");
         }
     }
 
     /// <summary>Returns the device offset of a file range, and how many of its bytes are contiguous there.</summary>
-    internal (long At, int Count) MapRange(DeviceInode inode, long offset, int length)
+    internal (long DeviceOffset, int Count) MapRange(DeviceInode inode, long offset, int length)
     {
         foreach (AllocationUnitRange run in inode.Runs)
         {
-            long bytes = (long)run.Count * _layout.UnitBytes;
-            if (offset < bytes)
+            long runBytes = (long)run.Count * _layout.UnitBytes;
+            if (offset < runBytes)
             {
-                return (_layout.GetUnitOffset(run.Start) + offset, (int)Math.Min(length, bytes - offset));
+                long deviceOffset = _layout.GetUnitOffset(run.Start) + offset;
+                int count = (int)Math.Min(length, runBytes - offset);
+                return (deviceOffset, count);
             }
 
-            offset -= bytes;
+            offset -= runBytes;
         }
 
         throw new EndOfStreamException($"{DeviceName}: offset is {offset} bytes past the end of the file");
@@ -245,21 +281,31 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
+    /// <returns>False if there is not enough space, in which case the file is unchanged.</returns>
     private bool TryExtend(DeviceInode inode, long length, bool mayUseReserve)
     {
         lock (_lock)
         {
-            int missing = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes) - inode.Units;
-            if (
-                (missing <= 0 ? [] : TryAllocate(missing) ?? (mayUseReserve ? _reserve.Allocate(missing) : null))
-                is not { } runs
-            )
+            int neededUnits = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes);
+            int missingUnits = neededUnits - inode.Units;
+            List<AllocationUnitRange>? runs = missingUnits > 0 ? TryAllocate(missingUnits) : [];
+            if (runs is null && mayUseReserve)
+            {
+                runs = _reserve.Allocate(missingUnits);
+            }
+
+            if (runs is null)
             {
                 return false;
             }
 
-            inode.LastChange = ++_changes;
-            runs.ForEach(inode.Append);
+            _changes++;
+            inode.LastChange = _changes;
+            foreach (AllocationUnitRange run in runs)
+            {
+                inode.Append(run);
+            }
+
             inode.Length = Math.Max(inode.Length, length); // Another thread may have grown the file concurrently.
             return true;
         }
@@ -268,32 +314,42 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>Refills the reserve from the free units whose space can be allocated.</summary>
     private void RefillReserve()
     {
-        for (int units = Math.Min(_reserveUnits - _reserve.Count, _free.Count); units > 0; units /= 2)
+        int wantedUnits = Math.Min(_reserveUnits - _reserve.Count, _free.Count);
+        for (int units = wantedUnits; units > 0; units /= 2)
         {
-            if (TryAllocate(units) is { } runs)
+            List<AllocationUnitRange>? runs = TryAllocate(units);
+            if (runs is not null)
             {
-                runs.ForEach(_reserve.Release);
+                _reserve.ReleaseAll(runs);
                 return;
             }
         }
     }
 
+    /// <summary>Takes free units and reserves their space on the device.</summary>
     /// <returns>
     /// Null if there are not enough free units, or the file system under a sparse file has no space for them.
     /// </returns>
     private List<AllocationUnitRange>? TryAllocate(int units)
     {
         List<AllocationUnitRange>? runs = _free.Allocate(units);
+        if (runs is null)
+        {
+            return null;
+        }
+
         try
         {
-            runs?.ForEach(run =>
-                Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes)
-            );
+            foreach (AllocationUnitRange run in runs)
+            {
+                Device.Allocate(_layout.GetUnitOffset(run.Start), (long)run.Count * _layout.UnitBytes);
+            }
+
             return runs;
         }
         catch (DiskFullException)
         {
-            runs!.ForEach(_free.Release);
+            _free.ReleaseAll(runs);
             return null;
         }
     }

@@ -11,6 +11,8 @@ internal sealed class DirectoryStorage : IBlockStorage
     private const string LockName = "lock";
     private readonly string _root;
     private readonly SafeFileHandle _lock;
+
+    /// <summary>Whether to use direct I/O. It is cleared when the file system first rejects it.</summary>
     private volatile bool _direct = true;
 
     /// <summary>Opens the directory and acquires its lock.</summary>
@@ -57,14 +59,17 @@ internal sealed class DirectoryStorage : IBlockStorage
             handle = Posix.TryOpen(path, flags, out error);
         }
 
-        if (handle is null)
+        if (handle is not null)
         {
-            throw File.Exists(path) || create
-                ? Posix.CreateException("open", path, error)
-                : new FileNotFoundException($"{path} is missing", path);
+            return new PosixBlockFile(path, handle);
         }
 
-        return new PosixBlockFile(path, handle);
+        if (!File.Exists(path) && !create)
+        {
+            throw new FileNotFoundException($"{path} is missing", path);
+        }
+
+        throw Posix.CreateException("open", path, error);
     }
 
     public void Delete(string name) => File.Delete(GetPath(name));
@@ -74,9 +79,13 @@ internal sealed class DirectoryStorage : IBlockStorage
     public IReadOnlyList<string> List(string directory)
     {
         string path = GetPath(directory);
-        return Directory.Exists(path)
-            ? [.. Directory.EnumerateFiles(path).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal)]
-            : [];
+        if (!Directory.Exists(path))
+        {
+            return [];
+        }
+
+        IEnumerable<string> names = Directory.EnumerateFiles(path).Select(file => Path.GetFileName(file));
+        return [.. names.Order(StringComparer.Ordinal)];
     }
 
     public void SyncDirectory(string directory) => Posix.SyncDirectory(GetPath(directory));

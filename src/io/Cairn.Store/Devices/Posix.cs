@@ -10,6 +10,7 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal static class Posix
 {
+    public const int ReadOnly = 0;
     public const int ReadWrite = 2;
     public const int Create = 0x40;
     public const int CloseOnExec = 0x80000;
@@ -36,6 +37,7 @@ internal static class Posix
 
     public const int HugePageBytes = 2 << 20;
 
+    private const int CreationMode = 0x1A4; // rw-r--r--
     private const int NoWait = 8; // RWF_NOWAIT
     private const int MadviseHugePage = 14;
     private const int AdviseDontNeed = 4;
@@ -46,15 +48,18 @@ internal static class Posix
     private const int SeekEnd = 2;
     private const nuint LogicalBlockSizeIoctl = 0x1268; // BLKSSZGET
 
+    /// <returns>Null if the call failed, in which case <paramref name="error"/> is its errno.</returns>
     public static SafeFileHandle? TryOpen(string path, int flags, out int error)
     {
-        int descriptor = Libc.open(
-            path,
-            flags | CloseOnExec,
-            0x1A4 /* rw-r--r-- */
-        );
-        error = descriptor < 0 ? Marshal.GetLastPInvokeError() : 0;
-        return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
+        int descriptor = Libc.open(path, flags | CloseOnExec, CreationMode);
+        if (descriptor < 0)
+        {
+            error = Marshal.GetLastPInvokeError();
+            return null;
+        }
+
+        error = 0;
+        return new SafeFileHandle(descriptor, ownsHandle: true);
     }
 
     /// <summary>Opens the same file again for reading through the page cache, even if it was renamed.</summary>
@@ -64,8 +69,8 @@ internal static class Posix
         file.DangerousAddRef(ref addedRef); // Otherwise the descriptor could be reused for another file.
         try
         {
-            return TryOpen($"/proc/self/fd/{file.DangerousGetHandle()}", 0, out int error)
-                ?? throw CreateException("open", name, error);
+            string path = $"/proc/self/fd/{file.DangerousGetHandle()}";
+            return TryOpen(path, ReadOnly, out int error) ?? throw CreateException("open", name, error);
         }
         finally
         {
@@ -73,15 +78,18 @@ internal static class Posix
         }
     }
 
-    /// <returns>False if the write was short.</returns>
+    /// <returns>False if the write was short or was interrupted.</returns>
     public static unsafe bool TryWrite(SafeFileHandle file, long offset, ReadOnlySpan<IoBuffer> pieces, string name)
     {
         fixed (IoBuffer* start = pieces)
         {
             nint written = Libc.pwritev(file, (IoVector*)start, pieces.Length, offset);
-            return written >= 0 || Marshal.GetLastPInvokeError() == Interrupted
-                ? written == IoBuffer.GetTotalLength(pieces)
-                : throw CreateException("write", name);
+            if (written < 0 && Marshal.GetLastPInvokeError() != Interrupted)
+            {
+                throw CreateException("write", name);
+            }
+
+            return written == IoBuffer.GetTotalLength(pieces);
         }
     }
 
@@ -92,9 +100,10 @@ internal static class Posix
         fixed (byte* start = buffer)
         {
             var piece = new IoBuffer(start, buffer.Length);
+            nint bytesRead = Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait);
 
-            // A blocking read will report any error.
-            return (int)Math.Max(0, Libc.preadv2(file, (IoVector*)&piece, 1, offset, NoWait));
+            // An error counts as nothing read. The blocking read that follows will report it.
+            return (int)Math.Max(0, bytesRead);
         }
     }
 
@@ -119,7 +128,8 @@ internal static class Posix
 
     public static void SyncDirectory(string path)
     {
-        using SafeFileHandle directory = TryOpen(path, 0, out int error) ?? throw CreateException("open", path, error);
+        using SafeFileHandle directory = TryOpen(path, ReadOnly, out int error)
+            ?? throw CreateException("open", path, error);
         if (Libc.fsync(directory) != 0)
         {
             throw CreateException("fsync", path);
@@ -150,7 +160,12 @@ internal static class Posix
         }
 
         int error = Marshal.GetLastPInvokeError();
-        return error == WouldBlock ? false : throw CreateException("flock", name, error);
+        if (error != WouldBlock)
+        {
+            throw CreateException("flock", name, error);
+        }
+
+        return false;
     }
 
     /// <summary>
@@ -172,7 +187,12 @@ internal static class Posix
     public static long GetLength(SafeFileHandle file, string name)
     {
         long length = Libc.lseek(file, 0, SeekEnd);
-        return length >= 0 ? length : throw CreateException("lseek", name);
+        if (length < 0)
+        {
+            throw CreateException("lseek", name);
+        }
+
+        return length;
     }
 
     /// <summary>Returns the space that a possibly sparse file occupies in its file system.</summary>
@@ -181,14 +201,24 @@ internal static class Posix
         const int EmptyPath = 0x1000;
         const uint Blocks = 0x400;
         const int BlockBytes = 512;
-        return Libc.statx(file, "", EmptyPath, Blocks, out FileStatus status) == 0
-            ? status.Blocks * BlockBytes
-            : throw CreateException("statx", name);
+        if (Libc.statx(file, "", EmptyPath, Blocks, out FileStatus status) != 0)
+        {
+            throw CreateException("statx", name);
+        }
+
+        return status.Blocks * BlockBytes;
     }
 
     /// <returns>The block size required for direct I/O, or null if the file is not a block device.</returns>
-    public static int? GetLogicalBlockSize(SafeFileHandle file) =>
-        Libc.ioctl(file, LogicalBlockSizeIoctl, out int size) == 0 ? size : null;
+    public static int? GetLogicalBlockSize(SafeFileHandle file)
+    {
+        if (Libc.ioctl(file, LogicalBlockSizeIoctl, out int size) != 0)
+        {
+            return null;
+        }
+
+        return size;
+    }
 
     /// <summary>
     /// Maps zeroed anonymous memory. Unmapping returns it to the kernel immediately, which the allocator does not
@@ -207,25 +237,29 @@ internal static class Posix
             throw new OutOfMemoryException($"mmap of {length} bytes failed (errno {Marshal.GetLastPInvokeError()})");
         }
 
-        int before = (int)(-mapped & (HugePageBytes - 1));
-        if (before > 0)
+        int leadingBytes = (int)(-mapped & (HugePageBytes - 1));
+        if (leadingBytes > 0)
         {
-            Unmap((byte*)mapped, before);
+            Unmap((byte*)mapped, leadingBytes);
         }
 
-        byte* start = (byte*)mapped + before;
-        Unmap(start + length, HugePageBytes - before);
+        byte* start = (byte*)mapped + leadingBytes;
+        Unmap(start + length, HugePageBytes - leadingBytes);
         _ = Libc.madvise((void*)start, (nuint)length, MadviseHugePage); // Advisory only, so errors are ignored.
         return start;
     }
 
     public static unsafe void Unmap(byte* start, int length) => _ = Libc.munmap(start, (nuint)length);
 
+    /// <summary>Creates the exception for a failed system call. The error defaults to the last call's errno.</summary>
     public static IOException CreateException(string call, string name, int? error = null)
     {
         int code = error ?? Marshal.GetLastPInvokeError();
-        return code == NoSpace
-            ? new DiskFullException($"{call} {name}: no space left on device")
-            : new IOException($"{call} {name}: {Marshal.GetPInvokeErrorMessage(code)} (errno {code})");
+        if (code == NoSpace)
+        {
+            return new DiskFullException($"{call} {name}: no space left on device");
+        }
+
+        return new IOException($"{call} {name}: {Marshal.GetPInvokeErrorMessage(code)} (errno {code})");
     }
 }

@@ -3,8 +3,14 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Store.Devices;
 
+/// <summary>
+/// An open file or block device. Reads through the page cache use a second descriptor, which is opened on first use.
+/// </summary>
 internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBlockFile
 {
+    /// <summary>The bits of an <see cref="IOException"/>'s HRESULT that hold the errno.</summary>
+    private const int ErrnoMask = 0xffff;
+
     private readonly Lazy<SafeFileHandle> _cached = new(
         () => Posix.ReopenBuffered(handle, path),
         LazyThreadSafetyMode.PublicationOnly
@@ -27,31 +33,32 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
     // on a block device during the write can be stale.
     public void ReadBuffered(long offset, Span<byte> buffer) => Read(_cached.Value, offset, buffer);
 
-    public int ReadIfCached(long offset, Span<byte> buffer) =>
-        Posix.ReadNonBlocking(_cached.Value, offset, buffer) & -IBlockFile.BlockSize;
+    public int ReadIfCached(long offset, Span<byte> buffer)
+    {
+        int bytesRead = Posix.ReadNonBlocking(_cached.Value, offset, buffer);
+        return bytesRead & -IBlockFile.BlockSize; // Only whole blocks count.
+    }
 
     public void InvalidateCache(long offset, int length) => Posix.DropPageCache(_cached.Value, offset, length);
 
     public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges)
     {
-        if (
-            ranges.Count > 0
-            && ranges[^1] is var last
-            && last.File == _cached.Value
-            && last.Offset + last.Length == offset
-        )
+        if (ranges.Count > 0)
         {
-            ranges[^1] = last with { Length = last.Length + length };
-        }
-        else
-        {
-            ranges.Add(new FileRange(_cached.Value, offset, length));
+            FileRange last = ranges[^1];
+            bool continuesLastRange = last.File == _cached.Value && last.Offset + last.Length == offset;
+            if (continuesLastRange)
+            {
+                ranges[^1] = last with { Length = last.Length + length };
+                return true;
+            }
         }
 
+        ranges.Add(new FileRange(_cached.Value, offset, length));
         return true;
     }
 
-    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite) => new(this, offset);
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool forWrite) => new(this, offset);
 
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
@@ -59,7 +66,7 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
         {
             RandomAccess.Write(handle, data, offset);
         }
-        catch (IOException e) when ((e.HResult & 0xffff) == Posix.NoSpace)
+        catch (IOException e) when ((e.HResult & ErrnoMask) == Posix.NoSpace)
         {
             throw new DiskFullException($"cannot write {path} at offset {offset}: no space left on device");
         }
@@ -70,18 +77,8 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
         while (!pieces.IsEmpty)
         {
             ReadOnlySpan<IoBuffer> batch = pieces[..Math.Min(pieces.Length, Posix.MaxPieces)];
-            bool isComplete = batch.Length > 1 && Posix.TryWrite(handle, offset, batch, path);
-            foreach (IoBuffer piece in batch)
-            {
-                // After a short write, rewrite the same bytes to the same location, one piece at a time.
-                if (!isComplete)
-                {
-                    Write(offset, piece.Bytes);
-                }
-
-                offset += piece.Length;
-            }
-
+            WriteBatch(offset, batch);
+            offset += IoBuffer.GetTotalLength(batch);
             pieces = pieces[batch.Length..];
         }
     }
@@ -96,6 +93,26 @@ internal sealed class PosixBlockFile(string path, SafeFileHandle handle) : IBloc
         if (_cached.IsValueCreated)
         {
             _cached.Value.Dispose();
+        }
+    }
+
+    /// <summary>Writes as many pieces as one vectored write can take.</summary>
+    private void WriteBatch(long offset, ReadOnlySpan<IoBuffer> batch)
+    {
+        if (batch.Length > 1)
+        {
+            bool isComplete = Posix.TryWrite(handle, offset, batch, path);
+            if (isComplete)
+            {
+                return;
+            }
+        }
+
+        // After a short vectored write, this rewrites the same bytes to the same location, one piece at a time.
+        foreach (IoBuffer piece in batch)
+        {
+            Write(offset, piece.Bytes);
+            offset += piece.Length;
         }
     }
 

@@ -24,16 +24,14 @@ internal sealed class RawDevice : IBlockFile
         {
             // A block device that is opened exclusively needs no lock. Taking one would also conflict with udev, which
             // locks a device when it probes it.
-            if (Posix.GetLogicalBlockSize(_handle) is { } block)
+            int? logicalBlockSize = Posix.GetLogicalBlockSize(_handle);
+            if (logicalBlockSize is not null)
             {
-                ValidateBlockSize(path, block);
-            }
-            else if (!Posix.TryLock(_handle, path))
-            {
-                throw new StoreInUseException($"{path} is locked by another process");
+                ValidateBlockSize(path, logicalBlockSize.Value);
             }
             else
             {
+                LockPlainFile(_handle, path);
                 _isPlainFile = true;
             }
 
@@ -75,7 +73,7 @@ internal sealed class RawDevice : IBlockFile
     public bool TryGetPhysicalRanges(long offset, int length, List<FileRange> ranges) =>
         _file.TryGetPhysicalRanges(offset, length, ranges);
 
-    public FileLocation? FindPhysicalLocation(long offset, int length, bool isToWrite) =>
+    public FileLocation? FindPhysicalLocation(long offset, int length, bool forWrite) =>
         offset + length <= Length ? new(_file, offset) : null;
 
     public void Write(long offset, ReadOnlySpan<byte> data)
@@ -112,14 +110,22 @@ internal sealed class RawDevice : IBlockFile
         }
     }
 
+    private static void LockPlainFile(SafeFileHandle handle, string path)
+    {
+        if (!Posix.TryLock(handle, path))
+        {
+            throw new StoreInUseException($"{path} is locked by another process");
+        }
+    }
+
     private static void ValidateBlockSize(string path, int logicalBlock)
     {
         if (logicalBlock > IBlockFile.BlockSize || IBlockFile.BlockSize % logicalBlock != 0)
         {
             throw new StoreFormatException(
                 ErrorCode.InvalidArgument,
-                $"{path} has a logical block size of {logicalBlock} bytes, which is incompatible with the store's block size of "
-                    + $"{IBlockFile.BlockSize}"
+                $"{path} has a logical block size of {logicalBlock} bytes, "
+                    + $"which is incompatible with the store's block size of {IBlockFile.BlockSize}"
             );
         }
     }
@@ -130,14 +136,20 @@ internal sealed class RawDevice : IBlockFile
         SafeFileHandle? handle = Posix.TryOpen(path, flags | Posix.Direct, out int error);
         if (handle is null && error == Posix.InvalidArgument)
         {
-            handle = Posix.TryOpen(path, flags, out error); // A regular file on a file system without direct I/O.
+            // The path is a regular file on a file system that does not support direct I/O.
+            handle = Posix.TryOpen(path, flags, out error);
         }
 
-        return handle
-            ?? throw (
-                error == Posix.Busy
-                    ? new StoreInUseException($"{path} is mounted or in use by another process")
-                    : Posix.CreateException("open", path, error)
-            );
+        if (handle is not null)
+        {
+            return handle;
+        }
+
+        if (error == Posix.Busy)
+        {
+            throw new StoreInUseException($"{path} is mounted or in use by another process");
+        }
+
+        throw Posix.CreateException("open", path, error);
     }
 }

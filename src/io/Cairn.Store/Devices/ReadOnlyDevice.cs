@@ -8,15 +8,17 @@ namespace Cairn.Store.Devices;
 /// </summary>
 internal sealed class ReadOnlyDevice : IBlockFile
 {
-    private const int ReadOnly = 0;
-
     private readonly PosixBlockFile _file;
 
     public ReadOnlyDevice(string path)
     {
-        SafeFileHandle handle = Posix.TryOpen(path, ReadOnly | Posix.Direct, out _)
-            ?? Posix.TryOpen(path, ReadOnly, out int error)
-            ?? throw Posix.CreateException("open", path, error);
+        SafeFileHandle? handle = Posix.TryOpen(path, Posix.ReadOnly | Posix.Direct, out int error);
+        handle ??= Posix.TryOpen(path, Posix.ReadOnly, out error);
+        if (handle is null)
+        {
+            throw Posix.CreateException("open", path, error);
+        }
+
         _file = new PosixBlockFile(path, handle);
     }
 

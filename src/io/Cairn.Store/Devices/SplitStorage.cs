@@ -15,12 +15,20 @@ namespace Cairn.Store.Devices;
 /// </remarks>
 internal sealed class SplitStorage : IBlockStorage
 {
+    private const int LabelReserveBytes = 1 << 20;
+
     private readonly DeviceStorage _data;
     private readonly DeviceStorage _fast;
+
+    /// <summary>The label of the data device.</summary>
     private DevicePairLabel _label;
 
-    private SplitStorage(DeviceStorage data, DeviceStorage fast, DevicePairLabel label) =>
-        (_data, _fast, _label) = (data, fast, label);
+    private SplitStorage(DeviceStorage data, DeviceStorage fast, DevicePairLabel label)
+    {
+        _data = data;
+        _fast = fast;
+        _label = label;
+    }
 
     public long FreeBytes => _data.FreeBytes;
 
@@ -30,16 +38,18 @@ internal sealed class SplitStorage : IBlockStorage
     /// The number of bytes available to segments. The rest is reserved for the label and its replacement during an
     /// update.
     /// </summary>
-    public long DataBytes => _data.CapacityBytes - (1 << 20);
+    public long DataBytes => _data.CapacityBytes - LabelReserveBytes;
 
     /// <summary>Labels two empty devices as one store, and takes ownership of both.</summary>
     public static SplitStorage Create(DeviceStorage data, DeviceStorage fast, StoreIdentity identity)
     {
         var token = Guid.NewGuid();
-        var label = new DevicePairLabel(identity, IsFast: false, token, token);
-        (label with { IsFast = true }).Write(fast);
-        label.Write(data);
-        return new SplitStorage(data, fast, label);
+        var dataLabel = new DevicePairLabel(identity, IsFast: false, token, token);
+        DevicePairLabel fastLabel = dataLabel with { IsFast = true };
+
+        fastLabel.Write(fast);
+        dataLabel.Write(data);
+        return new SplitStorage(data, fast, dataLabel);
     }
 
     /// <summary>Opens the two devices of a store. Takes ownership of both unless it throws.</summary>
@@ -47,9 +57,14 @@ internal sealed class SplitStorage : IBlockStorage
     public static SplitStorage Assemble(DeviceStorage data, DeviceStorage fast)
     {
         DevicePairLabel? dataLabel = DevicePairLabel.Read(data);
-        return FindLabelMismatch(data.DeviceName, dataLabel, fast.DeviceName, DevicePairLabel.Read(fast)) is { } reason
-            ? throw new StoreFormatException(ErrorCode.StoreMismatch, reason)
-            : new SplitStorage(data, fast, dataLabel!);
+        DevicePairLabel? fastLabel = DevicePairLabel.Read(fast);
+        string? mismatch = FindLabelMismatch(data.DeviceName, dataLabel, fast.DeviceName, fastLabel);
+        if (mismatch is not null)
+        {
+            throw new StoreFormatException(ErrorCode.StoreMismatch, mismatch);
+        }
+
+        return new SplitStorage(data, fast, dataLabel!);
     }
 
     /// <summary>
@@ -60,10 +75,15 @@ internal sealed class SplitStorage : IBlockStorage
     public void RotatePairingToken()
     {
         var next = Guid.NewGuid();
-        (_label with { IsFast = true, NextToken = next }).Write(_fast);
+
+        DevicePairLabel fastWithBothTokens = _label with { IsFast = true, NextToken = next };
+        fastWithBothTokens.Write(_fast);
+
         _label = _label with { Token = next, NextToken = next };
         _label.Write(_data);
-        (_label with { IsFast = true }).Write(_fast);
+
+        DevicePairLabel fastWithNewToken = _label with { IsFast = true };
+        fastWithNewToken.Write(_fast);
     }
 
     public bool Exists(string name) => GetDevice(name).Exists(name);
@@ -88,28 +108,47 @@ internal sealed class SplitStorage : IBlockStorage
         _data.Dispose();
     }
 
+    /// <returns>The reason why the devices do not belong together, or null if they do.</returns>
     private static string? FindLabelMismatch(
         string dataName,
         DevicePairLabel? data,
         string fastName,
         DevicePairLabel? fast
-    ) =>
-        (data, fast) switch
+    )
+    {
+        if (data is null)
         {
-            (null, _) =>
-                $"the store on {dataName} was created without a DB device, but {fastName} exists; check that these are the right devices",
-            ({ IsFast: true }, _) =>
-                $"{dataName} contains the WAL and index of osd.{data.Identity.OsdId}, not its data; check whether the devices were swapped",
-            (_, null or { IsFast: false }) =>
-                $"{fastName} does not contain the WAL and index of osd.{data.Identity.OsdId}; check that this is the right device",
-            _ when fast.Identity != data.Identity =>
-                $"{fastName} contains the WAL and index of osd.{fast.Identity.OsdId} ({fast.Identity.OsdUuid}), but {dataName} contains the "
-                    + $"data of osd.{data.Identity.OsdId} ({data.Identity.OsdUuid}); check whether the devices were swapped",
-            _ when data.Token != fast.Token && data.Token != fast.NextToken =>
-                $"{fastName} and {dataName} both belong to osd.{data.Identity.OsdId}, but one of them is an outdated copy; "
-                    + "check that these are the right devices",
-            _ => null,
-        };
+            return $"the store on {dataName} was created without a DB device, but {fastName} exists; "
+                + "check that these are the right devices";
+        }
+
+        int osd = data.Identity.OsdId;
+        if (data.IsFast)
+        {
+            return $"{dataName} contains the WAL and index of osd.{osd}, not its data; "
+                + "check whether the devices were swapped";
+        }
+
+        if (fast is null || !fast.IsFast)
+        {
+            return $"{fastName} does not contain the WAL and index of osd.{osd}; check that this is the right device";
+        }
+
+        if (fast.Identity != data.Identity)
+        {
+            return $"{fastName} contains the WAL and index of osd.{fast.Identity.OsdId} ({fast.Identity.OsdUuid}), "
+                + $"but {dataName} contains the data of osd.{osd} ({data.Identity.OsdUuid}); "
+                + "check whether the devices were swapped";
+        }
+
+        if (data.Token != fast.Token && data.Token != fast.NextToken)
+        {
+            return $"{fastName} and {dataName} both belong to osd.{osd}, but one of them is an outdated copy; "
+                + "check that these are the right devices";
+        }
+
+        return null;
+    }
 
     private DeviceStorage GetDevice(string name) =>
         name.StartsWith(SegmentTable.DirectoryName + "/", StringComparison.Ordinal) ? _data : _fast;

@@ -14,19 +14,26 @@ internal sealed class UnitAllocator
         Count = units;
     }
 
+    /// <summary>The number of free units.</summary>
     public int Count { get; private set; }
 
     /// <summary>Marks a file's units as used. Returns false if one of them is already in use.</summary>
     public bool TryMarkUsed(AllocationUnitRange run)
     {
-        int at = IndexOfRunAtOrBefore(run.Start);
-        if (at < 0 || run.Count <= 0 || run.End > _countByStart.GetKeyAtIndex(at) + _countByStart.GetValueAtIndex(at))
+        int index = IndexOfRunAtOrBefore(run.Start);
+        if (index < 0 || run.Count <= 0)
         {
             return false;
         }
 
-        var free = new AllocationUnitRange(_countByStart.GetKeyAtIndex(at), _countByStart.GetValueAtIndex(at));
-        _countByStart.RemoveAt(at);
+        AllocationUnitRange free = GetRun(index);
+        if (run.End > free.End)
+        {
+            return false;
+        }
+
+        // The parts of the free run before and after the used units remain free.
+        _countByStart.RemoveAt(index);
         AddRun(new AllocationUnitRange(free.Start, run.Start - free.Start));
         AddRun(new AllocationUnitRange(run.End, free.End - run.End));
         Count -= run.Count;
@@ -39,12 +46,14 @@ internal sealed class UnitAllocator
         var allocated = new List<AllocationUnitRange>();
         while (count > 0)
         {
-            if (FindRun(count) is not { } run)
+            AllocationUnitRange? found = FindRun(count);
+            if (found is null)
             {
-                allocated.ForEach(Release);
+                ReleaseAll(allocated);
                 return null;
             }
 
+            AllocationUnitRange run = found.Value;
             TryMarkUsed(run);
             allocated.Add(run);
             count -= run.Count;
@@ -53,17 +62,25 @@ internal sealed class UnitAllocator
         return allocated;
     }
 
+    public void ReleaseAll(List<AllocationUnitRange> runs)
+    {
+        foreach (AllocationUnitRange run in runs)
+        {
+            Release(run);
+        }
+    }
+
+    /// <summary>Marks units as free, and merges them with the free runs on either side.</summary>
     public void Release(AllocationUnitRange run)
     {
         Count += run.Count;
-        int before = IndexOfRunAtOrBefore(run.Start);
-        if (before >= 0 && _countByStart.GetKeyAtIndex(before) + _countByStart.GetValueAtIndex(before) == run.Start)
+
+        int previousIndex = IndexOfRunAtOrBefore(run.Start);
+        if (previousIndex >= 0 && GetRun(previousIndex).End == run.Start)
         {
-            run = new AllocationUnitRange(
-                _countByStart.GetKeyAtIndex(before),
-                _countByStart.GetValueAtIndex(before) + run.Count
-            );
-            _countByStart.RemoveAt(before);
+            AllocationUnitRange previous = GetRun(previousIndex);
+            run = previous with { Count = previous.Count + run.Count };
+            _countByStart.RemoveAt(previousIndex);
         }
 
         if (_countByStart.Remove(run.End, out int nextCount))
@@ -74,6 +91,8 @@ internal sealed class UnitAllocator
         AddRun(run);
     }
 
+    /// <summary>Finds the first place with this many contiguous free units, or else the largest free run.</summary>
+    /// <returns>Null if no unit is free.</returns>
     private AllocationUnitRange? FindRun(int count)
     {
         AllocationUnitRange? largest = null;
@@ -93,6 +112,9 @@ internal sealed class UnitAllocator
         return largest;
     }
 
+    private AllocationUnitRange GetRun(int index) =>
+        new(_countByStart.GetKeyAtIndex(index), _countByStart.GetValueAtIndex(index));
+
     private void AddRun(AllocationUnitRange run)
     {
         if (run.Count > 0)
@@ -101,6 +123,7 @@ internal sealed class UnitAllocator
         }
     }
 
+    /// <summary>Returns the index of the last free run that starts at or before this unit, or -1.</summary>
     private int IndexOfRunAtOrBefore(int start)
     {
         int low = 0;

@@ -12,9 +12,9 @@ internal sealed class WriteGroup
     /// <summary>The maximum number of writes in a group. Further writes are issued immediately.</summary>
     private const int MaxWrites = 16;
 
-    private readonly (PosixBlockFile File, long Offset, int Pieces)[] _writes = new (PosixBlockFile, long, int)[
-        MaxWrites
-    ];
+    private readonly QueuedWrite[] _writes = new QueuedWrite[MaxWrites];
+
+    /// <summary>The pieces of all writes, in the order of the writes.</summary>
     private readonly List<IoBuffer> _pieces = [];
     private int _count;
 
@@ -29,7 +29,8 @@ internal sealed class WriteGroup
             return;
         }
 
-        _writes[_count++] = (file, offset, pieces.Length);
+        _writes[_count] = new QueuedWrite(file, offset, pieces.Length);
+        _count++;
         _pieces.AddRange(pieces);
     }
 
@@ -42,18 +43,24 @@ internal sealed class WriteGroup
         try
         {
             Span<long> written = stackalloc long[_count];
-            bool isSubmitted = _count > 1 && TrySubmit(written);
+            bool isSubmitted = false;
+            if (_count > 1)
+            {
+                isSubmitted = TrySubmit(written);
+            }
+
             ReadOnlySpan<IoBuffer> remaining = CollectionsMarshal.AsSpan(_pieces);
             for (int i = 0; i < _count; i++)
             {
-                (PosixBlockFile file, long offset, int count) = _writes[i];
-                if (!isSubmitted || !IsFullyWritten(file, written[i], remaining[..count]))
+                QueuedWrite write = _writes[i];
+                ReadOnlySpan<IoBuffer> pieces = remaining[..write.PieceCount];
+                if (!isSubmitted || !IsFullyWritten(write.File, written[i], pieces))
                 {
-                    // After a short write, rewrite the same bytes to the same location.
-                    file.Write(offset, remaining[..count]);
+                    // After a short write, this rewrites the same bytes to the same location.
+                    write.File.Write(write.Offset, pieces);
                 }
 
-                remaining = remaining[count..];
+                remaining = remaining[write.PieceCount..];
             }
         }
         finally
@@ -67,26 +74,29 @@ internal sealed class WriteGroup
     /// <returns>False if io_uring is unavailable.</returns>
     private unsafe bool TrySubmit(Span<long> written)
     {
-        if (IoUringPool.Rent() is not { } ring)
+        IoUring? ring = IoUringPool.Rent();
+        if (ring is null)
         {
             return false;
         }
 
         fixed (IoBuffer* pieces = CollectionsMarshal.AsSpan(_pieces))
         {
-            for (int i = 0, first = 0; i < _count; first += _writes[i++].Pieces)
+            int firstPiece = 0;
+            for (int i = 0; i < _count; i++)
             {
-                ring.Prepare(
-                    new IoUring.SubmissionEntry
-                    {
-                        Operation = IoUring.VectoredWrite,
-                        File = (int)_writes[i].File.Handle.DangerousGetHandle(),
-                        Offset = _writes[i].Offset,
-                        Address = pieces + first,
-                        Length = _writes[i].Pieces,
-                        Tag = i,
-                    }
-                );
+                QueuedWrite write = _writes[i];
+                var entry = new IoUring.SubmissionEntry
+                {
+                    Operation = IoUring.VectoredWrite,
+                    File = (int)write.File.Handle.DangerousGetHandle(),
+                    Offset = write.Offset,
+                    Address = pieces + firstPiece,
+                    Length = write.PieceCount,
+                    Tag = i,
+                };
+                ring.Prepare(entry);
+                firstPiece += write.PieceCount;
             }
 
             ring.SubmitAndWait(_count);
@@ -101,6 +111,8 @@ internal sealed class WriteGroup
         return true;
     }
 
+    /// <returns>False if the write was short or was interrupted.</returns>
+    /// <exception cref="IOException">The write failed.</exception>
     private static bool IsFullyWritten(PosixBlockFile file, long written, ReadOnlySpan<IoBuffer> pieces)
     {
         if (written < 0 && -written != Posix.Interrupted)
@@ -110,4 +122,6 @@ internal sealed class WriteGroup
 
         return written == IoBuffer.GetTotalLength(pieces);
     }
+
+    private readonly record struct QueuedWrite(PosixBlockFile File, long Offset, int PieceCount);
 }

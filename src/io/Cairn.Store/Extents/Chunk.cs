@@ -8,6 +8,7 @@ namespace Cairn.Store.Extents;
 internal sealed class Chunk(ChunkId id) : CachedRecord
 {
     private const int ExtentsPerWeight = 8;
+    private const int MinArrayLength = 4;
 
     // Small objects have one extent. Stored inline it costs one cache miss, and in a list it would cost three.
     private Extent _inlineExtent;
@@ -29,7 +30,10 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
             long bytes = 0;
             foreach (ref readonly Extent extent in Extents)
             {
-                bytes += extent.IsHole ? 0 : extent.Length;
+                if (!extent.IsHole)
+                {
+                    bytes += extent.Length;
+                }
             }
 
             return bytes;
@@ -52,7 +56,7 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
     public void Put(in Extent extent, ExtentAccounting accounting) =>
         Replace(extent.Offset, extent.End, extent, accounting);
 
-    /// <summary>Punches a hole.</summary>
+    /// <summary>Removes all data in a range, which leaves a gap.</summary>
     public void PunchHole(int from, int to, ExtentAccounting accounting) => Replace(from, to, null, accounting);
 
     /// <summary>
@@ -82,16 +86,21 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
         return low;
     }
 
+    /// <summary>
+    /// Removes all data in a range, and puts the new extent there if there is one. An old extent that crosses a
+    /// boundary of the range keeps its part outside the range: the head before it, or the tail after it.
+    /// </summary>
     private void Replace(int from, int to, Extent? newExtent, ExtentAccounting accounting)
     {
+        // The old extents that overlap the range are extents[first..end].
         Span<Extent> extents = MutableExtents;
         int first = SeekExtent(from);
-        int last = first;
+        int end = first;
         Extent? head = null;
         Extent? tail = null;
-        for (; last < extents.Length && extents[last].Offset < to; last++)
+        while (end < extents.Length && extents[end].Offset < to)
         {
-            ref readonly Extent old = ref extents[last];
+            ref readonly Extent old = ref extents[end];
             if (old.Offset < from)
             {
                 head = old.Slice(old.Offset, from);
@@ -101,6 +110,8 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
             {
                 tail = old.Slice(to, old.End);
             }
+
+            end++;
         }
 
         // Add references before removing any. Otherwise a staged write that is still partly used would briefly appear
@@ -108,53 +119,62 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
         AddToAccounting(head, accounting);
         AddToAccounting(newExtent, accounting);
         AddToAccounting(tail, accounting);
-        foreach (ref readonly Extent old in extents[first..last])
+        foreach (ref readonly Extent old in extents[first..end])
         {
-            accounting.Remove(old, old.Slice(Math.Max(from, old.Offset), Math.Min(to, old.End)));
+            Extent released = old.Slice(Math.Max(from, old.Offset), Math.Min(to, old.End));
+            accounting.Remove(old, released);
         }
 
-        if (last == first + 1 && newExtent is { } replacement && head is null && tail is null)
+        // In the common case, the same range is overwritten, and no other extent has to move.
+        bool removesOneWholeExtent = end == first + 1 && head is null && tail is null;
+        if (removesOneWholeExtent && newExtent is not null)
         {
-            extents[first] = replacement; // The common case: the same range is overwritten.
+            extents[first] = newExtent.Value;
             return;
         }
 
-        extents[last..].CopyTo(extents[first..]);
-        _count -= last - first;
+        extents[end..].CopyTo(extents[first..]);
+        _count -= end - first;
         extents[_count..].Clear();
-        Insert(ref first, head);
-        Insert(ref first, newExtent);
-        Insert(ref first, tail);
+
+        int index = first;
+        InsertIfPresent(ref index, head);
+        InsertIfPresent(ref index, newExtent);
+        InsertIfPresent(ref index, tail);
     }
 
     private void AddToAccounting(in Extent? extent, ExtentAccounting accounting)
     {
-        if (extent is { } value)
+        if (extent is not null)
         {
-            accounting.Add(this, value);
+            accounting.Add(this, extent.Value);
         }
     }
 
-    private void Insert(ref int at, in Extent? extent)
+    /// <summary>Inserts the extent unless it is null, and advances the index past it.</summary>
+    private void InsertIfPresent(ref int index, in Extent? extent)
     {
-        if (extent is { } value)
+        if (extent is not null)
         {
-            Insert(at++, value);
+            Insert(index, extent.Value);
+            index++;
         }
     }
 
-    private void Insert(int at, in Extent extent)
+    private void Insert(int index, in Extent extent)
     {
-        if (_count == (_extentArray?.Length ?? 1))
+        int capacity = _extentArray?.Length ?? 1;
+        if (_count == capacity)
         {
-            Extent[] larger = new Extent[Math.Max(4, _count * 2)];
+            Extent[] larger = new Extent[Math.Max(MinArrayLength, _count * 2)];
             MutableExtents.CopyTo(larger);
-            (_extentArray, _inlineExtent) = (larger, default);
+            _extentArray = larger;
+            _inlineExtent = default;
         }
 
         _count++;
         Span<Extent> extents = MutableExtents;
-        extents[at..^1].CopyTo(extents[(at + 1)..]);
-        extents[at] = extent;
+        extents[index..^1].CopyTo(extents[(index + 1)..]);
+        extents[index] = extent;
     }
 }

@@ -21,6 +21,7 @@ internal static class ChunkCodec
             writer.WriteVarUInt((ulong)(extent.Offset - end));
             writer.WriteVarUInt((ulong)extent.Length);
             end = extent.End;
+
             if (extent.IsStored)
             {
                 writer.WriteByte(Stored);
@@ -46,27 +47,24 @@ internal static class ChunkCodec
         var chunk = new Chunk(id) { IsInIndex = true };
         int count = reader.ReadCount(ExtentLayout.ChunkBytes);
         chunk.Reserve(count);
+
         int end = 0;
         for (int i = 0; i < count; i++)
         {
-            int offset = end + reader.ReadCount(ExtentLayout.ChunkBytes - end);
+            int gap = reader.ReadCount(ExtentLayout.ChunkBytes - end);
+            int offset = end + gap;
             int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
             end = offset + length;
+
             byte kind = reader.ReadByte();
-            chunk.Append(
-                kind switch
-                {
-                    Staged => Extent.CreateStaged(
-                        offset,
-                        length,
-                        new StagedWriteId(reader.ReadVarUInt(), reader.ReadCount(int.MaxValue)),
-                        reader.ReadCount(int.MaxValue)
-                    ),
-                    Stored => DecodeLocation(offset, length, ref reader),
-                    Hole => Extent.CreateHole(offset, length),
-                    _ => throw new MalformedDataException($"unknown extent kind {kind}"),
-                }
-            );
+            Extent extent = kind switch
+            {
+                Staged => DecodeStaged(offset, length, ref reader),
+                Stored => DecodeLocation(offset, length, ref reader),
+                Hole => Extent.CreateHole(offset, length),
+                _ => throw new MalformedDataException($"unknown extent kind {kind}"),
+            };
+            chunk.Append(extent);
         }
 
         reader.EnsureFullyConsumed();
@@ -79,9 +77,9 @@ internal static class ChunkCodec
         writer.WriteVarUInt((ulong)extent.Position);
         writer.WriteVarUInt((ulong)extent.Skip);
         writer.WriteVarUInt((ulong)extent.StoredLength);
-        foreach (uint sum in extent.Checksums)
+        foreach (uint checksum in extent.Checksums)
         {
-            writer.WriteUInt32(sum);
+            writer.WriteUInt32(checksum);
         }
     }
 
@@ -91,22 +89,36 @@ internal static class ChunkCodec
         int position = reader.ReadCount(int.MaxValue);
         int skip = reader.ReadCount(ExtentLayout.UnitBytes - 1);
         int storedLength = reader.ReadCount(ExtentLayout.ChunkBytes + ExtentLayout.UnitBytes);
-        if (length == 0 || storedLength < skip + length)
+        if (length == 0)
         {
-            throw new MalformedDataException(length == 0 ? "extent is empty" : "extent is longer than its stored data");
+            throw new MalformedDataException("extent is empty");
+        }
+
+        if (storedLength < skip + length)
+        {
+            throw new MalformedDataException("extent is longer than its stored data");
         }
 
         if (storedLength <= ExtentLayout.UnitBytes)
         {
-            return new Extent(offset, length, slot, position, skip, storedLength, reader.ReadUInt32());
+            uint checksum = reader.ReadUInt32();
+            return new Extent(offset, length, slot, position, skip, storedLength, checksum);
         }
 
-        uint[] sums = new uint[ExtentLayout.GetChecksumUnitCount(storedLength)];
-        for (int i = 0; i < sums.Length; i++)
+        uint[] checksums = new uint[ExtentLayout.GetChecksumUnitCount(storedLength)];
+        for (int i = 0; i < checksums.Length; i++)
         {
-            sums[i] = reader.ReadUInt32();
+            checksums[i] = reader.ReadUInt32();
         }
 
-        return new Extent(offset, length, slot, position, skip, storedLength, sums);
+        return new Extent(offset, length, slot, position, skip, storedLength, checksums);
+    }
+
+    private static Extent DecodeStaged(int offset, int length, ref ByteReader reader)
+    {
+        ulong sequence = reader.ReadVarUInt();
+        int writeIndex = reader.ReadCount(int.MaxValue);
+        int position = reader.ReadCount(int.MaxValue);
+        return Extent.CreateStaged(offset, length, new StagedWriteId(sequence, writeIndex), position);
     }
 }

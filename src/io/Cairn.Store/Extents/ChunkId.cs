@@ -1,5 +1,6 @@
 namespace Cairn.Store.Extents;
 
+/// <summary>Identifies a chunk by its object and its position in that object.</summary>
 /// <param name="Uid">The ID of the object's onode. It is never reused.</param>
 internal readonly record struct ChunkId(ulong Uid, uint Number) : IComparable<ChunkId>
 {

@@ -3,7 +3,8 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Extents;
 
 /// <summary>
-/// Encodes a set of chunk IDs in order, each as the difference from the previous object and its number.
+/// Encodes a set of chunk IDs in order, each as the difference between its object ID and the previous one, followed by
+/// its chunk number.
 /// </summary>
 internal static class ChunkIdCodec
 {
@@ -13,20 +14,27 @@ internal static class ChunkIdCodec
         ids.Sort();
         for (int i = 0; i < ids.Length; i++)
         {
-            if (i == 0 || ids[i] != ids[i - 1])
+            bool isDuplicate = i > 0 && ids[i] == ids[i - 1];
+            if (isDuplicate)
             {
-                writer.WriteVarUInt(ids[i].Uid - (i == 0 ? 0 : ids[i - 1].Uid));
-                writer.WriteVarUInt(ids[i].Number);
+                continue;
             }
+
+            ulong previousUid = i == 0 ? 0 : ids[i - 1].Uid;
+            writer.WriteVarUInt(ids[i].Uid - previousUid);
+            writer.WriteVarUInt(ids[i].Number);
         }
     }
 
     /// <summary>Decodes the rest of a record.</summary>
     public static void Decode(ByteReader reader, List<ChunkId> ids)
     {
-        for (ulong uid = 0; reader.Remaining > 0; )
+        ulong uid = 0;
+        while (reader.Remaining > 0)
         {
-            ids.Add(new ChunkId(uid += reader.ReadVarUInt(), reader.ReadVarUInt32()));
+            uid += reader.ReadVarUInt();
+            uint number = reader.ReadVarUInt32();
+            ids.Add(new ChunkId(uid, number));
         }
     }
 }

@@ -5,62 +5,65 @@ namespace Cairn.Store.Extents;
 /// </summary>
 internal sealed class ChunkNumberSet
 {
-    private readonly List<(uint From, uint Count)> _ranges = [];
+    private readonly List<NumberRange> _ranges = [];
 
     /// <summary>The empty set. It must not be modified.</summary>
     public static ChunkNumberSet Empty { get; } = new();
 
-    public IReadOnlyList<(uint From, uint Count)> Ranges => _ranges;
+    public IReadOnlyList<NumberRange> Ranges => _ranges;
 
     public bool Contains(uint number)
     {
-        int at = FindRange(number);
-        return at >= 0 && number - _ranges[at].From < _ranges[at].Count;
+        int index = FindRange(number);
+        return index >= 0 && number - _ranges[index].From < _ranges[index].Count;
     }
 
     /// <summary>Adds a number, which must not be in the set.</summary>
     public void Add(uint number)
     {
-        int at = FindRange(number);
-        bool joinsBefore = at >= 0 && _ranges[at].From + _ranges[at].Count == number;
-        bool joinsAfter = at + 1 < _ranges.Count && _ranges[at + 1].From == number + 1;
+        int index = FindRange(number);
+        bool joinsBefore = index >= 0 && _ranges[index].End == number;
+        bool joinsAfter = index + 1 < _ranges.Count && _ranges[index + 1].From == number + 1;
         if (joinsBefore && joinsAfter)
         {
-            _ranges[at] = (_ranges[at].From, _ranges[at].Count + 1 + _ranges[at + 1].Count);
-            _ranges.RemoveAt(at + 1);
+            uint count = _ranges[index].Count + 1 + _ranges[index + 1].Count;
+            _ranges[index] = new NumberRange(_ranges[index].From, count);
+            _ranges.RemoveAt(index + 1);
         }
         else if (joinsBefore)
         {
-            _ranges[at] = (_ranges[at].From, _ranges[at].Count + 1);
+            _ranges[index] = new NumberRange(_ranges[index].From, _ranges[index].Count + 1);
         }
         else if (joinsAfter)
         {
-            _ranges[at + 1] = (number, _ranges[at + 1].Count + 1);
+            _ranges[index + 1] = new NumberRange(number, _ranges[index + 1].Count + 1);
         }
         else
         {
-            _ranges.Insert(at + 1, (number, 1));
+            _ranges.Insert(index + 1, new NumberRange(number, 1));
         }
     }
 
     /// <summary>Appends a range after all others.</summary>
-    public void Append(uint from, uint count) => _ranges.Add((from, count));
+    public void Append(uint from, uint count) => _ranges.Add(new NumberRange(from, count));
 
     /// <summary>Removes a number, which must be in the set.</summary>
     public void Remove(uint number)
     {
-        int at = FindRange(number);
-        (uint from, uint count) = _ranges[at];
-        _ranges.RemoveAt(at);
-        uint after = from + count - number - 1;
-        if (after > 0)
+        int index = FindRange(number);
+        (uint from, uint count) = _ranges[index];
+        _ranges.RemoveAt(index);
+
+        // The parts of the range after and before the number are put back, in that order, at the same index.
+        uint countAfter = from + count - number - 1;
+        if (countAfter > 0)
         {
-            _ranges.Insert(at, (number + 1, after));
+            _ranges.Insert(index, new NumberRange(number + 1, countAfter));
         }
 
         if (number > from)
         {
-            _ranges.Insert(at, (from, number - from));
+            _ranges.Insert(index, new NumberRange(from, number - from));
         }
     }
 
@@ -71,10 +74,12 @@ internal sealed class ChunkNumberSet
     /// </summary>
     public IEnumerable<uint> EnumerateRange(uint first, uint last)
     {
-        for (int at = Math.Max(0, FindRange(first)); at < _ranges.Count && _ranges[at].From <= last; at++)
+        int firstRange = Math.Max(0, FindRange(first));
+        for (int index = firstRange; index < _ranges.Count && _ranges[index].From <= last; index++)
         {
-            uint end = _ranges[at].From + _ranges[at].Count;
-            for (uint number = Math.Max(first, _ranges[at].From); number < end && number <= last; number++)
+            uint start = Math.Max(first, _ranges[index].From);
+            uint end = _ranges[index].End;
+            for (uint number = start; number < end && number <= last; number++)
             {
                 yield return number;
             }
@@ -100,5 +105,11 @@ internal sealed class ChunkNumberSet
         }
 
         return low - 1;
+    }
+
+    /// <summary>Consecutive chunk numbers.</summary>
+    public readonly record struct NumberRange(uint From, uint Count)
+    {
+        public uint End => From + Count;
     }
 }

@@ -27,6 +27,7 @@ internal readonly struct Extent
     private readonly uint _checksumOrIndex;
     private readonly uint[]? _checksums;
 
+    /// <summary>The <see cref="StoredLength"/> that marks a hole.</summary>
     private const int HoleLength = -1;
 
     /// <param name="position">The offset of the first unit in the segment.</param>
@@ -111,15 +112,41 @@ internal readonly struct Extent
 
     /// <param name="position">The offset of the range in the write's data.</param>
     public static Extent CreateStaged(int offset, int length, StagedWriteId write, int position) =>
-        new(offset, length, write.Sequence, position, write.WriteIndex, storedLength: 0, 0, null);
+        new(
+            offset,
+            length,
+            write.Sequence,
+            position,
+            write.WriteIndex,
+            storedLength: 0,
+            checksumOrIndex: 0,
+            checksums: null
+        );
 
-    public static Extent CreateHole(int offset, int length) => new(offset, length, 0, 0, 0, HoleLength, 0, null);
+    public static Extent CreateHole(int offset, int length) =>
+        new(
+            offset,
+            length,
+            slotOrSequence: 0,
+            position: 0,
+            skipOrWrite: 0,
+            storedLength: HoleLength,
+            checksumOrIndex: 0,
+            checksums: null
+        );
 
     /// <summary>Creates a stored extent that covers all of the data, and computes its checksums.</summary>
-    public static Extent FromData(int offset, ReadOnlySpan<byte> data, int slot, int position) =>
-        data.Length <= ExtentLayout.UnitBytes
-            ? new Extent(offset, data.Length, slot, position, 0, data.Length, Crc32C.Compute(data))
-            : new Extent(offset, data.Length, slot, position, 0, data.Length, ExtentLayout.ComputeChecksums(data));
+    public static Extent FromData(int offset, ReadOnlySpan<byte> data, int slot, int position)
+    {
+        if (data.Length <= ExtentLayout.UnitBytes)
+        {
+            uint checksum = Crc32C.Compute(data);
+            return new Extent(offset, data.Length, slot, position, skip: 0, storedLength: data.Length, checksum);
+        }
+
+        uint[] checksums = ExtentLayout.ComputeChecksums(data);
+        return new Extent(offset, data.Length, slot, position, skip: 0, storedLength: data.Length, checksums);
+    }
 
     /// <summary>
     /// Returns the part from <paramref name="from"/> to <paramref name="to"/>, which are chunk offsets within this
@@ -132,51 +159,56 @@ internal readonly struct Extent
             return this;
         }
 
+        int length = to - from;
         if (IsHole)
         {
-            return CreateHole(from, to - from);
+            return CreateHole(from, length);
         }
 
         if (IsStaged)
         {
-            return CreateStaged(from, to - from, Write, Position + from - Offset);
+            return CreateStaged(from, length, Write, Position + from - Offset);
         }
 
-        int skip = Skip + from - Offset;
-        int units = skip / ExtentLayout.UnitBytes;
-        int cut = units * ExtentLayout.UnitBytes;
-        skip -= cut;
-        int unitBytes = ExtentLayout.GetChecksumUnitCount(skip + to - from) * ExtentLayout.UnitBytes;
-        int stored = Math.Min(unitBytes, StoredLength - cut);
-        return new Extent(
-            from,
-            to - from,
-            _slotOrSequence,
-            Position + cut,
-            skip,
-            stored,
-            _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)units,
-            _checksums
-        );
+        // The units that end before the slice are dropped, together with their checksums.
+        int bytesBeforeSlice = Skip + from - Offset;
+        int droppedUnits = bytesBeforeSlice / ExtentLayout.UnitBytes;
+        int droppedBytes = droppedUnits * ExtentLayout.UnitBytes;
+        int position = Position + droppedBytes;
+        int skip = bytesBeforeSlice - droppedBytes;
+        uint checksumOrIndex = _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)droppedUnits;
+
+        // The slice keeps whole units, but the last unit of the original write may be short.
+        int keptUnits = ExtentLayout.GetChecksumUnitCount(skip + length);
+        int storedLength = Math.Min(keptUnits * ExtentLayout.UnitBytes, StoredLength - droppedBytes);
+        return new Extent(from, length, _slotOrSequence, position, skip, storedLength, checksumOrIndex, _checksums);
     }
 
     /// <summary>Whether this extent is a part of the other one, with the same bytes at the same offsets.</summary>
     public bool IsPartOf(in Extent other)
     {
-        if (
-            Offset < other.Offset
-            || End > other.End
-            || IsStaged != other.IsStaged
-            || IsHole
-            || other.IsHole
-            || _slotOrSequence != other._slotOrSequence
-        )
+        if (Offset < other.Offset || End > other.End)
         {
             return false;
         }
 
-        return IsStaged
-            ? _skipOrWrite == other._skipOrWrite && Position - Offset == other.Position - other.Offset
-            : Position + Skip - Offset == other.Position + other.Skip - other.Offset;
+        if (IsStaged != other.IsStaged || IsHole || other.IsHole)
+        {
+            return false;
+        }
+
+        if (_slotOrSequence != other._slotOrSequence)
+        {
+            return false;
+        }
+
+        // Both extents must also map each chunk offset to the same byte of the write or the segment.
+        if (IsStaged)
+        {
+            bool isSameWrite = _skipOrWrite == other._skipOrWrite;
+            return isSameWrite && Position - Offset == other.Position - other.Offset;
+        }
+
+        return Position + Skip - Offset == other.Position + other.Skip - other.Offset;
     }
 }

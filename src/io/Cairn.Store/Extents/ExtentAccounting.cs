@@ -27,7 +27,8 @@ internal sealed class ExtentAccounting(
         DataBytes += extent.Length;
         if (extent.IsStored)
         {
-            records.OnUsageChanged(segments.AdjustLiveBytes(extent.Slot, extent.Length));
+            Segment segment = segments.AdjustLiveBytes(extent.Slot, extent.Length);
+            records.OnUsageChanged(segment);
         }
         else
         {
@@ -46,7 +47,8 @@ internal sealed class ExtentAccounting(
         DataBytes -= extent.Length;
         if (extent.IsStored)
         {
-            records.OnUsageChanged(segments.AdjustLiveBytes(extent.Slot, -extent.Length));
+            Segment segment = segments.AdjustLiveBytes(extent.Slot, -extent.Length);
+            records.OnUsageChanged(segment);
             cache.Invalidate(released, segments[released.Slot].Generation);
         }
         else

@@ -19,8 +19,11 @@ internal static class ExtentLayout
     public const int PaddingDivisor = 8;
 
     /// <summary>Whether data of this length can be block-aligned with little padding.</summary>
-    public static bool ShouldBlockAlign(int length) =>
-        AlignedBuffer.RoundUp(length) - length <= length / PaddingDivisor;
+    public static bool ShouldBlockAlign(int length)
+    {
+        int padding = AlignedBuffer.RoundUp(length) - length;
+        return padding <= length / PaddingDivisor;
+    }
 
     public static int GetChecksumUnitCount(int storedLength) => (storedLength + UnitBytes - 1) / UnitBytes;
 
@@ -30,8 +33,9 @@ internal static class ExtentLayout
         uint[] checksums = new uint[GetChecksumUnitCount(data.Length)];
         for (int unit = 0; unit < checksums.Length; unit++)
         {
-            int at = unit * UnitBytes;
-            checksums[unit] = Crc32C.Compute(data[at..Math.Min(at + UnitBytes, data.Length)]);
+            int start = unit * UnitBytes;
+            int end = Math.Min(start + UnitBytes, data.Length);
+            checksums[unit] = Crc32C.Compute(data[start..end]);
         }
 
         return checksums;

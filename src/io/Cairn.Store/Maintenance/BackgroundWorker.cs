@@ -33,7 +33,7 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
         }
     }
 
-    /// <summary>Completes when the current step has ended.</summary>
+    /// <summary>Stops the thread. The task completes when the current step has ended.</summary>
     public Task StopAsync()
     {
         lock (_gate)
@@ -50,8 +50,7 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
         {
             while (WaitForWakeup())
             {
-                while (!_isStopping && step()) { }
-
+                RunSteps();
                 _isBusy = false;
                 onIdle();
             }
@@ -66,6 +65,17 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
         }
     }
 
+    /// <summary>Repeats the step until the work runs out or the worker is stopped.</summary>
+    private void RunSteps()
+    {
+        bool hasMore = true;
+        while (hasMore && !_isStopping)
+        {
+            hasMore = step();
+        }
+    }
+
+    /// <returns>False if the worker has been stopped.</returns>
     private bool WaitForWakeup()
     {
         lock (_gate)
@@ -75,6 +85,7 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
                 Monitor.Wait(_gate);
             }
 
+            // IsIdle takes no lock, so the worker is marked as busy before its wakeup is cleared.
             _isBusy = true;
             _isWoken = false;
             return !_isStopping;

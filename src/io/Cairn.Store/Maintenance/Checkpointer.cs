@@ -9,6 +9,8 @@ namespace Cairn.Store.Maintenance;
 /// <summary>
 /// Persists the index as of one transaction, so that the WAL before it can be discarded. It freezes the changes, writes
 /// them as a sorted run, and then writes a manifest that lists the run and the position at which WAL replay starts.
+/// The manifest is replaced atomically, and segments and WAL files are released only after that. A crash at any earlier
+/// step therefore recovers from the previous checkpoint.
 /// </summary>
 internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 {
@@ -27,6 +29,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 
     public long BytesWritten { get; private set; }
 
+    /// <summary>Writes one checkpoint. The caller does not hold the store's lock.</summary>
     public void Run()
     {
         ulong checkpoint = engine.Manifest.Checkpoint + 1;
@@ -37,6 +40,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
             engine.Catalog.FreezeForCheckpoint();
             engine.Segments.MarkDeadSegments(checkpoint);
             sequence = engine.Sequence;
+
+            // The WAL has the only durable copy of staged data, so replay must include the oldest staged write.
             replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
             commits.ResetWalBytes();
             Monitor.PulseAll(engine.StoreLock);
@@ -44,6 +49,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 
         IndexRun[] written = WriteIndexRun();
         WaitUntilDurable(sequence);
+
         (ulong walFile, ulong walSequence) = engine.WalFileManager.FindReplayStart(replayStart);
         engine.UpdateManifest(old => new Manifest(
             checkpoint,
@@ -54,6 +60,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
             [.. old.Runs, .. written]
         ));
         _replayStart = replayStart;
+
         MemTable frozen;
         lock (engine.StoreLock)
         {
@@ -73,22 +80,25 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     public void TrimWalOnShutdown()
     {
         Manifest last = engine.Manifest;
-        if (last.Sequence == engine.Sequence && _replayStart > last.Sequence)
+        bool coversAllTransactions = last.Sequence == engine.Sequence;
+        bool needsNoStagedData = _replayStart > last.Sequence;
+        if (coversAllTransactions && needsNoStagedData)
         {
-            ulong next = engine.WalFileManager.Current.Number + 1;
-            engine.UpdateManifest(old => old with { WalFile = next, WalSequence = last.Sequence + 1 });
+            ulong nextFile = engine.WalFileManager.Current.Number + 1;
+            engine.UpdateManifest(old => old with { WalFile = nextFile, WalSequence = last.Sequence + 1 });
             engine.WalFileManager.RecycleAll(last.Checkpoint);
         }
     }
 
+    /// <summary>Moves the frozen changes of the catalog into the frozen memtable, and writes that as a run.</summary>
     private IndexRun[] WriteIndexRun()
     {
-        bool more = true;
-        while (more)
+        bool hasMore = true;
+        while (hasMore)
         {
             lock (engine.StoreLock)
             {
-                more = engine.Catalog.FlushFrozenEntries(RecordsPerLock);
+                hasMore = engine.Catalog.FlushFrozenEntries(RecordsPerLock);
             }
 
             YieldToClients();

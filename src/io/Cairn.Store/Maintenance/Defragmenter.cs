@@ -1,14 +1,17 @@
 using Cairn.Store.Catalog;
+using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
 using Cairn.Store.Reading;
+using Cairn.Store.Segments;
 
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
 /// Rewrites the parts of objects that small overwrites have scattered, so that they can be read sequentially again. It
-/// goes round the chunks while the disk is idle, for as long as <see cref="StoreCatalog.DefragmentationCredit"/> lasts.
+/// cycles through the chunks while the disk is idle, for as long as <see cref="StoreCatalog.DefragmentationCredit"/>
+/// lasts.
 /// </summary>
 internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 {
@@ -18,7 +21,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     /// <summary>A group is rewritten if that saves this many seeks.</summary>
     private const int MinSeeks = 6;
 
-    private const int MinCredit = GroupChunks * ExtentLayout.ChunkBytes;
+    private const int GroupBytes = GroupChunks * ExtentLayout.ChunkBytes;
+    private const int MinCredit = GroupBytes;
     private const int ChunksPerStep = 256;
 
     private readonly DiskReader _disk = new(engine.Buffers);
@@ -42,141 +46,265 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return false;
         }
 
-        _passSequence = _next == default ? engine.Sequence : _passSequence;
+        if (_next == default)
+        {
+            _passSequence = engine.Sequence;
+        }
+
         ChunkId? group = FindScatteredGroup(out long cost, out bool isAtEnd);
-        bool hasSpace = group is { } first ? Rewrite(first, ref cost) : mover.Flush();
+        bool hasSpace;
+        if (group is null)
+        {
+            hasSpace = mover.Flush();
+        }
+        else
+        {
+            hasSpace = Rewrite(group.Value, ref cost);
+        }
+
+        ChargeCredit(cost, isAtEnd);
+        if (!hasSpace)
+        {
+            return false;
+        }
+
+        if (HasWork)
+        {
+            return true;
+        }
+
+        return mover.Flush();
+    }
+
+    /// <summary>Subtracts the cost of a step, in bytes, from the credit.</summary>
+    private void ChargeCredit(long cost, bool isEndOfPass)
+    {
         lock (engine.StoreLock)
         {
-            // Once a whole pass has seen no write, nothing is left to do. Credit must also not pile up in a store that
-            // is rarely idle.
-            long credit = Math.Min(engine.Catalog.DefragmentationCredit, 2 * engine.Catalog.DataBytes) - cost;
-            engine.Catalog.DefragmentationCredit =
-                isAtEnd && _passSequence == engine.Sequence ? 0 : Math.Max(0, credit);
-        }
-
-        return hasSpace && (HasWork || mover.Flush());
-    }
-
-    /// <summary>Counts the extents that continue the previous one in the object, but not on the disk.</summary>
-    /// <param name="previous">The end of the previous extent, in the object and on the disk.</param>
-    private static int CountSeeks(Chunk chunk, ref (long Offset, int Slot, int Position) previous)
-    {
-        (int seeks, long start) = (0, (long)chunk.Id.Number * ExtentLayout.ChunkBytes);
-        foreach (ref readonly Extent extent in chunk.Extents)
-        {
-            if (extent.IsStored)
+            // Once a whole pass has seen no write, nothing is left to do.
+            if (isEndOfPass && _passSequence == engine.Sequence)
             {
-                bool isNear =
-                    extent.Slot == previous.Slot
-                    && (uint)(extent.Position + extent.Skip - previous.Position) < ExtentLayout.UnitBytes;
-                seeks += start + extent.Offset == previous.Offset && !isNear ? 1 : 0;
-                previous = (start + extent.End, extent.Slot, extent.Position + extent.Skip + extent.Length);
+                engine.Catalog.DefragmentationCredit = 0;
+                return;
             }
-        }
 
-        return seeks;
+            // Credit must not pile up in a store that is rarely idle.
+            long credit = Math.Min(engine.Catalog.DefragmentationCredit, 2 * engine.Catalog.DataBytes);
+            engine.Catalog.DefragmentationCredit = Math.Max(0, credit - cost);
+        }
     }
 
-    /// <returns>The first chunk of the group, or null if the step has found none.</returns>
+    /// <summary>Examines the next chunks, and advances <see cref="_next"/> past them.</summary>
+    /// <returns>The first chunk of a group that is worth rewriting, or null if the step has found none.</returns>
     private ChunkId? FindScatteredGroup(out long bytesRead, out bool isAtEnd)
     {
-        (ChunkId group, int seeks, int count, long bytes) = (_next, 0, 0, 0);
-        (long, int, int) previous = (-1, 0, 0);
-        IndexScan scan = new(_key.Chunk(_next).ToArray(), [(byte)RecordKind.Chunk + 1], (key, value) =>
+        GroupSearch search = new(engine.Catalog, _next);
+        byte[] from = _key.Chunk(_next).ToArray();
+        byte[] to = [(byte)RecordKind.Chunk + 1];
+        IndexScan scan = new(from, to, search.Visit);
+        engine.IndexReader.Scan(scan);
+
+        bytesRead = search.BytesRead;
+        isAtEnd = scan.IsAtEnd;
+        if (isAtEnd)
         {
-            var fields = new RecordKeyReader(key);
-            ChunkId id = new(fields.ReadNumber(), (uint)fields.ReadNumber());
-            if (id with { Number = id.Number / GroupChunks * GroupChunks } is var start && start != group)
+            _next = default;
+        }
+        else if (search.IsScattered)
+        {
+            _next = search.Group with { Number = search.Group.Number + GroupChunks };
+        }
+        else
+        {
+            _next = search.Group;
+        }
+
+        return search.IsScattered ? search.Group : null;
+    }
+
+    /// <summary>Reads the stored data of a group, and writes it again in the order of the object.</summary>
+    /// <param name="first">The first chunk of the group.</param>
+    /// <param name="cost">Is increased by the number of bytes that are read.</param>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool Rewrite(ChunkId first, ref long cost)
+    {
+        List<ExtentRun> runs = [];
+        List<ExtentRead> pieces = PinExtents(first, runs);
+        try
+        {
+            if (_data.Length == 0)
             {
-                (group, seeks, previous) = (start, 0, (-1, 0, 0));
-                if (count >= ChunksPerStep)
+                _data = new byte[GroupBytes];
+            }
+
+            _disk.Read(pieces, _data, $"{first}");
+            cost += pieces.Sum(static piece => piece.Extent.Length);
+
+            foreach (ExtentRun run in runs)
+            {
+                ReadOnlySpan<byte> data = _data.AsSpan(run.GroupOffset, run.Length);
+                if (!mover.TryAdd(run.Chunk, [.. run.Extents], data))
                 {
                     return false;
                 }
             }
 
-            (count, bytes) = (count + 1, bytes + key.Length + value.Length);
-            seeks += CountSeeks(engine.Catalog.FindCached(id) ?? ChunkCodec.Decode(id, value), ref previous);
-            return seeks < MinSeeks;
-        });
-        engine.IndexReader.Scan(scan);
-        (bytesRead, isAtEnd) = (bytes, scan.IsAtEnd);
-        _next =
-            isAtEnd ? default
-            : seeks >= MinSeeks ? group with { Number = group.Number + GroupChunks }
-            : group;
-        return seeks >= MinSeeks ? group : null;
-    }
-
-    /// <returns>False if there is no space for the data.</returns>
-    private bool Rewrite(ChunkId first, ref long cost)
-    {
-        List<(ChunkId Id, List<Extent> Extents, int At)> ranges = [];
-        List<ExtentRead> pieces = PinExtents(first, ranges);
-        try
-        {
-            _data = _data.Length == 0 ? new byte[MinCredit] : _data;
-            _disk.Read(pieces, _data, $"{first}");
-            cost += pieces.Sum(static piece => piece.Extent.Length);
-
             // The sources must stay pinned until they have been replaced, or a reused slot could make other data look
             // like them.
-            return ranges.TrueForAll(r =>
-                    mover.TryAdd(r.Id, [.. r.Extents], _data.AsSpan(r.At, r.Extents[^1].End - r.Extents[0].Offset))
-                ) && mover.Flush();
+            return mover.Flush();
         }
         catch (ObjectCorruptException)
         {
-            return true; // It is left for a scrub to find.
+            return true; // The corrupt data is left in place for a scrub to find.
         }
         finally
         {
             lock (engine.StoreLock)
             {
-                pieces.ForEach(static piece => piece.Segment.Pins--);
+                foreach (ExtentRead piece in pieces)
+                {
+                    piece.Segment.Pins--;
+                }
             }
         }
     }
 
-    /// <param name="ranges">Receives the runs of adjacent extents, each with its offset in the group.</param>
-    private List<ExtentRead> PinExtents(ChunkId first, List<(ChunkId Id, List<Extent> Extents, int At)> ranges)
+    /// <summary>Finds the extents of a group that are on disk, and pins the segment of each.</summary>
+    /// <param name="first">The first chunk of the group.</param>
+    /// <param name="runs">Receives the runs of adjacent extents.</param>
+    /// <returns>One read for each extent. The caller unpins their segments.</returns>
+    private List<ExtentRead> PinExtents(ChunkId first, List<ExtentRun> runs)
     {
+        var ids = new ChunkId[GroupChunks];
+        for (int i = 0; i < GroupChunks; i++)
+        {
+            ids[i] = first with { Number = first.Number + (uint)i };
+        }
+
         List<ExtentRead> pieces = [];
-        ChunkId[] ids =
-        [
-            .. Enumerable.Range(0, GroupChunks).Select(i => first with { Number = first.Number + (uint)i }),
-        ];
         lock (engine.StoreLock)
         {
-            foreach (
-                Chunk chunk in engine
-                    .IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk))
-                    .OfType<Chunk>()
-            )
+            Chunk?[] chunks = engine.IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk));
+            foreach (Chunk chunk in chunks.OfType<Chunk>())
             {
-                foreach (
-                    Extent extent in chunk
-                        .Extents.ToArray()
-                        .Where(e => e.IsStored && engine.Segments[e.Slot].Pending.Count == 0)
-                )
-                {
-                    int at = ((int)(chunk.Id.Number - first.Number) * ExtentLayout.ChunkBytes) + extent.Offset;
-                    if (ranges.Count == 0 || ranges[^1].Id != chunk.Id || ranges[^1].Extents[^1].End != extent.Offset)
-                    {
-                        ranges.Add((chunk.Id, [], at));
-                    }
-
-                    ranges[^1].Extents.Add(extent);
-                    pieces.Add(
-                        new ExtentRead(engine.Segments[extent.Slot], engine.Segments.GetFile(extent.Slot), extent, at)
-                    );
-                    pieces[^1].Segment.Pins++;
-                }
+                int chunkOffset = (int)(chunk.Id.Number - first.Number) * ExtentLayout.ChunkBytes;
+                PinChunk(chunk, chunkOffset, runs, pieces);
             }
 
             engine.Catalog.TrimCache();
         }
 
         return pieces;
+    }
+
+    /// <summary>Adds one chunk's extents to the runs and the reads. The caller holds the store's lock.</summary>
+    private void PinChunk(Chunk chunk, int chunkOffset, List<ExtentRun> runs, List<ExtentRead> pieces)
+    {
+        foreach (Extent extent in chunk.Extents)
+        {
+            bool isOnDisk = extent.IsStored && engine.Segments[extent.Slot].Pending.Count == 0;
+            if (!isOnDisk)
+            {
+                continue;
+            }
+
+            int groupOffset = chunkOffset + extent.Offset;
+            bool continuesLastRun = runs.Count > 0 && runs[^1].Chunk == chunk.Id && runs[^1].End == extent.Offset;
+            if (!continuesLastRun)
+            {
+                runs.Add(new ExtentRun(chunk.Id, Extents: [], groupOffset));
+            }
+
+            runs[^1].Extents.Add(extent);
+
+            Segment segment = engine.Segments[extent.Slot];
+            IBlockFile file = engine.Segments.GetFile(extent.Slot);
+            pieces.Add(new ExtentRead(segment, file, extent, groupOffset));
+            segment.Pins++;
+        }
+    }
+
+    /// <summary>Extents that are adjacent in a chunk, and the offset of the first one in the group.</summary>
+    private readonly record struct ExtentRun(ChunkId Chunk, List<Extent> Extents, int GroupOffset)
+    {
+        public int End => Extents[^1].End;
+
+        public int Length => End - Extents[0].Offset;
+    }
+
+    /// <summary>The end of a stored extent, in the object and on the disk.</summary>
+    private readonly record struct ExtentEnd(long ObjectOffset, int Slot, int Position)
+    {
+        public static ExtentEnd None => new(ObjectOffset: -1, Slot: 0, Position: 0);
+    }
+
+    /// <summary>
+    /// Visits chunk records in order, and counts the seeks that reading each group would take. It stops at the first
+    /// scattered group, or at the start of a group once it has seen enough chunks for one step.
+    /// </summary>
+    private sealed class GroupSearch(StoreCatalog catalog, ChunkId start)
+    {
+        private int _chunksVisited;
+        private int _seeks;
+        private ExtentEnd _previous = ExtentEnd.None;
+
+        /// <summary>The first chunk of the current group.</summary>
+        public ChunkId Group { get; private set; } = start;
+
+        /// <summary>Whether the current group is worth rewriting.</summary>
+        public bool IsScattered => _seeks >= MinSeeks;
+
+        public long BytesRead { get; private set; }
+
+        /// <returns>Whether the scan should continue.</returns>
+        public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            var fields = new RecordKeyReader(key);
+            ulong uid = fields.ReadNumber();
+            uint number = (uint)fields.ReadNumber();
+            ChunkId id = new(uid, number);
+
+            ChunkId group = new(uid, number / GroupChunks * GroupChunks);
+            if (group != Group)
+            {
+                Group = group;
+                _seeks = 0;
+                _previous = ExtentEnd.None;
+                if (_chunksVisited >= ChunksPerStep)
+                {
+                    return false;
+                }
+            }
+
+            _chunksVisited++;
+            BytesRead += key.Length + value.Length;
+            Chunk chunk = catalog.FindCached(id) ?? ChunkCodec.Decode(id, value);
+            CountSeeks(chunk);
+            return !IsScattered;
+        }
+
+        /// <summary>Counts the extents that continue the previous one in the object, but not on the disk.</summary>
+        private void CountSeeks(Chunk chunk)
+        {
+            long chunkStart = (long)chunk.Id.Number * ExtentLayout.ChunkBytes;
+            foreach (ref readonly Extent extent in chunk.Extents)
+            {
+                if (!extent.IsStored)
+                {
+                    continue;
+                }
+
+                int position = extent.Position + extent.Skip;
+                int gapOnDisk = position - _previous.Position;
+                bool continuesOnDisk = extent.Slot == _previous.Slot && gapOnDisk is >= 0 and < ExtentLayout.UnitBytes;
+                bool continuesInObject = chunkStart + extent.Offset == _previous.ObjectOffset;
+                if (continuesInObject && !continuesOnDisk)
+                {
+                    _seeks++;
+                }
+
+                _previous = new ExtentEnd(chunkStart + extent.End, extent.Slot, position + extent.Length);
+            }
+        }
     }
 }

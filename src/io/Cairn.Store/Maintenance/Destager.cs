@@ -55,7 +55,9 @@ internal sealed class Destager(EngineContext engine) : IDisposable
             DropUnreferenced();
             lock (engine.StoreLock)
             {
-                if (engine.Staging.Oldest is not { } oldest || oldest.Id.Sequence > sequence || shouldStop())
+                StagedBlob? oldest = engine.Staging.Oldest;
+                bool isDone = oldest is null || oldest.Id.Sequence > sequence;
+                if (isDone || shouldStop())
                 {
                     return true;
                 }
@@ -79,31 +81,39 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         }
     }
 
+    /// <summary>Destages the oldest writes in place or adds them to the mover, until a batch is full.</summary>
     private void CollectBatch(ulong sequence)
     {
         _collectedChunks.Clear();
         _collectedBytes = 0;
+
         StagedBlob? last = null;
-        bool more = true;
-        while (more)
+        bool hasMore = true;
+        while (hasMore)
         {
             YieldToWaiters();
             lock (engine.StoreLock)
             {
-                more = CollectNextWrites(sequence, ref last);
+                hasMore = CollectNextWrites(sequence, ref last);
             }
         }
     }
 
+    /// <summary>Collects as many writes as one acquisition of the lock allows. The caller holds the lock.</summary>
+    /// <param name="sequence">The last transaction whose writes must be destaged.</param>
+    /// <param name="last">The last write that has been collected, or null to start with the oldest.</param>
     /// <returns>Whether there is more to collect and space for it.</returns>
     private bool CollectNextWrites(ulong sequence, ref StagedBlob? last)
     {
-        for (
-            int bytes = 0;
-            (last is null ? engine.Staging.Oldest : last.Newer) is { } blob && blob.Id.Sequence <= sequence;
-            last = blob
-        )
+        int bytes = 0;
+        while (true)
         {
+            StagedBlob? blob = last is null ? engine.Staging.Oldest : last.Newer;
+            if (blob is null || blob.Id.Sequence > sequence)
+            {
+                return false;
+            }
+
             engine.Staging.DeferToDestager(blob); // Keep the blob in the list while other threads hold the lock.
             if (bytes >= BytesPerLock)
             {
@@ -111,28 +121,51 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                 return _collectedBytes < BytesPerBatch;
             }
 
-            for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
+            if (!TryCollectWrite(blob, ref bytes))
             {
-                if (!_collectedChunks.Contains(blob.GetChunk(i)) && FindChunk(blob.GetChunk(i)) is { } chunk)
-                {
-                    // All durable data in a chunk is destaged together, including that of later transactions.
-                    if (!_mover.IsEmpty && !CanFitChunk(chunk))
-                    {
-                        return false;
-                    }
-
-                    bytes += CollectChunk(chunk, blob);
-                    _collectedChunks.Add(chunk.Id);
-                }
+                return false;
             }
 
             engine.Catalog.TrimCache();
+            last = blob;
         }
-
-        return false;
     }
 
-    /// <summary>This may release the lock. Only the destager drops the writes that have been deferred to it.</summary>
+    /// <summary>Collects the chunks that refer to a write, and adds their size to <paramref name="bytes"/>.</summary>
+    /// <returns>False if the mover has no space for one of the chunks.</returns>
+    private bool TryCollectWrite(StagedBlob blob, ref int bytes)
+    {
+        for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
+        {
+            ChunkId id = blob.GetChunk(i);
+            if (_collectedChunks.Contains(id))
+            {
+                continue;
+            }
+
+            Chunk? chunk = FindChunk(id);
+            if (chunk is null)
+            {
+                continue;
+            }
+
+            // All durable data in a chunk is destaged together, including that of later transactions.
+            if (!_mover.IsEmpty && !CanFitChunk(chunk))
+            {
+                return false;
+            }
+
+            bytes += CollectChunk(chunk, blob);
+            _collectedChunks.Add(chunk.Id);
+        }
+
+        return true;
+    }
+
+    /// <summary>
+    /// Looks up a chunk, which may release the lock to read the disk. The current write stays in the staging table
+    /// meanwhile, because it has been deferred to the destager, and no other thread drops such writes.
+    /// </summary>
     private Chunk? FindChunk(ChunkId id) =>
         engine.Catalog.FindCached(id)
         ?? engine.IndexReader.Query((engine.Catalog, id), static s => s.Catalog.FindChunk(s.id));
@@ -142,12 +175,16 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         int bytes = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            bytes += extent.IsStaged ? ExtentMover.GetMaxStoredSize(extent.Length) : 0;
+            if (extent.IsStaged)
+            {
+                bytes += ExtentMover.GetMaxStoredSize(extent.Length);
+            }
         }
 
         return _mover.CanFit(bytes);
     }
 
+    /// <summary>Destages the staged extents of a chunk, one run of adjacent extents at a time.</summary>
     /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
     /// <returns>
     /// The number of bytes that are no longer staged, or will not be once the mover has written them.
@@ -156,83 +193,116 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     {
         int bytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
-        for (int at = 0; at < extents.Length; )
+        int first = 0;
+        while (first < extents.Length)
         {
-            int from = at;
-            _run.Clear();
-            while (
-                at < extents.Length
-                && (at == from || extents[at].Offset == extents[at - 1].End)
-                && GetDestageableBlob(extents[at], required) is { } blob
-            )
+            FindRun(extents[first..], required);
+            if (_run.Count == 0)
             {
-                _run.Add(blob);
-                at++;
-            }
-
-            if (at == from)
-            {
-                at++;
+                first++;
                 continue;
             }
 
-            bytes += extents[at - 1].End - extents[from].Offset;
-            if (_run.Count < MinWritesToCoalesce && _run.TrueForAll(static b => b.Location is not null))
+            ReadOnlySpan<Extent> run = extents.Slice(first, _run.Count);
+            bytes += run[^1].End - run[0].Offset;
+            bool staysInPlace = _run.Count < MinWritesToCoalesce && _run.TrueForAll(static b => b.Location is not null);
+            if (staysInPlace)
             {
                 for (int i = 0; i < _run.Count; i++)
                 {
-                    _inPlaceDestager.DestageInPlace(chunk, from + i, _run[i]);
+                    _inPlaceDestager.DestageInPlace(chunk, first + i, _run[i]);
                 }
             }
             else
             {
-                QueueExtentsForMove(chunk, extents[from..at]);
+                QueueExtentsForMove(chunk, run);
             }
+
+            first += run.Length;
         }
 
         return bytes;
     }
 
+    /// <summary>
+    /// Sets <see cref="_run"/> to the writes of the leading extents that are adjacent and can be destaged now.
+    /// </summary>
+    private void FindRun(ReadOnlySpan<Extent> extents, StagedBlob required)
+    {
+        _run.Clear();
+        for (int i = 0; i < extents.Length; i++)
+        {
+            bool followsGap = i > 0 && extents[i].Offset != extents[i - 1].End;
+            if (followsGap)
+            {
+                return;
+            }
+
+            StagedBlob? blob = GetDestageableBlob(extents[i], required);
+            if (blob is null)
+            {
+                return;
+            }
+
+            _run.Add(blob);
+        }
+    }
+
     /// <returns>
     /// Null if the extent cannot be destaged now. Data that is being committed gets its location from the WAL.
     /// </returns>
-    private StagedBlob? GetDestageableBlob(in Extent extent, StagedBlob required) =>
-        extent.IsStaged
-        && engine.Staging.Get(extent.Write) is var blob
-        && (!blob.IsLocationPending || ReferenceEquals(blob, required))
-            ? blob
-            : null;
+    private StagedBlob? GetDestageableBlob(in Extent extent, StagedBlob required)
+    {
+        if (!extent.IsStaged)
+        {
+            return null;
+        }
 
+        StagedBlob blob = engine.Staging.Get(extent.Write);
+        if (blob.IsLocationPending && !ReferenceEquals(blob, required))
+        {
+            return null;
+        }
+
+        return blob;
+    }
+
+    /// <summary>Copies the data of the current run into the mover's buffer.</summary>
     private void QueueExtentsForMove(Chunk chunk, ReadOnlySpan<Extent> run)
     {
-        Span<byte> target = _mover.Add(chunk.Id, run, _run.Exists(static b => b.ShouldCache));
+        bool shouldCache = _run.Exists(static b => b.ShouldCache);
+        Span<byte> target = _mover.Add(chunk.Id, run, shouldCache);
         for (int i = 0; i < run.Length; i++)
         {
-            _run[i].Data.Slice(run[i].Position, run[i].Length).CopyTo(target[(run[i].Offset - run[0].Offset)..]);
+            ReadOnlySpan<byte> data = _run[i].Data.Slice(run[i].Position, run[i].Length);
+            int offsetInRun = run[i].Offset - run[0].Offset;
+            data.CopyTo(target[offsetInRun..]);
         }
     }
 
     /// <summary>Drops the oldest staged writes that no chunk references.</summary>
     private void DropUnreferenced()
     {
-        bool more = true;
-        while (more)
+        bool hasMore = true;
+        while (hasMore)
         {
             YieldToWaiters();
             lock (engine.StoreLock)
             {
-                more = DropUnreferencedBatch();
+                hasMore = DropUnreferencedBatch();
                 engine.Catalog.TrimCache();
                 Monitor.PulseAll(engine.StoreLock);
             }
         }
     }
 
+    /// <returns>Whether there may be more to drop.</returns>
     private bool DropUnreferencedBatch()
     {
         for (int dropped = 0; dropped < DropsPerLock; dropped++)
         {
-            if (engine.Staging.Oldest is not { ExtentRefs: 0 } oldest)
+            StagedBlob? oldest = engine.Staging.Oldest;
+            if (oldest is null || oldest.ExtentRefs != 0)
             {
                 return false;
             }

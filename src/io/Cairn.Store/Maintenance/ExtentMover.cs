@@ -51,31 +51,37 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     public Span<byte> Add(ChunkId chunk, ReadOnlySpan<Extent> sources, bool shouldCache = false)
     {
         int length = sources[^1].End - sources[0].Offset;
-        int at = _alignedBytes;
+        int bufferOffset;
         if (ExtentLayout.ShouldBlockAlign(length))
         {
+            bufferOffset = _alignedBytes;
             _alignedBytes += AlignedBuffer.RoundUp(length);
         }
         else
         {
             _packedBytes += length;
-            at = _buffer.Capacity - _packedBytes;
+            bufferOffset = _buffer.Capacity - _packedBytes;
         }
 
-        _ranges.Add(new MovedRange(chunk, [.. sources], at, shouldCache));
-        return _buffer.Span.Slice(at, length);
+        _ranges.Add(new MovedRange(chunk, [.. sources], bufferOffset, shouldCache));
+        return _buffer.Span.Slice(bufferOffset, length);
     }
 
     /// <summary>Adds a range with its data, after a flush if the batch is full.</summary>
     /// <returns>False if no segment is free.</returns>
     public bool TryAdd(ChunkId chunk, ReadOnlySpan<Extent> sources, ReadOnlySpan<byte> data)
     {
-        if (!CanFit(data.Length) && !Flush())
+        if (!CanFit(data.Length))
         {
-            return false;
+            bool isFlushed = Flush();
+            if (!isFlushed)
+            {
+                return false;
+            }
         }
 
-        data.CopyTo(Add(chunk, sources));
+        Span<byte> target = Add(chunk, sources);
+        data.CopyTo(target);
         return true;
     }
 
@@ -92,64 +98,33 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         int position;
         lock (engine.StoreLock)
         {
-            if (TryAllocate() is not { } location)
+            (Segment Segment, int Position)? location = TryAllocate();
+            if (location is null)
             {
                 Clear();
                 return false;
             }
 
-            (segment, position) = location;
+            (segment, position) = location.Value;
             segment.Pins++;
         }
 
-        int padded = CompactBuffer();
-        var moved = new Extent[_ranges.Count];
-        for (int i = 0; i < moved.Length; i++)
-        {
-            MovedRange range = _ranges[i];
-            int at = GetBufferOffset(range);
-            moved[i] = Extent.FromData(range.Offset, _buffer.Span.Slice(at, range.Length), segment.Slot, position + at);
-        }
+        int paddedBytes = CompactBuffer();
+        Extent[] moved = CreateExtents(segment, position);
+        WriteDurably(segment.File!, position, _buffer.Span[..paddedBytes]);
 
-        if (engine.IsStagingNearlyFull)
-        {
-            segment.File!.Write(position, _buffer.Span[..padded]);
-        }
-        else
-        {
-            segment.File!.WriteInChunks(position, _buffer.Span[..padded]);
-        }
-
-        segment.File!.Sync();
         for (int first = 0; first < moved.Length; first += RangesPerLock)
         {
             lock (engine.StoreLock)
             {
-                int count = Math.Min(RangesPerLock, moved.Length - first);
-                engine.IndexReader.Query(_ranges.GetRange(first, count), all =>
-                    all.ConvertAll(r => engine.Catalog.FindChunk(r.Chunk))
-                );
-                for (int i = first; i < first + count; i++)
-                {
-                    MovedRange range = _ranges[i];
-                    if (RemapExtents(range, moved[i]) && range.ShouldCache)
-                    {
-                        engine.Cache.AddWrittenExtent(
-                            moved[i],
-                            segment.Generation,
-                            _buffer.Span.Slice(GetBufferOffset(range), range.Length)
-                        );
-                    }
-                }
-
-                engine.Catalog.TrimCache();
+                RemapNextRanges(first, moved, segment);
             }
         }
 
         lock (engine.StoreLock)
         {
             segment.Pins--;
-            BytesWritten += padded;
+            BytesWritten += paddedBytes;
             _batchLimit = Math.Min(_buffer.Capacity, engine.Segments.GetRemainingBytes(stream));
         }
 
@@ -182,11 +157,52 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     }
 
     /// <summary>Returns the range's offset in the compacted buffer.</summary>
-    private int GetBufferOffset(MovedRange range) =>
-        range.BufferOffset < _alignedBytes
-            ? range.BufferOffset
-            : range.BufferOffset - (_buffer.Capacity - _packedBytes - _alignedBytes);
+    private int GetBufferOffset(MovedRange range)
+    {
+        bool isAligned = range.BufferOffset < _alignedBytes;
+        if (isAligned)
+        {
+            return range.BufferOffset;
+        }
 
+        int closedGap = _buffer.Capacity - _packedBytes - _alignedBytes;
+        return range.BufferOffset - closedGap;
+    }
+
+    /// <summary>Returns the new extent of each range, given the location of the compacted buffer.</summary>
+    private Extent[] CreateExtents(Segment segment, int position)
+    {
+        var moved = new Extent[_ranges.Count];
+        for (int i = 0; i < moved.Length; i++)
+        {
+            MovedRange range = _ranges[i];
+            int bufferOffset = GetBufferOffset(range);
+            ReadOnlySpan<byte> data = _buffer.Span.Slice(bufferOffset, range.Length);
+            moved[i] = Extent.FromData(range.Offset, data, segment.Slot, position + bufferOffset);
+        }
+
+        return moved;
+    }
+
+    /// <summary>
+    /// Writes and syncs the data, which a checkpoint may refer to as soon as a chunk has been remapped. The write is
+    /// issued in pieces so that it delays commits less, unless writers are about to stall.
+    /// </summary>
+    private void WriteDurably(IBlockFile file, int position, ReadOnlySpan<byte> data)
+    {
+        if (engine.IsStagingNearlyFull)
+        {
+            file.Write(position, data);
+        }
+        else
+        {
+            file.WriteInChunks(position, data);
+        }
+
+        file.Sync();
+    }
+
+    /// <returns>The location for the batch, or null if there is no space for it.</returns>
     private (Segment Segment, int Position)? TryAllocate()
     {
         try
@@ -199,32 +215,55 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         }
     }
 
+    /// <summary>Remaps up to <see cref="RangesPerLock"/> ranges. The caller holds the store's lock.</summary>
+    private void RemapNextRanges(int first, Extent[] moved, Segment segment)
+    {
+        int count = Math.Min(RangesPerLock, moved.Length - first);
+
+        // This query only loads the chunks into the cache. It releases the lock while it reads the disk.
+        List<MovedRange> batch = _ranges.GetRange(first, count);
+        engine.IndexReader.Query(batch, ranges => ranges.ConvertAll(range => engine.Catalog.FindChunk(range.Chunk)));
+
+        for (int i = first; i < first + count; i++)
+        {
+            MovedRange range = _ranges[i];
+            bool isRemapped = RemapExtents(range, moved[i]);
+            if (isRemapped && range.ShouldCache)
+            {
+                ReadOnlySpan<byte> data = _buffer.Span.Slice(GetBufferOffset(range), range.Length);
+                engine.Cache.AddWrittenExtent(moved[i], segment.Generation, data);
+            }
+        }
+
+        engine.Catalog.TrimCache();
+    }
+
+    /// <summary>Points the unchanged parts of a range to their new location.</summary>
     /// <returns>Whether anything was moved.</returns>
     private bool RemapExtents(MovedRange range, in Extent moved)
     {
         // The chunk may have been overwritten or removed in the meantime. Parts that have changed are not remapped.
-        if (engine.Catalog.FindChunk(range.Chunk) is not { } chunk)
+        Chunk? chunk = engine.Catalog.FindChunk(range.Chunk);
+        if (chunk is null)
         {
             return false;
         }
 
         _replacements.Clear();
-        int replaced = 0;
-        for (
-            int i = chunk.SeekExtent(range.Offset);
-            i < chunk.Extents.Length && chunk.Extents[i].Offset < range.End;
-            i++
-        )
+        int replacedBytes = 0;
+        ReadOnlySpan<Extent> extents = chunk.Extents;
+        for (int i = chunk.SeekExtent(range.Offset); i < extents.Length && extents[i].Offset < range.End; i++)
         {
-            Extent current = chunk.Extents[i];
-            if (current.Offset >= range.Offset && current.End <= range.End && IsContainedInAny(current, range.Sources))
+            Extent current = extents[i];
+            bool isWithinRange = current.Offset >= range.Offset && current.End <= range.End;
+            if (isWithinRange && IsContainedInAny(current, range.Sources))
             {
                 _replacements.Add(moved.Slice(current.Offset, current.End));
-                replaced += current.Length;
+                replacedBytes += current.Length;
             }
         }
 
-        if (_replacements.Count > 1 && replaced == range.Length)
+        if (_replacements.Count > 1 && replacedBytes == range.Length)
         {
             engine.Catalog.PutExtent(chunk, moved); // Nothing has changed, so the adjacent extents are merged into one.
             return true;
@@ -251,6 +290,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         return false;
     }
 
+    /// <summary>A range of a chunk, the extents that its data was read from, and where that data is buffered.</summary>
     private sealed record MovedRange(ChunkId Chunk, Extent[] Sources, int BufferOffset, bool ShouldCache)
     {
         public int Offset => Sources[0].Offset;

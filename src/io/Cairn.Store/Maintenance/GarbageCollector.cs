@@ -1,6 +1,7 @@
 using Cairn.Objects;
 using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
+using Cairn.Store.Extents;
 using Cairn.Store.Index;
 using Cairn.Store.Reading;
 using Cairn.Store.Transactions;
@@ -18,20 +19,28 @@ internal sealed class GarbageCollector(EngineContext engine)
 
     private readonly RecordKey _key = new();
 
-    /// <summary>The remaining steps of a pass over the queue, or null.</summary>
+    /// <summary>
+    /// The remaining steps of the current pass over the queue, or null. Each <c>yield return</c> ends one step, and its
+    /// value has no meaning.
+    /// </summary>
     private IEnumerator<bool>? _steps;
 
     public bool HasWork => _steps is not null || engine.Catalog.Garbage.HasChanged;
 
-    /// <summary>Lists a part of the queue.</summary>
+    /// <summary>
+    /// Lists up to <paramref name="max"/> entries of the queue, and advances <paramref name="from"/> past them.
+    /// </summary>
     public static List<Garbage> List(Action<IndexScan> scan, ref byte[] from, int max)
     {
         List<Garbage> found = [];
-        IndexScan queue = new(from, [(byte)RecordKind.Garbage + 1], (key, value) =>
+        bool Collect(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             found.Add(Garbage.Decode(key, value));
             return found.Count < max;
-        });
+        }
+
+        byte[] to = [(byte)RecordKind.Garbage + 1];
+        IndexScan queue = new(from, to, Collect);
         scan(queue);
         from = queue.From;
         return found;
@@ -46,39 +55,55 @@ internal sealed class GarbageCollector(EngineContext engine)
         }
 
         _steps ??= RunPass().GetEnumerator();
-        _steps = _steps.MoveNext() ? _steps : null;
+        bool hasMore = _steps.MoveNext();
+        if (!hasMore)
+        {
+            _steps = null;
+        }
+
         return true;
     }
 
     private IEnumerable<bool> RunPass()
     {
-        GarbageQueue queue = engine.Catalog.Garbage;
         lock (engine.StoreLock)
         {
-            queue.HasChanged = false;
+            engine.Catalog.Garbage.HasChanged = false;
         }
 
         byte[] from = [(byte)RecordKind.Garbage];
-        while (List(engine.IndexReader.Scan, ref from, BatchSize) is [_, ..] batch)
+        while (true)
         {
+            List<Garbage> batch = List(engine.IndexReader.Scan, ref from, BatchSize);
+            if (batch.Count == 0)
+            {
+                yield break;
+            }
+
             foreach (Garbage garbage in batch)
             {
-                foreach (
-                    bool step in garbage.Kind == GarbageKind.Objects
-                        ? DeleteObjects(garbage)
-                        : DeleteOmapRecords(garbage)
-                )
+                IEnumerable<bool> steps =
+                    garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteOmapRecords(garbage);
+                foreach (bool step in steps)
                 {
                     yield return step;
                 }
 
-                lock (engine.StoreLock)
-                {
-                    if (engine.IndexReader.Query(garbage, queue.IsCurrent))
-                    {
-                        queue.Remove(garbage);
-                    }
-                }
+                RemoveFromQueue(garbage);
+            }
+        }
+    }
+
+    /// <summary>Removes a finished entry, unless it was queued again while it was being collected.</summary>
+    private void RemoveFromQueue(Garbage garbage)
+    {
+        GarbageQueue queue = engine.Catalog.Garbage;
+        lock (engine.StoreLock)
+        {
+            bool isCurrent = engine.IndexReader.Query(garbage, queue.IsCurrent);
+            if (isCurrent)
+            {
+                queue.Remove(garbage);
             }
         }
     }
@@ -87,24 +112,24 @@ internal sealed class GarbageCollector(EngineContext engine)
     private IEnumerable<bool> DeleteObjects(Garbage garbage)
     {
         KeyspaceLister lister = new(engine.Catalog, engine.IndexReader.Scan, garbage.Pool, [garbage.Range]);
-        foreach (Func<ObjectId?, List<ObjectId>> list in lister.GetCloneAndHeadListings(ObjectsPerBatch))
+        foreach (Func<ObjectId?, List<ObjectId>> listAfter in lister.GetCloneAndHeadListings(ObjectsPerBatch))
         {
-            for (List<ObjectId> batch = list(null); batch.Count > 0; batch = list(batch[^1]))
+            List<ObjectId> batch = listAfter(null);
+            while (batch.Count > 0)
             {
-                Delete(garbage.ToCollection(), batch);
+                DeleteBatch(garbage.ToCollection(), batch);
                 yield return true;
+                batch = listAfter(batch[^1]);
             }
         }
     }
 
-    private void Delete(Collection collection, List<ObjectId> batch)
+    private void DeleteBatch(Collection collection, List<ObjectId> batch)
     {
-        StoreCatalog catalog = engine.Catalog;
+        // This query only loads the records into the cache, so that the disk is read for the whole batch at once.
         lock (engine.StoreLock)
         {
-            engine.IndexReader.Query(batch, ids =>
-                ids.ConvertAll(id => catalog.Find(collection, id) is { } o ? catalog.FindChunk(o, 0) : null)
-            );
+            engine.IndexReader.Query(batch, ids => ids.ConvertAll(id => FindFirstChunk(collection, id)));
         }
 
         foreach (ObjectId id in batch)
@@ -112,59 +137,106 @@ internal sealed class GarbageCollector(EngineContext engine)
             engine.StoreLock.YieldToWaiters();
             lock (engine.StoreLock)
             {
-                catalog.RemoveOnode(engine.IndexReader.Query(id, wanted =>
-                    {
-                        Onode? onode = catalog.Find(collection, wanted);
-                        TransactionPrefetcher.PrefetchContent(catalog, onode);
-                        return onode;
-                    })!);
-                catalog.TrimCache();
+                Onode? onode = engine.IndexReader.Query(id, wanted => FindWithContent(collection, wanted));
+                engine.Catalog.RemoveOnode(onode!);
+                engine.Catalog.TrimCache();
             }
         }
+    }
+
+    private Chunk? FindFirstChunk(Collection collection, ObjectId id)
+    {
+        Onode? onode = engine.Catalog.Find(collection, id);
+        return onode is null ? null : engine.Catalog.FindChunk(onode, 0);
+    }
+
+    /// <summary>Looks up an onode, and prefetches its content.</summary>
+    private Onode? FindWithContent(Collection collection, ObjectId id)
+    {
+        Onode? onode = engine.Catalog.Find(collection, id);
+        TransactionPrefetcher.PrefetchContent(engine.Catalog, onode);
+        return onode;
     }
 
     /// <summary>Deletes an omap, or the old values in its history that no clone sees.</summary>
     private IEnumerable<bool> DeleteOmapRecords(Garbage garbage)
     {
         List<byte[]> keys = [];
+        bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            keys.Add(key.ToArray());
+            return keys.Count < BatchSize;
+        }
+
         RecordKind kind = garbage.Kind == GarbageKind.Omap ? RecordKind.Omap : RecordKind.OmapHistory;
-        IndexScan scan = _key.Begin(kind)
-            .Number(garbage.Id)
-            .ToScan(
-                (key, _) =>
-                {
-                    keys.Add(key.ToArray());
-                    return keys.Count < BatchSize;
-                }
-            );
-        (string Key, ulong Generation) previous = ("", 0);
-        for (; !scan.IsAtEnd; scan.IsDone = false, keys.Clear())
+        IndexScan scan = _key.Begin(kind).Number(garbage.Id).ToScan(CollectKey);
+        HistoryEntry previous = new(Name: "", Generation: 0);
+        while (!scan.IsAtEnd)
         {
             engine.IndexReader.Scan(scan);
             lock (engine.StoreLock)
             {
-                OmapSharing? sharing =
-                    kind == RecordKind.Omap
-                        ? null
-                        : engine.IndexReader.Query(garbage.Id, engine.Catalog.Omap.FindSharing);
-                keys.FindAll(key => sharing is null || !IsSeenByClone(sharing, key, ref previous))
-                    .ForEach(key => engine.Index.Delete(key));
+                List<byte[]> unneeded = keys;
+                if (kind == RecordKind.OmapHistory)
+                {
+                    unneeded = FindUnseenValues(garbage.Id, keys, ref previous);
+                }
+
+                foreach (byte[] key in unneeded)
+                {
+                    engine.Index.Delete(key);
+                }
             }
 
             yield return true;
+
+            // The next scan resumes where this one stopped.
+            scan.IsDone = false;
+            keys.Clear();
         }
     }
 
     /// <summary>
-    /// An old value is seen by the clones that are newer than the key's previous value, up to its own generation.
+    /// Returns the keys of the old values that no clone sees. An old value is seen by the clones that are newer than
+    /// the omap key's previous value, up to its own generation. The caller holds the store's lock.
     /// </summary>
-    private static bool IsSeenByClone(OmapSharing sharing, byte[] key, ref (string Key, ulong Generation) previous)
+    /// <param name="omapId">The omap whose history is being scanned.</param>
+    /// <param name="keys">The next record keys of that history, in order.</param>
+    /// <param name="previous">The last entry that has been examined, which is carried over between batches.</param>
+    private List<byte[]> FindUnseenValues(ulong omapId, List<byte[]> keys, ref HistoryEntry previous)
     {
-        var fields = new RecordKeyReader(key);
-        fields.ReadNumber();
-        (string name, ulong generation) = (fields.ReadText(), fields.ReadNumber());
-        bool isSeen = sharing.HasCloneIn(name == previous.Key ? previous.Generation : 0, generation);
-        previous = (name, generation);
-        return isSeen;
+        OmapSharing? sharing = engine.IndexReader.Query(omapId, engine.Catalog.Omap.FindSharing);
+        if (sharing is null)
+        {
+            return keys;
+        }
+
+        List<byte[]> unseen = [];
+        foreach (byte[] key in keys)
+        {
+            HistoryEntry entry = HistoryEntry.FromRecordKey(key);
+            ulong previousGeneration = entry.Name == previous.Name ? previous.Generation : 0;
+            if (!sharing.HasCloneIn(previousGeneration, entry.Generation))
+            {
+                unseen.Add(key);
+            }
+
+            previous = entry;
+        }
+
+        return unseen;
+    }
+
+    /// <summary>Identifies an old value in the history of an omap.</summary>
+    private readonly record struct HistoryEntry(string Name, ulong Generation)
+    {
+        public static HistoryEntry FromRecordKey(byte[] key)
+        {
+            var fields = new RecordKeyReader(key);
+            fields.ReadNumber(); // Skip the ID of the omap.
+            string name = fields.ReadText();
+            ulong generation = fields.ReadNumber();
+            return new HistoryEntry(name, generation);
+        }
     }
 }

@@ -18,10 +18,12 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     private const int MergeRatio = 2;
 
     /// <summary>
-    /// The same for the records of the oldest run, if its dead ones may count as usage, and if the store is nearly
-    /// full.
+    /// If the index is so large that dead records may count as usage, the oldest run is merged once it has at most this
+    /// many records for each record in the newer runs.
     /// </summary>
     private const int LargeIndexMergeRatio = 4;
+
+    /// <summary>Replaces <see cref="LargeIndexMergeRatio"/> when the store is nearly full.</summary>
     private const int NearlyFullMergeRatio = 16;
 
     /// <summary>
@@ -36,6 +38,14 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     private const int PacingRatio = 16;
 
     private const int ReadaheadPages = 64;
+    private const int ReadaheadBytes = ReadaheadPages * BlockFrame.PageBytes;
+
+    /// <summary>
+    /// A step ends once it has read about this many times the size of a table, even if its table is not full.
+    /// </summary>
+    private const int MaxReadFactor = 4;
+
+    /// <summary>Scans must have skipped more tombstones than this before that alone forces a merge.</summary>
     private const int MinSkippedTombstones = 100_000;
 
     /// <summary>The merges in progress. Each works on newer runs than the one before it.</summary>
@@ -46,6 +56,9 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// </summary>
     private ulong? _diskFullCheckpoint;
 
+    /// <summary>
+    /// The number of tombstones that scans had skipped when the last merge with the oldest run began.
+    /// </summary>
     private long _skippedBeforeFullMerge;
 
     /// <summary>The last checkpoint after which writes paused.</summary>
@@ -55,7 +68,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
 
     public bool HasWork =>
         engine.Manifest.Checkpoint != _diskFullCheckpoint
-        && (_merges.Count > 0 || FindMerge(engine.Manifest.Runs, 0) >= 0);
+        && (_merges.Count > 0 || FindMerge(engine.Manifest.Runs, lowest: 0) is not null);
 
     public void OnWritesPaused() => Volatile.Write(ref _pausedCheckpoint, (long)engine.Manifest.Checkpoint);
 
@@ -70,22 +83,14 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         }
 
         IReadOnlyList<IndexRun> runs = engine.Manifest.Runs;
-
-        // Only a merge with the oldest run frees the space of tombstones, so it is not interrupted when that space is
-        // needed.
-        bool mayStart = !_merges.TryPeek(out Merge? outer) || !engine.Space.IsIndexOutOfSpace;
-        if (mayStart && FindMerge(runs, outer?.End ?? 0) is >= 0 and var first)
-        {
-            _merges.Push(new Merge(first, runs.Count, Output: null));
-            _skippedBeforeFullMerge = first == 0 ? engine.Index.TombstonesSkipped : _skippedBeforeFullMerge;
-        }
+        StartMergeIfNeeded(runs);
 
         try
         {
             // The work that HasWork saw may have been a forced merge that is no longer necessary.
             if (_merges.TryPeek(out Merge? merge))
             {
-                Continue(merge, runs);
+                ContinueMerge(merge, runs);
             }
         }
         catch (DiskFullException)
@@ -96,67 +101,123 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         return true;
     }
 
-    /// <returns>The index of the oldest run that should be merged with all newer ones, or -1.</returns>
-    private int FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
+    /// <summary>Starts a merge of runs that are newer than those of any merge in progress, if one is needed.</summary>
+    private void StartMergeIfNeeded(IReadOnlyList<IndexRun> runs)
     {
-        (StoreSpace space, int first, long newerBytes, long newerRecords) = (engine.Space, -1, 0, 0);
+        // Only a merge with the oldest run frees the space of tombstones, so it is not interrupted when that space is
+        // needed.
+        if (_merges.TryPeek(out Merge? current) && engine.Space.IsIndexOutOfSpace)
+        {
+            return;
+        }
+
+        int? first = FindMerge(runs, lowest: current?.End ?? 0);
+        if (first is null)
+        {
+            return;
+        }
+
+        _merges.Push(new Merge(first.Value, runs.Count, Output: null));
+        if (first == 0)
+        {
+            _skippedBeforeFullMerge = engine.Index.TombstonesSkipped;
+        }
+    }
+
+    /// <summary>Considers the runs from <paramref name="lowest"/> onward. Runs are ordered oldest first.</summary>
+    /// <returns>The index of the oldest run that should be merged with all newer ones, or null.</returns>
+    private int? FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
+    {
+        int? first = null;
+        long newerBytes = 0;
+        long newerRecords = 0;
         for (int i = runs.Count - 1; i >= lowest; i--)
         {
             // Tombstones are small, but each frees a record of an older run.
             bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
+            bool isForced = i == 0 && MustMergeOldestRun(runs, newerRecords);
+            bool hasNewerRuns = i < runs.Count - 1;
+            if (hasNewerRuns && (isSimilar || isForced))
+            {
+                first = i;
+            }
 
-            // Space that is needed, and tombstones that scans keep skipping, cannot wait for that.
-            bool isForced =
-                i == 0
-                && (
-                    space.IsIndexOutOfSpace
-                    || (space.IsIndexNearlyFull && runs[0].Records <= newerRecords * NearlyFullMergeRatio)
-                    || (space.IsIndexLarge && runs[0].Records <= newerRecords * LargeIndexMergeRatio)
-                    || (space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
-                    || engine.Index.TombstonesSkipped - _skippedBeforeFullMerge
-                        > Math.Max(MinSkippedTombstones, runs[0].Records)
-                );
-            first = i < runs.Count - 1 && (isSimilar || isForced) ? i : first;
-            (newerBytes, newerRecords) = (newerBytes + runs[i].Bytes, newerRecords + runs[i].Records);
+            newerBytes += runs[i].Bytes;
+            newerRecords += runs[i].Records;
         }
 
         return first;
     }
 
     /// <summary>
-    /// A few tombstones may hide most of the index if its records differ in size. Only a merge finds out.
+    /// Whether the oldest run cannot wait for the newer ones to reach a similar size, because its space is needed or
+    /// because scans keep skipping tombstones.
+    /// </summary>
+    private bool MustMergeOldestRun(IReadOnlyList<IndexRun> runs, long newerRecords)
+    {
+        StoreSpace space = engine.Space;
+        IndexRun oldest = runs[0];
+        if (space.IsIndexOutOfSpace)
+        {
+            return true;
+        }
+
+        if (space.IsIndexNearlyFull && oldest.Records <= newerRecords * NearlyFullMergeRatio)
+        {
+            return true;
+        }
+
+        if (space.IsIndexLarge && oldest.Records <= newerRecords * LargeIndexMergeRatio)
+        {
+            return true;
+        }
+
+        if (space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
+        {
+            return true;
+        }
+
+        long skippedSinceFullMerge = engine.Index.TombstonesSkipped - _skippedBeforeFullMerge;
+        return skippedSinceFullMerge > Math.Max(MinSkippedTombstones, oldest.Records);
+    }
+
+    /// <summary>
+    /// Whether writes have paused, and merging the oldest run may free enough. A few tombstones may hide most of the
+    /// index if its records differ in size. Only a merge finds out, so this assumes that they hide the largest records.
     /// </summary>
     private bool IsWorthMergingWhileIdle(IReadOnlyList<IndexRun> runs)
     {
-        IEnumerable<IndexTable> tables = runs.SelectMany(static run => run.Tables);
-        return Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint
-            && runs[0].Bytes
-                <= tables.Skip(runs[0].Tables.Count).Sum(static t => (double)t.Tombstones)
-                    * tables.Max(static t => t.RecordBytes)
-                    * (engine.Space.IsIndexNearlyFull ? IdleMergeRatio : LargeIndexMergeRatio);
+        bool haveWritesPaused = Volatile.Read(ref _pausedCheckpoint) == (long)engine.Manifest.Checkpoint;
+        if (!haveWritesPaused)
+        {
+            return false;
+        }
+
+        double newerTombstones = GetTables(runs.Skip(1)).Sum(static table => (double)table.Tombstones);
+        long maxRecordBytes = GetTables(runs).Max(static table => table.RecordBytes);
+        double maxFreedBytes = newerTombstones * maxRecordBytes;
+        int ratio = engine.Space.IsIndexNearlyFull ? IdleMergeRatio : LargeIndexMergeRatio;
+        return runs[0].Bytes <= maxFreedBytes * ratio;
     }
 
-    private void Continue(Merge merge, IReadOnlyList<IndexRun> runs)
+    /// <summary>
+    /// Writes the next table of a merge. One atomic update of the manifest then adds the table to the output, and
+    /// removes its keys from the inputs. The tables that are no longer needed are deleted only after that.
+    /// </summary>
+    private void ContinueMerge(Merge merge, IReadOnlyList<IndexRun> runs)
     {
         IndexRun[] inputs = [.. runs.Take(merge.First..merge.End).Where(run => run != merge.Output)];
-        (IndexTable? table, byte[]? next) = WriteTable(inputs, dropsTombstones: merge.First == 0);
-        IndexRun output = new([.. merge.Output?.Tables ?? [], .. table is null ? [] : (IndexTable[])[table]]);
-        IndexRun[] remaining = next is null
-            ? []
-            : [.. inputs.Select(run => run.From(next)).Where(static run => run.Tables.Count > 0)];
+        (IndexTable? table, byte[]? nextKey) = WriteTable(inputs, dropsTombstones: merge.First == 0);
+
+        IndexRun output = AppendTable(merge.Output, table);
+        IndexRun[] remaining = GetRemainingInputs(inputs, nextKey);
         IndexRun[] replacement = output.Tables.Count == 0 ? remaining : [output, .. remaining];
         engine.TableFiles.SyncDirectory();
-        engine.UpdateManifest(old =>
-            old with
-            {
-                Runs = [.. old.Runs.Take(merge.First), .. replacement, .. old.Runs.Skip(merge.End)],
-            }
-        );
-        IEnumerable<ulong> GetIds(IndexRun[] some) =>
-            some.SelectMany(static run => run.Tables).Select(static t => t.Id);
-        GetIds(inputs).Except(GetIds(remaining)).ToList().ForEach(engine.TableFiles.Delete);
+        engine.UpdateManifest(old => old with { Runs = ReplaceRuns(old.Runs, merge, replacement) });
+        DeleteMergedTables(inputs, remaining);
+
         _merges.Pop();
-        if (next is not null)
+        if (nextKey is not null)
         {
             _merges.Push(new Merge(merge.First, merge.First + replacement.Length, output));
         }
@@ -164,39 +225,72 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         BytesWritten += table?.Bytes ?? 0;
     }
 
+    /// <summary>
+    /// Returns a run with the tables of the previous output, if any, followed by the new table, if any.
+    /// </summary>
+    private static IndexRun AppendTable(IndexRun? output, IndexTable? table)
+    {
+        IReadOnlyList<IndexTable> earlier = output?.Tables ?? [];
+        if (table is null)
+        {
+            return new IndexRun([.. earlier]);
+        }
+
+        return new IndexRun([.. earlier, table]);
+    }
+
+    /// <summary>Returns the parts of the inputs from the first unmerged key onward, without the empty ones.</summary>
+    private static IndexRun[] GetRemainingInputs(IndexRun[] inputs, byte[]? nextKey)
+    {
+        if (nextKey is null)
+        {
+            return [];
+        }
+
+        return [.. inputs.Select(run => run.From(nextKey)).Where(static run => run.Tables.Count > 0)];
+    }
+
+    /// <summary>Replaces the runs of a merge, and keeps the older and newer runs on either side of them.</summary>
+    private static IReadOnlyList<IndexRun> ReplaceRuns(
+        IReadOnlyList<IndexRun> runs,
+        Merge merge,
+        IndexRun[] replacement
+    ) => [.. runs.Take(merge.First), .. replacement, .. runs.Skip(merge.End)];
+
+    private void DeleteMergedTables(IndexRun[] inputs, IndexRun[] remaining)
+    {
+        IEnumerable<ulong> inputIds = GetTables(inputs).Select(static table => table.Id);
+        IEnumerable<ulong> remainingIds = GetTables(remaining).Select(static table => table.Id);
+        foreach (ulong id in inputIds.Except(remainingIds))
+        {
+            engine.TableFiles.Delete(id);
+        }
+    }
+
+    private static IEnumerable<IndexTable> GetTables(IEnumerable<IndexRun> runs) =>
+        runs.SelectMany(static run => run.Tables);
+
+    /// <summary>Merges the first records of the inputs into one table.</summary>
+    /// <param name="inputs">The runs to merge, oldest first.</param>
     /// <param name="dropsTombstones">
     /// Whether the oldest run is an input, so that tombstones have nothing left to hide.
     /// </param>
     /// <returns>
     /// The table, or null if no record was left, and the first key that has not been merged, or null if all have been.
     /// </returns>
-    private (IndexTable? Table, byte[]? Next) WriteTable(IndexRun[] inputs, bool dropsTombstones)
+    private (IndexTable? Table, byte[]? NextKey) WriteTable(IndexRun[] inputs, bool dropsTombstones)
     {
         using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
-        using MergeCursor records = new([
-            .. inputs.Select(run => new RunCursor(
-                run,
-                new TableReader(pages, cache: null),
-                [],
-                [byte.MaxValue],
-                ReadaheadPages
-            )),
-        ]);
-        using IndexTableWriter writer = new(engine.TableFiles, () =>
-            engine.FreeSpaceForIndex(isUrgent: engine.Space.IsIndexOutOfSpace)
-        );
-        (long reads, long maxReads) = (
-            0,
-            (4 * engine.TableBytes / (ReadaheadPages * BlockFrame.PageBytes)) + (4 * inputs.Length)
-        );
+        using MergeCursor records = new([.. inputs.Select(run => OpenCursor(run, pages))]);
+        using IndexTableWriter writer = new(engine.TableFiles, FreeSpaceForTable);
+
+        long maxReads = (MaxReadFactor * engine.TableBytes / ReadaheadBytes) + (MaxReadFactor * inputs.Length);
+        long reads = 0;
         bool hasMore = records.MoveNext();
-        for (
-            long count = 0;
-            hasMore && (count == 0 || (!writer.IsFull(engine.TableBytes) && reads < maxReads));
-            count++
-        )
+        while (hasMore)
         {
-            if (!records.IsTombstone || !dropsTombstones)
+            bool isDropped = records.IsTombstone && dropsTombstones;
+            if (!isDropped)
             {
                 writer.Add(records.Key, records.Value, records.IsTombstone);
             }
@@ -204,19 +298,42 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             if (pages.Reads != reads)
             {
                 reads = pages.Reads;
-                engine.MergePacer.Grant(
-                    engine.Manifest.Runs.Count > MaxRuns ? ReadaheadPages * BlockFrame.PageBytes / PacingRatio : null
-                );
+                PaceWriters();
             }
 
             hasMore = records.MoveNext();
+            if (writer.IsFull(engine.TableBytes) || reads >= maxReads)
+            {
+                break;
+            }
         }
 
-        return (writer.IsEmpty ? null : writer.Finish(), hasMore ? records.Key.ToArray() : null);
+        IndexTable? table = null;
+        if (!writer.IsEmpty)
+        {
+            table = writer.Finish();
+        }
+
+        byte[]? nextKey = hasMore ? records.Key.ToArray() : null;
+        return (table, nextKey);
+    }
+
+    /// <summary>Returns a cursor over all records of a run, which bypasses the cache.</summary>
+    private static RunCursor OpenCursor(IndexRun run, PageSet pages) =>
+        new(run, new TableReader(pages, cache: null), [], [byte.MaxValue], ReadaheadPages);
+
+    private bool FreeSpaceForTable() => engine.FreeSpaceForIndex(isUrgent: engine.Space.IsIndexOutOfSpace);
+
+    /// <summary>Grants writers their share of one read. They are limited only while there are too many runs.</summary>
+    private void PaceWriters()
+    {
+        bool hasTooManyRuns = engine.Manifest.Runs.Count > MaxRuns;
+        engine.MergePacer.Grant(hasTooManyRuns ? ReadaheadBytes / PacingRatio : null);
     }
 
     /// <summary>
-    /// The runs from <paramref name="First"/> up to <paramref name="End"/>, starting with any output.
+    /// A merge of the runs from <paramref name="First"/> up to but not including <paramref name="End"/>. Once it has
+    /// written a table, the first of these runs is its output.
     /// </summary>
     private sealed record Merge(int First, int End, IndexRun? Output);
 }

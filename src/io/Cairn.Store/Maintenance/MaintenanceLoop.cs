@@ -17,6 +17,24 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// </summary>
     private const ulong MaxCommitsWhileFull = 256;
 
+    /// <summary>An index of more than this many times the size of its memory makes replay slow.</summary>
+    private const int SlowReplayIndexFactor = 4;
+
+    /// <summary>If replay is slow, the limit for transactions in the WAL is divided by this.</summary>
+    private const int SlowReplayDivisor = 3;
+
+    /// <summary>A nearly full index is measured again after this many transactions.</summary>
+    private const ulong IndexSizeUpdateTransactions = 1024;
+
+    /// <summary>
+    /// A nearly full index is also measured when its changes exceed this fraction of its size, plus a fixed amount.
+    /// </summary>
+    private const int IndexSizeUpdateDivisor = 64;
+    private const int MinIndexSizeUpdateBytes = 128 << 10;
+
+    /// <summary>Staged data above this fraction of the capacity noticeably affects the usage.</summary>
+    private const int NoticeableStagingDivisor = 256;
+
     private readonly EngineContext _engine;
     private readonly CommitQueue _commits;
     private readonly Destager _destager;
@@ -126,33 +144,54 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool NeedsDestaging => ExceedsStagingLimit(_engine.MaxStagedBytes / 2, _engine.Options.OnodeCacheSize / 2);
 
     /// <summary>
-    /// If the index is larger than its cache, replay reads the disk for most transactions, so it gets fewer of them.
+    /// Whether the WAL has grown enough, in bytes or in transactions, to need a checkpoint.
     /// </summary>
     private bool IsWalOverLimit =>
         _commits.WalBytes > _engine.MaxWalBytes
-        || _commits.DurableSequence
-            > _engine.Manifest.Sequence
-                + (ulong)(
-                    _engine.Options.MaxWalTransactions
-                    / (_engine.Manifest.RunBytes > 4 * _engine.Options.IndexMemoryBytes ? 3 : 1)
-                );
+        || _commits.DurableSequence > _engine.Manifest.Sequence + (ulong)MaxWalTransactions;
+
+    /// <summary>
+    /// The number of transactions between two checkpoints. If the index is larger than its cache, replay reads the disk
+    /// for most transactions, so fewer are allowed.
+    /// </summary>
+    private int MaxWalTransactions
+    {
+        get
+        {
+            int configured = _engine.Options.MaxWalTransactions;
+            bool isReplaySlow = _engine.Manifest.RunBytes > SlowReplayIndexFactor * _engine.Options.IndexMemoryBytes;
+            return isReplaySlow ? configured / SlowReplayDivisor : configured;
+        }
+    }
 
     /// <summary>
     /// Whether a checkpoint is needed to measure the index. Only a checkpoint shows how much it has grown or shrunk.
     /// </summary>
-    private bool NeedsIndexSizeUpdate =>
-        _engine.Space.IsIndexNearlyFull
-        && (
-            _engine.Sequence - _engine.Manifest.Sequence >= 1024
-            || _engine.ChangeBytes > _engine.Manifest.RunBytes / 64 + (128 << 10)
-        );
+    private bool NeedsIndexSizeUpdate
+    {
+        get
+        {
+            if (!_engine.Space.IsIndexNearlyFull)
+            {
+                return false;
+            }
+
+            ulong transactionsSinceCheckpoint = _engine.Sequence - _engine.Manifest.Sequence;
+            if (transactionsSinceCheckpoint >= IndexSizeUpdateTransactions)
+            {
+                return true;
+            }
+
+            return _engine.ChangeBytes > (_engine.Manifest.RunBytes / IndexSizeUpdateDivisor) + MinIndexSizeUpdateBytes;
+        }
+    }
 
     /// <summary>
     /// Whether a checkpoint would noticeably correct the usage, which includes staged writes along with the data that
     /// they overwrite, and index records that have been deleted.
     /// </summary>
     private bool MayOverstateUsage =>
-        _engine.Staging.Bytes > _engine.Space.TotalBytes / 256
+        _engine.Staging.Bytes > _engine.Space.TotalBytes / NoticeableStagingDivisor
         || (_engine.Space.IsIndexLarge && _engine.ChangeBytes > 0);
 
     private bool NeedsCheckpoint =>
@@ -182,14 +221,25 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
         finally
         {
-            lock (_checkpointWaiters)
-            {
-                _hasExited = true;
-            }
-
-            _currentWaiters.AddRange(DrainWaiters());
-            _currentWaiters.ForEach(waiter => waiter.TrySetException(CreateStoppedException()));
+            FailCheckpointWaiters();
             _exited.SetResult();
+        }
+    }
+
+    /// <summary>
+    /// Fails the outstanding requests for a checkpoint, and all later ones, because the loop is exiting.
+    /// </summary>
+    private void FailCheckpointWaiters()
+    {
+        lock (_checkpointWaiters)
+        {
+            _hasExited = true;
+        }
+
+        _currentWaiters.AddRange(DrainWaiters());
+        foreach (TaskCompletionSource waiter in _currentWaiters)
+        {
+            waiter.TrySetException(CreateStoppedException());
         }
     }
 
@@ -199,29 +249,27 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// </summary>
     private void WaitForWork()
     {
-        ulong written = _commits.DurableSequence;
-        TimeSpan wait = _engine.Options.IdleTimeout;
-        while (!WaitForWakeup(wait))
+        ulong lastSequence = _commits.DurableSequence;
+        TimeSpan timeout = _engine.Options.IdleTimeout;
+        while (!WaitForWakeup(timeout))
         {
-            // Clients keep retrying at a full OSD, which logs each rejection.
-            ulong maxCommits = _engine.Space.UsedBytes > _engine.Space.TotalBytes / 10 * 7 ? MaxCommitsWhileFull : 0;
-            if (_commits.DurableSequence - written <= maxCommits && AreWorkersIdle)
+            if (HaveWritesPaused(lastSequence) && AreWorkersIdle)
             {
                 CorrectUsage();
             }
 
-            bool isIdle = !TestAndClearReadActivity() && written == _commits.DurableSequence;
-            written = _commits.DurableSequence;
+            bool wasRead = TestAndClearReadActivity();
+            bool isIdle = !wasRead && lastSequence == _commits.DurableSequence;
+            lastSequence = _commits.DurableSequence;
             if (isIdle)
             {
-                _reclaimer.OnDiskIdle(written);
-                WakeReclaimerIfNeeded();
+                timeout = UseIdleDisk(lastSequence);
+            }
+            else
+            {
+                timeout = _engine.Options.IdleTimeout;
             }
 
-            wait =
-                !isIdle ? _engine.Options.IdleTimeout
-                : PrezeroSegment() ? _engine.Options.IdleTimeout / 10
-                : 10 * _engine.Options.IdleTimeout;
             lock (_engine.StoreLock)
             {
                 // Writes normally detect that other processes have freed file system space. A full store receives no
@@ -231,8 +279,29 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    /// <summary>Whether the commits since this sequence number are few enough to count as a pause.</summary>
+    private bool HaveWritesPaused(ulong lastSequence)
+    {
+        // Clients keep retrying at a full OSD, which logs each rejection.
+        bool mayBeFull = _engine.Space.UsedBytes > _engine.Space.TotalBytes / 10 * 7;
+        ulong maxCommits = mayBeFull ? MaxCommitsWhileFull : 0;
+        return _commits.DurableSequence - lastSequence <= maxCommits;
+    }
+
+    /// <summary>Lets the reclaimer defragment, and pre-zeroes one segment.</summary>
+    /// <returns>How long to wait next: briefly if there may be more to pre-zero, and much longer otherwise.</returns>
+    private TimeSpan UseIdleDisk(ulong sequence)
+    {
+        _reclaimer.OnDiskIdle(sequence);
+        WakeReclaimerIfNeeded();
+
+        bool hasPrezeroed = PrezeroSegment();
+        return hasPrezeroed ? _engine.Options.IdleTimeout / 10 : 10 * _engine.Options.IdleTimeout;
+    }
+
     /// <summary>
-    /// Runs when writes pause. A store that only appears full gets no more writes, so nothing else would correct it.
+    /// Starts the work that lowers an overstated usage. This runs when writes pause. A store that only appears full
+    /// gets no more writes, so nothing else would correct it.
     /// </summary>
     private void CorrectUsage()
     {
@@ -249,6 +318,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    /// <returns>Whether the disk has been read since the last call, or is being read now.</returns>
     private bool TestAndClearReadActivity()
     {
         lock (_engine.StoreLock)
@@ -259,13 +329,18 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
-    private bool WaitForWakeup(TimeSpan time)
+    /// <returns>False if the timeout has expired.</returns>
+    private bool WaitForWakeup(TimeSpan timeout)
     {
         lock (_wake)
         {
-            if (!_isWoken && !Monitor.Wait(_wake, time))
+            if (!_isWoken)
             {
-                return false;
+                bool wasPulsed = Monitor.Wait(_wake, timeout);
+                if (!wasPulsed)
+                {
+                    return false;
+                }
             }
 
             _isWoken = false;
@@ -280,18 +355,17 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             PreallocateSegments();
         }
 
-        bool isReady = TryPrepareWal();
+        bool isWalReady = TryPrepareWal();
         DestageIfNeeded();
 
         _currentWaiters.AddRange(DrainWaiters());
-        if (!isReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || _currentWaiters.Count > 0)
+        if (!isWalReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || _currentWaiters.Count > 0)
         {
             Checkpoint();
-            _currentWaiters.ForEach(static w => w.TrySetResult());
-            _currentWaiters.Clear();
+            CompleteCheckpointWaiters();
         }
 
-        if (!isReady)
+        if (!isWalReady)
         {
             _engine.WalFileManager.PrepareNextFile(); // This uses the space that the checkpoint has freed.
         }
@@ -303,11 +377,33 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             _mergeWorker.Wake();
         }
 
-        // A writer that waits for space gives up after a few rounds in which nothing more can be done. Busy workers
-        // wake this loop again.
+        ReportRoundToWriters();
+    }
+
+    private void CompleteCheckpointWaiters()
+    {
+        foreach (TaskCompletionSource waiter in _currentWaiters)
+        {
+            waiter.TrySetResult();
+        }
+
+        _currentWaiters.Clear();
+    }
+
+    /// <summary>
+    /// A writer that waits for space gives up after a few rounds in which nothing more can be done. A round does not
+    /// count while a worker is busy, and that worker wakes this loop again when it has finished.
+    /// </summary>
+    private void ReportRoundToWriters()
+    {
         lock (_engine.StoreLock)
         {
-            _submitter!.MaintenanceRounds += AreWorkersIdle ? 1 : 0;
+            if (AreWorkersIdle)
+            {
+                _submitter!.MaintenanceRounds++;
+            }
+
+            // The workers change their state without this lock, so this check may differ from the one above.
             if (AreWorkersIdle)
             {
                 Monitor.PulseAll(_engine.StoreLock);
@@ -315,6 +411,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Makes transactions wait while the index is out of space, for as long as merging or cleaning can make room.
+    /// </summary>
     private void UpdateIndexSpaceWait()
     {
         bool wasWaiting = _engine.IsWaitingForIndexSpace;
@@ -347,6 +446,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    /// <summary>Prepares the next WAL file, unless one is ready.</summary>
     /// <returns>False if other processes have filled the file system.</returns>
     private bool TryPrepareWal()
     {
@@ -375,18 +475,27 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         if (NeedsDestaging)
         {
-            // Destage only part of the data at a time, which delays commits less than destaging all of it. Writers may
-            // add data as fast as it is destaged, so stop when a checkpoint is needed.
-            _destager.Run(
-                ulong.MaxValue,
-                () =>
-                    NeedsCheckpoint
-                    || !ExceedsStagingLimit(_engine.MaxStagedBytes * 3 / 8, _engine.Options.OnodeCacheSize * 3 / 8),
-                isUrgent: false
-            );
+            _destager.Run(ulong.MaxValue, ShouldStopDestaging, isUrgent: false);
         }
     }
 
+    /// <summary>
+    /// Only part of the data is destaged at a time, which delays commits less than destaging all of it. Writers may add
+    /// data as fast as it is destaged, so destaging also stops when a checkpoint is needed.
+    /// </summary>
+    private bool ShouldStopDestaging()
+    {
+        if (NeedsCheckpoint)
+        {
+            return true;
+        }
+
+        long targetBytes = _engine.MaxStagedBytes * 3 / 8;
+        int targetCount = _engine.Options.OnodeCacheSize * 3 / 8;
+        return !ExceedsStagingLimit(targetBytes, targetCount);
+    }
+
+    /// <summary>Destages the writes that have been applied so far, and then writes a checkpoint.</summary>
     private void Checkpoint()
     {
         ulong sequence;
@@ -395,20 +504,28 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             sequence = _engine.Sequence;
         }
 
-        _destager.Run(sequence, static () => false);
-        (int FreeSlots, ulong WalFile) before = (_engine.Segments.FreeSlots, _engine.Manifest.WalFile);
+        _destager.Run(sequence, shouldStop: static () => false);
+
+        int freeSlotsBefore = _engine.Segments.FreeSlots;
+        ulong walFileBefore = _engine.Manifest.WalFile;
         _checkpointer.Run();
-        if (_engine.Segments.FreeSlots > before.FreeSlots || _engine.Manifest.WalFile > before.WalFile)
+        if (_engine.Segments.FreeSlots > freeSlotsBefore || _engine.Manifest.WalFile > walFileBefore)
         {
             _reclaimer.OnSlotsReleased();
         }
 
-        // On a full device, three checkpoints of twice this size can be under way before writers are stopped.
-        _engine.MaxChangeBytes = Math.Min(
-            _engine.Options.IndexMemoryBytes / 4,
-            Math.Max(_engine.Space.IndexGrowthBytes / 16, _engine.Segments.SegmentBytes / 2)
-        );
+        UpdateMaxChangeBytes();
         _engine.NotifyWaiters();
+    }
+
+    /// <summary>Limits the size of the next checkpoint to what fits in memory and on the device.</summary>
+    private void UpdateMaxChangeBytes()
+    {
+        long memoryLimit = _engine.Options.IndexMemoryBytes / 4;
+
+        // On a full device, three checkpoints of twice this size can be under way before writers are stopped.
+        long spaceLimit = Math.Max(_engine.Space.IndexGrowthBytes / 16, _engine.Segments.SegmentBytes / 2);
+        _engine.MaxChangeBytes = Math.Min(memoryLimit, spaceLimit);
     }
 
     /// <summary>
@@ -420,13 +537,29 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
     /// <summary>Pre-zeroes one more segment for the WAL.</summary>
     /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
-    private bool PrezeroSegment() =>
-        _engine.WalFileManager.SegmentsHeld > 0
-        && TryPrepareFiles(
-            () => _engine.Segments.AcquireForPrezeroing() is { } segment ? [segment] : [],
-            segments => Array.ConvertAll(segments, _engine.Segments.PrepareForWal)
-        );
+    private bool PrezeroSegment()
+    {
+        bool walUsesSegments = _engine.WalFileManager.SegmentsHeld > 0;
+        if (!walUsesSegments)
+        {
+            return false;
+        }
 
+        return TryPrepareFiles(AcquireForPrezeroing, PrezeroFiles);
+    }
+
+    private Segment[] AcquireForPrezeroing()
+    {
+        Segment? segment = _engine.Segments.AcquireForPrezeroing();
+        return segment is null ? [] : [segment];
+    }
+
+    private IBlockFile[] PrezeroFiles(Segment[] segments) => Array.ConvertAll(segments, _engine.Segments.PrepareForWal);
+
+    /// <summary>
+    /// Acquires slots under the lock, prepares their files without it, and returns them under the lock.
+    /// </summary>
+    /// <returns>False if no slot was acquired, or there was no space for the files.</returns>
     private bool TryPrepareFiles(Func<Segment[]> acquire, Func<Segment[], IBlockFile[]> prepare)
     {
         Segment[] segments;
@@ -461,10 +594,16 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         return files is not null;
     }
 
-    private StoreFailedException CreateStoppedException() =>
-        _engine.Failed.IsCompleted
-            ? new StoreFailedException(_engine.Failed.Result.Message, _engine.Failed.Result)
-            : new StoreFailedException("the store is closed");
+    private StoreFailedException CreateStoppedException()
+    {
+        if (!_engine.Failed.IsCompleted)
+        {
+            return new StoreFailedException("the store is closed");
+        }
+
+        StoreFailedException failure = _engine.Failed.Result;
+        return new StoreFailedException(failure.Message, failure);
+    }
 
     private List<TaskCompletionSource> DrainWaiters()
     {

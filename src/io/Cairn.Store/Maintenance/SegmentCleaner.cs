@@ -8,9 +8,10 @@ using Cairn.Store.Segments;
 namespace Cairn.Store.Maintenance;
 
 /// <summary>
-/// Empties the segments with the least live data, one at a time, beside the clients. It reads the segment sequentially,
-/// looks up the chunks that its owner records list, and moves what they still have there. The data is written in the
-/// order of the objects, and adjacent extents are joined.
+/// Empties the segments with the least live data, one at a time, concurrently with client I/O. It reads the segment
+/// sequentially, looks up the chunks that its owner records list, and moves what they still have there. The data is
+/// written in the order of the objects, and adjacent extents are joined. A crash loses only the progress: the old
+/// locations apply again, and an emptied segment is not reused before the next checkpoint.
 /// </summary>
 internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : IDisposable
 {
@@ -32,39 +33,44 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// </summary>
     private const int CandidateDivisor = 256;
 
+    /// <summary>A segment with more live data than this is not worth cleaning.</summary>
+    private const long MaxLivePercent = 90;
+
+    /// <summary>For pacing, reading a whole segment counts as this fraction of the work of cleaning it.</summary>
+    private const int ReadShareDivisor = 4;
+
+    /// <summary>Writers are paced only while <see cref="SegmentTable.CleanerLag"/> is above this.</summary>
+    private const double MaxUnpacedLag = 0.25;
+
+    /// <summary>Writers get at least this share of the reclaimed space, however far the cleaner is behind.</summary>
+    private const double MinWriterShare = 0.25;
+
     private readonly DiskReader _disk = new(engine.Buffers);
     private readonly byte[] _chunkData = new byte[ExtentLayout.ChunkBytes];
     private readonly Queue<Segment> _candidates = [];
 
-    /// <summary>Segments with an unreadable block. They are skipped until a scrub has repaired the object.</summary>
+    /// <summary>
+    /// Segments with an unreadable block, or from which nothing could be moved. They are skipped until their slot is
+    /// reused or the store is reopened.
+    /// </summary>
     private readonly HashSet<(int Slot, uint Generation)> _unreadable = [];
 
+    /// <summary>The buffer for reading a whole segment, or null while the cleaner is idle.</summary>
     private AlignedBuffer? _content;
 
     /// <summary>Cleans one segment. Its space is free after the next checkpoint.</summary>
     /// <returns>False if there was nothing worth cleaning, or no space for the data.</returns>
     public bool Run()
     {
-        if (PinVictim() is not { } victim)
+        Segment? victim = PinVictim();
+        if (victim is null)
         {
             return false;
         }
 
         try
         {
-            (long liveBytes, long gain) = (victim.LiveBytes, engine.Segments.SegmentBytes - victim.LiveBytes);
-            bool isRead = liveBytes >= engine.Segments.SegmentBytes / SparseDivisor && TryReadContent(victim, gain / 4);
-            ChunkId[][] batches = [.. ReadOwners(victim).Order().Distinct().Chunk(ChunksPerLock)];
-            foreach (ChunkId[] batch in batches)
-            {
-                Pace((isRead ? gain - (gain / 4) : gain) / batches.Length);
-                if (!FindLiveExtents(victim, batch).TrueForAll(found => Move(victim, found.Id, found.Extents, isRead)))
-                {
-                    return false;
-                }
-            }
-
-            return mover.Flush() && (victim.LiveBytes < liveBytes || Skip(victim));
+            return Clean(victim);
         }
         finally
         {
@@ -84,54 +90,143 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         _content = null;
     }
 
-    private bool IsEligible(Segment segment) =>
-        segment is { State: SegmentState.Sealed, LiveBytes: > 0, Pending.Count: 0 }
-        && segment.LiveBytes <= engine.Segments.SegmentBytes * 9L / 10
-        && !_unreadable.Contains((segment.Slot, segment.Generation));
-
-    private Segment? PinVictim()
+    /// <summary>Moves the live data out of a pinned segment.</summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool Clean(Segment victim)
     {
-        for (int pass = 0; pass < 2; pass++)
+        long liveBytes = victim.LiveBytes;
+        long gain = engine.Segments.SegmentBytes - victim.LiveBytes;
+        long gainOfReading = gain / ReadShareDivisor;
+
+        bool isContentRead = false;
+        if (liveBytes >= engine.Segments.SegmentBytes / SparseDivisor)
         {
-            lock (engine.StoreLock)
+            isContentRead = TryReadContent(victim, gainOfReading);
+        }
+
+        long gainOfMoving = isContentRead ? gain - gainOfReading : gain;
+        List<ChunkId> owners = ReadOwners(victim);
+        ChunkId[][] batches = [.. owners.Order().Distinct().Chunk(ChunksPerLock)];
+        foreach (ChunkId[] batch in batches)
+        {
+            Pace(gainOfMoving / batches.Length);
+            foreach (LiveRun run in FindLiveRuns(victim, batch))
             {
-                while (_candidates.TryDequeue(out Segment? segment))
+                if (!TryMove(victim, run, isContentRead))
                 {
-                    if (IsEligible(segment))
-                    {
-                        segment.Pins++;
-                        engine.Segments.GetFile(segment.Slot);
-                        return segment;
-                    }
+                    return false;
                 }
             }
+        }
 
-            // This reads the table without the lock. Slots are never removed from it, and the result is checked above.
-            IReadOnlyList<Segment> all = engine.Segments.All;
-            Enumerable
-                .Range(0, all.Count)
-                .Select(slot => all[slot])
-                .OfType<Segment>()
-                .Where(IsEligible)
-                .OrderBy(static s => s.LiveBytes)
-                .Take((all.Count / CandidateDivisor) + 1)
-                .ToList()
-                .ForEach(_candidates.Enqueue);
+        bool isFlushed = mover.Flush();
+        if (!isFlushed)
+        {
+            return false;
+        }
+
+        bool madeProgress = victim.LiveBytes < liveBytes;
+        if (!madeProgress)
+        {
+            Skip(victim);
+        }
+
+        return true;
+    }
+
+    private bool IsEligible(Segment segment)
+    {
+        if (segment.State != SegmentState.Sealed || segment.Pending.Count > 0)
+        {
+            return false;
+        }
+
+        long maxLiveBytes = engine.Segments.SegmentBytes * MaxLivePercent / 100;
+        if (segment.LiveBytes <= 0 || segment.LiveBytes > maxLiveBytes)
+        {
+            return false;
+        }
+
+        return !_unreadable.Contains((segment.Slot, segment.Generation));
+    }
+
+    /// <summary>Selects the next segment to clean, pins it, and opens its file.</summary>
+    /// <returns>Null if no segment is eligible.</returns>
+    private Segment? PinVictim()
+    {
+        // The first pass uses the candidates that earlier calls have left, and the second uses new ones.
+        for (int pass = 0; pass < 2; pass++)
+        {
+            Segment? victim = PinNextCandidate();
+            if (victim is not null)
+            {
+                return victim;
+            }
+
+            SelectCandidates();
         }
 
         return null;
     }
 
+    private Segment? PinNextCandidate()
+    {
+        lock (engine.StoreLock)
+        {
+            while (_candidates.TryDequeue(out Segment? segment))
+            {
+                if (IsEligible(segment))
+                {
+                    segment.Pins++;
+                    engine.Segments.GetFile(segment.Slot);
+                    return segment;
+                }
+            }
+
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Queues the eligible segments with the least live data. This reads the table without the lock. Slots are never
+    /// removed from it, and <see cref="PinNextCandidate"/> checks each candidate again.
+    /// </summary>
+    private void SelectCandidates()
+    {
+        IReadOnlyList<Segment> all = engine.Segments.All;
+        int slotCount = all.Count;
+        int maxCandidates = (slotCount / CandidateDivisor) + 1;
+
+        List<Segment> eligible = [];
+        for (int slot = 0; slot < slotCount; slot++)
+        {
+            // A slot that another thread is adding may still read as null.
+            Segment? segment = all[slot];
+            if (segment is not null && IsEligible(segment))
+            {
+                eligible.Add(segment);
+            }
+        }
+
+        foreach (Segment segment in eligible.OrderBy(static s => s.LiveBytes).Take(maxCandidates))
+        {
+            _candidates.Enqueue(segment);
+        }
+    }
+
+    /// <summary>Reads the whole segment into <see cref="_content"/>.</summary>
+    /// <param name="victim">The segment.</param>
+    /// <param name="gain">The reclaimed bytes that this read counts as, for pacing.</param>
     /// <returns>False if a block is unreadable. The live extents must then be read one by one.</returns>
-    private bool TryReadContent(Segment victim, long progress)
+    private bool TryReadContent(Segment victim, long gain)
     {
         _content ??= new AlignedBuffer(engine.Segments.SegmentBytes);
         try
         {
-            for (int at = 0; at < _content.Capacity; at += ReadBytes)
+            for (int offset = 0; offset < _content.Capacity; offset += ReadBytes)
             {
-                Pace(progress * ReadBytes / _content.Capacity);
-                victim.File!.Read(at, _content.Span.Slice(at, ReadBytes));
+                Pace(gain * ReadBytes / _content.Capacity);
+                victim.File!.Read(offset, _content.Span.Slice(offset, ReadBytes));
             }
 
             return true;
@@ -142,85 +237,96 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         }
     }
 
+    /// <summary>Returns the chunks that may have data in the segment, unsorted and with duplicates.</summary>
     private List<ChunkId> ReadOwners(Segment victim)
     {
         List<ChunkId> owners = [];
-        for ((int first, bool hasMore) = (0, true); hasMore; first += OwnerRecordsPerLock)
+        bool ReadRecords(int first) =>
+            engine.Catalog.SegmentRecords.ReadOwners(victim, first, OwnerRecordsPerLock, owners);
+
+        int nextRecord = 0;
+        bool hasMore = true;
+        while (hasMore)
         {
             lock (engine.StoreLock)
             {
-                hasMore = engine.IndexReader.Query(first, from =>
-                    engine.Catalog.SegmentRecords.ReadOwners(victim, from, OwnerRecordsPerLock, owners)
-                );
+                hasMore = engine.IndexReader.Query(nextRecord, ReadRecords);
             }
+
+            nextRecord += OwnerRecordsPerLock;
         }
 
         return owners;
     }
 
-    private List<(ChunkId Id, Extent[] Extents)> FindLiveExtents(Segment victim, ChunkId[] batch)
+    /// <summary>Returns the extents that these chunks still have in the segment.</summary>
+    private List<LiveRun> FindLiveRuns(Segment victim, ChunkId[] batch)
     {
-        List<(ChunkId, Extent[])> found = [];
-        List<Extent> adjacent = [];
+        List<LiveRun> runs = [];
         engine.StoreLock.YieldToWaiters();
         lock (engine.StoreLock)
         {
             StoreCatalog catalog = engine.Catalog;
-            foreach (
-                Chunk chunk in engine
-                    .IndexReader.Query(batch, ids => Array.ConvertAll(ids, catalog.FindChunk))
-                    .OfType<Chunk>()
-            )
+            Chunk?[] chunks = engine.IndexReader.Query(batch, ids => Array.ConvertAll(ids, catalog.FindChunk));
+            foreach (Chunk chunk in chunks.OfType<Chunk>())
             {
-                ReadOnlySpan<Extent> extents = chunk.Extents;
-                for (int i = 0; i < extents.Length; i++)
-                {
-                    if (!extents[i].IsStored || extents[i].Slot != victim.Slot)
-                    {
-                        continue;
-                    }
-
-                    adjacent.Add(extents[i]);
-                    if (
-                        i + 1 == extents.Length
-                        || !extents[i + 1].IsStored
-                        || extents[i + 1].Slot != victim.Slot
-                        || extents[i + 1].Offset != extents[i].End
-                    )
-                    {
-                        found.Add((chunk.Id, [.. adjacent]));
-                        adjacent.Clear();
-                    }
-                }
+                AddLiveRuns(victim, chunk, runs);
             }
 
             catalog.TrimCache();
         }
 
-        return found;
+        return runs;
     }
 
-    /// <param name="extents">Adjacent extents.</param>
-    /// <returns>False if there is no space for the data.</returns>
-    private bool Move(Segment victim, ChunkId id, Extent[] extents, bool isRead)
+    private static void AddLiveRuns(Segment victim, Chunk chunk, List<LiveRun> runs)
     {
-        Span<byte> data = _chunkData.AsSpan(0, extents[^1].End - extents[0].Offset);
+        ReadOnlySpan<Extent> extents = chunk.Extents;
+        int first = 0;
+        while (first < extents.Length)
+        {
+            if (!IsStoredIn(victim, extents[first]))
+            {
+                first++;
+                continue;
+            }
+
+            int end = first + 1;
+            while (
+                end < extents.Length && IsStoredIn(victim, extents[end]) && extents[end].Offset == extents[end - 1].End
+            )
+            {
+                end++;
+            }
+
+            runs.Add(new LiveRun(chunk.Id, extents[first..end].ToArray()));
+            first = end;
+        }
+    }
+
+    private static bool IsStoredIn(Segment segment, in Extent extent) => extent.IsStored && extent.Slot == segment.Slot;
+
+    /// <summary>Reads and verifies the data of a run, and passes it to the mover.</summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryMove(Segment victim, LiveRun run, bool isContentRead)
+    {
+        int runStart = run.Extents[0].Offset;
+        Span<byte> data = _chunkData.AsSpan(0, run.Extents[^1].End - runStart);
         try
         {
-            foreach (Extent extent in extents)
+            foreach (Extent extent in run.Extents)
             {
-                ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - extents[0].Offset);
-                if (
-                    !isRead
-                    || !DiskReader.TryVerifyAndCopy(
-                        piece,
-                        _content!.Span[extent.Position..],
-                        data,
-                        new ReadContext(victim)
-                    )
-                )
+                ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - runStart);
+                bool isCopied = false;
+                if (isContentRead)
                 {
-                    _disk.Read([piece], data, $"{id}");
+                    ReadOnlySpan<byte> stored = _content!.Span[extent.Position..];
+                    isCopied = DiskReader.TryVerifyAndCopy(piece, stored, data, new ReadContext(victim));
+                }
+
+                if (!isCopied)
+                {
+                    _disk.Read([piece], data, $"{run.Chunk}");
                 }
             }
         }
@@ -228,17 +334,15 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         {
             // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it
             // would recompute the checksum and make the corrupt data appear valid.
-            return Skip(victim);
+            Skip(victim);
+            return true;
         }
 
-        return mover.TryAdd(id, extents, data);
+        return mover.TryAdd(run.Chunk, run.Extents, data);
     }
 
-    private bool Skip(Segment victim)
-    {
-        _unreadable.Add((victim.Slot, victim.Generation));
-        return true;
-    }
+    /// <summary>Keeps the segment from being selected again.</summary>
+    private void Skip(Segment victim) => _unreadable.Add((victim.Slot, victim.Generation));
 
     /// <summary>
     /// Lets writers use a share of the space that a step reclaims. The share falls as the cleaner falls further behind.
@@ -246,6 +350,18 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     private void Pace(long reclaimedBytes)
     {
         double lag = engine.Segments.CleanerLag;
-        engine.CleanerPacer.Grant(lag > 0.25 ? (long)(reclaimedBytes * Math.Max(0.25, 2 - (2 * lag))) : null);
+        if (lag <= MaxUnpacedLag)
+        {
+            engine.CleanerPacer.Grant(null);
+            return;
+        }
+
+        double share = Math.Max(MinWriterShare, 2 - (2 * lag));
+        engine.CleanerPacer.Grant((long)(reclaimedBytes * share));
     }
+
+    /// <summary>
+    /// Extents that are adjacent in a chunk, and are all stored in the segment that is being cleaned.
+    /// </summary>
+    private readonly record struct LiveRun(ChunkId Chunk, Extent[] Extents);
 }

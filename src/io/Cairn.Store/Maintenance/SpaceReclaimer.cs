@@ -11,6 +11,8 @@ internal sealed class SpaceReclaimer : IDisposable
     /// </summary>
     private const int GarbageStepsPerSegment = 64;
 
+    private const long NotIdle = -1;
+
     private readonly EngineContext _engine;
     private readonly Action _wakeCheckpointer;
     private readonly ExtentMover _mover;
@@ -21,20 +23,46 @@ internal sealed class SpaceReclaimer : IDisposable
     /// <summary>The garbage in the segments when the cleaner last found nothing to do.</summary>
     private long _unreclaimableBytes = long.MinValue;
 
-    /// <summary>The last transaction when the disk was found idle, or -1 if it has been used since.</summary>
-    private long _idleSequence = -1;
+    /// <summary>
+    /// The last transaction when the disk was found idle, or <see cref="NotIdle"/> if it has been used since.
+    /// </summary>
+    private long _idleSequence = NotIdle;
 
     public SpaceReclaimer(EngineContext engine, Action wakeCheckpointer)
     {
-        (_engine, _wakeCheckpointer, _mover) = (engine, wakeCheckpointer, new ExtentMover(engine, AppendStream.Clean));
-        (_garbage, _cleaner, _defragmenter) = (new GarbageCollector(engine), new(engine, _mover), new(engine, _mover));
+        _engine = engine;
+        _wakeCheckpointer = wakeCheckpointer;
+        _mover = new ExtentMover(engine, AppendStream.Clean);
+        _garbage = new GarbageCollector(engine);
+        _cleaner = new SegmentCleaner(engine, _mover);
+        _defragmenter = new Defragmenter(engine, _mover);
     }
 
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>Whether a step would do anything. Its changes must fit into the next checkpoint.</summary>
-    public bool HasWork =>
-        !_engine.AreChangesAtLimit && (ShouldClean || (!OnlyCleans && (_garbage.HasWork || ShouldDefragment)));
+    public bool HasWork
+    {
+        get
+        {
+            if (_engine.AreChangesAtLimit)
+            {
+                return false;
+            }
+
+            if (ShouldClean)
+            {
+                return true;
+            }
+
+            if (OnlyCleans)
+            {
+                return false;
+            }
+
+            return _garbage.HasWork || ShouldDefragment;
+        }
+    }
 
     /// <summary>
     /// Whether other work must wait, because its tombstones and new records would fill the store before they are
@@ -70,30 +98,14 @@ internal sealed class SpaceReclaimer : IDisposable
             return false;
         }
 
-        for (
-            int i = 0;
-            i < GarbageStepsPerSegment && !_engine.AreChangesAtLimit && !OnlyCleans && _garbage.RunStep();
-            i++
-        )
-        {
-            _engine.CleanerPacer.Grant(null);
-        }
-
+        CollectGarbage();
         if (ShouldClean)
         {
-            ulong checkpoint = _engine.Manifest.Checkpoint;
-            if (!_cleaner.Run() && checkpoint == _engine.Manifest.Checkpoint)
-            {
-                Volatile.Write(ref _unreclaimableBytes, _engine.Segments.GarbageBytes);
-            }
+            CleanSegment();
         }
         else if (!OnlyCleans && ShouldDefragment)
         {
-            _engine.CleanerPacer.Grant(null);
-            if (!_defragmenter.RunStep())
-            {
-                Volatile.Write(ref _idleSequence, -1);
-            }
+            Defragment();
         }
 
         _wakeCheckpointer();
@@ -104,5 +116,46 @@ internal sealed class SpaceReclaimer : IDisposable
     {
         _cleaner.Dispose();
         _mover.Dispose();
+    }
+
+    private void CollectGarbage()
+    {
+        for (int i = 0; i < GarbageStepsPerSegment; i++)
+        {
+            if (_engine.AreChangesAtLimit || OnlyCleans)
+            {
+                return;
+            }
+
+            bool hadWork = _garbage.RunStep();
+            if (!hadWork)
+            {
+                return;
+            }
+
+            _engine.CleanerPacer.Grant(null);
+        }
+    }
+
+    private void CleanSegment()
+    {
+        ulong checkpoint = _engine.Manifest.Checkpoint;
+        bool hasCleaned = _cleaner.Run();
+
+        // If a checkpoint has completed in the meantime, it may have freed slots, and the cleaner should try again.
+        if (!hasCleaned && checkpoint == _engine.Manifest.Checkpoint)
+        {
+            Volatile.Write(ref _unreclaimableBytes, _engine.Segments.GarbageBytes);
+        }
+    }
+
+    private void Defragment()
+    {
+        _engine.CleanerPacer.Grant(null);
+        bool canContinue = _defragmenter.RunStep();
+        if (!canContinue)
+        {
+            Volatile.Write(ref _idleSequence, NotIdle);
+        }
     }
 }

@@ -9,6 +9,9 @@ namespace Cairn.Store.Maintenance;
 /// </summary>
 internal sealed class WritePacer(StoreLock storeLock)
 {
+    /// <summary>Unused credit is capped at this multiple of the latest grant.</summary>
+    private const int MaxSavedGrants = 16;
+
     private bool _isActive;
     private long _credit;
 
@@ -16,7 +19,13 @@ internal sealed class WritePacer(StoreLock storeLock)
     public bool IsBlocking => _isActive && _credit < 0;
 
     /// <summary>Accounts for a write that has been admitted. The caller holds the store's lock.</summary>
-    public void Charge(long bytes) => _credit -= _isActive ? bytes : 0;
+    public void Charge(long bytes)
+    {
+        if (_isActive)
+        {
+            _credit -= bytes;
+        }
+    }
 
     /// <summary>
     /// Lets writers continue by this much, or without any limit if it is null. Unused credit does not add up to a
@@ -27,9 +36,17 @@ internal sealed class WritePacer(StoreLock storeLock)
         lock (storeLock)
         {
             bool wasBlocking = IsBlocking;
-            (_isActive, _credit) = bytes is { } granted
-                ? (true, Math.Min(_credit + granted, 16 * granted))
-                : (false, 0);
+            if (bytes is null)
+            {
+                _isActive = false;
+                _credit = 0;
+            }
+            else
+            {
+                _isActive = true;
+                _credit = Math.Min(_credit + bytes.Value, MaxSavedGrants * bytes.Value);
+            }
+
             if (wasBlocking && !IsBlocking)
             {
                 Monitor.PulseAll(storeLock);

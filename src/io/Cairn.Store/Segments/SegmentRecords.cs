@@ -16,7 +16,10 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     private const int SlotsPerUsageRecord = 256;
     private const int OwnersPerRecord = 512;
 
-    /// <summary>Bounds the work of a flush. Snapshots make each write add an owner to a different segment.</summary>
+    /// <summary>
+    /// The number of segments that may have unwritten owners, which bounds the work of a flush. Snapshots make each
+    /// write add an owner to a different segment.
+    /// </summary>
     private const int MaxUnwrittenSegments = 512;
 
     private readonly RecordWriter _records = new(index);
@@ -36,20 +39,23 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
             segment.NewOwners?.Clear();
             while (segment.OwnerRecords > 0)
             {
-                index.Delete(GetOwnersKey(segment, --segment.OwnerRecords));
+                segment.OwnerRecords--;
+                index.Delete(GetOwnersKey(segment, segment.OwnerRecords));
             }
         }
     }
 
+    /// <summary>Records that a chunk has data in a segment.</summary>
     public void AddOwner(int slot, ChunkId owner)
     {
         Segment segment = segments[slot];
-        if (segment.NewOwners is not { } owners)
+        if (segment.NewOwners is null)
         {
-            segment.NewOwners = owners = [];
+            segment.NewOwners = [];
             _unwritten.Enqueue(segment);
         }
 
+        List<ChunkId> owners = segment.NewOwners;
         if (owners.Count == 0 || owners[^1] != owner)
         {
             owners.Add(owner);
@@ -69,50 +75,66 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     /// <returns>Whether there are more records.</returns>
     public bool ReadOwners(Segment segment, int first, int count, List<ChunkId> owners)
     {
-        for (int i = first; i < Math.Min(first + count, segment.OwnerRecords); i++)
+        int end = Math.Min(first + count, segment.OwnerRecords);
+        for (int i = first; i < end; i++)
         {
             index.TryGet(GetOwnersKey(segment, i), out ReadOnlySpan<byte> value, isExpected: true);
             ChunkIdCodec.Decode(new ByteReader(value), owners);
         }
 
         bool hasMore = first + count < segment.OwnerRecords;
-        owners.AddRange(hasMore ? [] : segment.NewOwners ?? []);
+        if (!hasMore && segment.NewOwners is not null)
+        {
+            owners.AddRange(segment.NewOwners);
+        }
+
         return hasMore;
     }
 
     /// <summary>Writes all changes, at the start of a checkpoint.</summary>
     public void Flush()
     {
-        FlushOwners(0);
+        FlushOwners(keptSegments: 0);
         foreach (int group in _dirtyGroups)
         {
-            ByteWriter writer = _records.BeginValue();
-            for (
-                int slot = group * SlotsPerUsageRecord;
-                slot < Math.Min((group + 1) * SlotsPerUsageRecord, segments.All.Count);
-                slot++
-            )
-            {
-                Segment segment = segments[slot];
-                writer.WriteVarInt(segment.LiveBytes);
-                writer.WriteVarUInt((ulong)segment.OwnerRecords);
-                segment.IsUsageDirty = false;
-            }
-
-            _records.Put(_records.Key.Begin(RecordKind.SegmentUsage).Number((ulong)group));
+            WriteUsage(group);
         }
 
         _dirtyGroups.Clear();
     }
 
+    /// <summary>Restores the live bytes and the number of owner records of a group of slots, at startup.</summary>
     public void LoadUsage(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
+        int group = (int)new RecordKeyReader(key).ReadNumber();
+        int slot = group * SlotsPerUsageRecord;
         var reader = new ByteReader(value);
-        for (int slot = (int)new RecordKeyReader(key).ReadNumber() * SlotsPerUsageRecord; reader.Remaining > 0; slot++)
+        while (reader.Remaining > 0)
         {
-            segments.AdjustLiveBytes(slot, reader.ReadVarInt() - segments[slot].LiveBytes);
-            segments[slot].OwnerRecords = reader.ReadCount(int.MaxValue);
+            long liveBytes = reader.ReadVarInt();
+            Segment segment = segments[slot];
+            segments.AdjustLiveBytes(slot, liveBytes - segment.LiveBytes);
+            segment.OwnerRecords = reader.ReadCount(int.MaxValue);
+            slot++;
         }
+    }
+
+    /// <summary>Writes the usage record of a group of consecutive slots.</summary>
+    private void WriteUsage(int group)
+    {
+        int firstSlot = group * SlotsPerUsageRecord;
+        int endSlot = Math.Min(firstSlot + SlotsPerUsageRecord, segments.All.Count);
+        ByteWriter writer = _records.BeginValue();
+        for (int slot = firstSlot; slot < endSlot; slot++)
+        {
+            Segment segment = segments[slot];
+            writer.WriteVarInt(segment.LiveBytes);
+            writer.WriteVarUInt((ulong)segment.OwnerRecords);
+            segment.IsUsageDirty = false;
+        }
+
+        RecordKey key = _records.Key.Begin(RecordKind.SegmentUsage).Number((ulong)group);
+        _records.Put(key);
     }
 
     /// <summary>Writes the new owners of all but this many segments.</summary>
@@ -128,13 +150,20 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
 
     private void WriteOwners(Segment segment)
     {
-        if (segment.NewOwners is [_, ..] owners)
+        List<ChunkId>? owners = segment.NewOwners;
+        if (owners is null || owners.Count == 0)
         {
-            ChunkIdCodec.Encode(CollectionsMarshal.AsSpan(owners), _records.BeginValue());
-            _records.Put(GetOwnersKey(segment, segment.OwnerRecords++), isNew: true);
-            owners.Clear();
-            MarkDirty(segment);
+            return;
         }
+
+        ByteWriter writer = _records.BeginValue();
+        ChunkIdCodec.Encode(CollectionsMarshal.AsSpan(owners), writer);
+        int ordinal = segment.OwnerRecords;
+        segment.OwnerRecords++;
+        _records.Put(GetOwnersKey(segment, ordinal), isNew: true);
+
+        owners.Clear();
+        MarkDirty(segment);
     }
 
     private void MarkDirty(Segment segment)

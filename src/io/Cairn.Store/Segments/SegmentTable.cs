@@ -65,14 +65,21 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     private const int DeadSegmentThreshold = 8;
 
+    /// <summary>The slots of the current and the next WAL file, which no checkpoint releases.</summary>
+    private const int ActiveWalSlots = 2;
+
     private readonly List<Segment> _segments = [];
+
+    /// <summary>The free slots, apart from those that have never been used or are unallocated.</summary>
     private readonly SortedSet<int> _free = [];
 
     /// <summary>
     /// Slots whose files could not be allocated for lack of space. They are retried before new slots are used.
     /// </summary>
     private readonly SortedSet<int> _unallocated = [];
-    private readonly Segment?[] _open = new Segment?[3];
+
+    /// <summary>The segment that each <see cref="AppendStream"/> is appending to, if any.</summary>
+    private readonly Segment?[] _open = new Segment?[Enum.GetValues<AppendStream>().Length];
     private int _slotsAvailable = slotCount;
 
     /// <summary>
@@ -83,7 +90,10 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>The sealed segments without live data, which the next checkpoint frees.</summary>
     private readonly HashSet<Segment> _empty = [];
 
+    /// <summary>The segments in the state <see cref="SegmentState.Dead"/>.</summary>
     private readonly List<Segment> _dead = [];
+
+    /// <summary>The segments in the state <see cref="SegmentState.Wal"/>.</summary>
     private readonly HashSet<Segment> _inWal = [];
 
     /// <summary>Whether startup has determined which slots are free.</summary>
@@ -125,8 +135,22 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public int FreeSlots => _free.Count + _slotsAvailable - AllocatedSlots;
 
     /// <summary>The number of bytes that can still be appended across all streams.</summary>
-    public long FreeBytes =>
-        (long)FreeSlots * segmentBytes + _open.Sum(open => open is null ? 0L : segmentBytes - open.WriteOffset);
+    public long FreeBytes
+    {
+        get
+        {
+            long bytes = (long)FreeSlots * segmentBytes;
+            foreach (Segment? open in _open)
+            {
+                if (open is not null)
+                {
+                    bytes += segmentBytes - open.WriteOffset;
+                }
+            }
+
+            return bytes;
+        }
+    }
 
     /// <summary>The size of the files of free slots that could be deleted without using the reserve.</summary>
     public long SpareBytes => (long)Math.Max(0, _free.Count - ReservedSlots) * segmentBytes;
@@ -136,16 +160,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>The number of unreferenced bytes in used slots, which cleaning would reclaim.</summary>
     public long GarbageBytes => ((long)_slotsAvailable - FreeSlots) * segmentBytes - LiveBytes;
 
+    /// <summary>The segment in a slot. The table grows to include the slot if necessary.</summary>
     public Segment this[int slot]
     {
         get
         {
-            while (_segments.Count <= slot)
-            {
-                _free.Add(_segments.Count);
-                _segments.Add(new Segment(_segments.Count));
-            }
-
+            GrowToInclude(slot);
             return _segments[slot];
         }
     }
@@ -162,7 +182,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         if (open is not null && open.WriteOffset + bytes > segmentBytes)
         {
             Seal(open);
-            _open[(int)stream] = open = null;
+            open = null;
+            _open[(int)stream] = null;
         }
 
         if (open is null)
@@ -182,10 +203,16 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>Returns the size of the largest append that still fits in the stream's open segment.</summary>
-    public int GetRemainingBytes(AppendStream stream) =>
-        _open[(int)stream] is { } open && open.WriteOffset < segmentBytes
-            ? segmentBytes - open.WriteOffset
-            : segmentBytes;
+    public int GetRemainingBytes(AppendStream stream)
+    {
+        Segment? open = _open[(int)stream];
+        if (open is null || open.WriteOffset >= segmentBytes)
+        {
+            return segmentBytes; // The next append opens a new segment.
+        }
+
+        return segmentBytes - open.WriteOffset;
+    }
 
     /// <summary>
     /// Adds the bytes of an extent to the live count, or subtracts them. Unreferenced bytes in its blocks are not
@@ -197,8 +224,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         segment.LiveBytes += bytes;
         LiveBytes += bytes;
         Invariant.Require(segment.LiveBytes >= 0, "the live byte count of a segment is negative");
-        if (segment.State == SegmentState.Sealed && (segment.LiveBytes == 0 || segment.LiveBytes == bytes))
+
+        bool isEmpty = segment.LiveBytes == 0;
+        bool wasEmpty = segment.LiveBytes == bytes;
+        if (segment.State == SegmentState.Sealed && (isEmpty || wasEmpty))
         {
+            // Sealing the segment again updates the set of empty segments.
             Seal(segment);
         }
 
@@ -211,9 +242,10 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public void RefreshAvailableSlots()
     {
-        long free = FileSystemFreeBytes;
-        _unusableBytes = Math.Min(_unusableBytes, free);
-        _slotsAvailable = (int)Math.Min(PlannedSlots, AllocatedSlots + ((free - _unusableBytes) / segmentBytes));
+        long freeBytes = FileSystemFreeBytes;
+        _unusableBytes = Math.Min(_unusableBytes, freeBytes);
+        long additionalSlots = (freeBytes - _unusableBytes) / segmentBytes;
+        _slotsAvailable = (int)Math.Min(PlannedSlots, AllocatedSlots + additionalSlots);
     }
 
     /// <summary>
@@ -221,16 +253,10 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public void RebuildSegmentStates()
     {
-        HashSet<int> existingFiles = [];
-        foreach (string name in storage.List(DirectoryName))
+        HashSet<int> slotsWithFiles = ListSlotsWithFiles();
+        foreach (int slot in slotsWithFiles)
         {
-            if (
-                int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot)
-                && existingFiles.Add(slot)
-            )
-            {
-                _ = this[slot];
-            }
+            GrowToInclude(slot);
         }
 
         foreach (Segment segment in _segments.Where(static s => s.State == SegmentState.Free))
@@ -239,7 +265,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             {
                 RetainForReplay(segment.Slot);
             }
-            else if (!existingFiles.Contains(segment.Slot) || !IsFullyAllocated(segment.Slot))
+            else if (!slotsWithFiles.Contains(segment.Slot) || !IsFullyAllocated(segment.Slot))
             {
                 MarkUnallocated(segment);
             }
@@ -254,7 +280,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         if (this[slot].State == SegmentState.Free)
         {
-            Seal(Acquire(slot));
+            Segment segment = Acquire(slot);
+            Seal(segment);
         }
     }
 
@@ -264,9 +291,11 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public void MarkDeadSegments(ulong checkpoint)
     {
-        foreach (Segment segment in _empty.Where(static s => s.Pending.Count == 0).ToArray())
+        Segment[] unreferenced = [.. _empty.Where(static s => s.Pending.Count == 0)];
+        foreach (Segment segment in unreferenced)
         {
-            (segment.State, segment.DeadSinceCheckpoint) = (SegmentState.Dead, checkpoint);
+            segment.State = SegmentState.Dead;
+            segment.DeadSinceCheckpoint = checkpoint;
             _empty.Remove(segment);
             _dead.Add(segment);
         }
@@ -283,7 +312,14 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public void FreeDeadSegments(ulong checkpoint)
     {
-        _dead.FindAll(segment => segment.Pins == 0 && segment.DeadSinceCheckpoint <= checkpoint).ForEach(Free);
+        foreach (Segment segment in _dead)
+        {
+            if (segment.Pins == 0 && segment.DeadSinceCheckpoint <= checkpoint)
+            {
+                Free(segment);
+            }
+        }
+
         _dead.RemoveAll(static segment => segment.State == SegmentState.Free);
     }
 
@@ -292,38 +328,65 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// free slots already have files: a client that keeps overwriting large objects then reuses the same files, and the
     /// store does not grow.
     /// </summary>
-    public bool NeedsCheckpoint =>
-        _empty.Count > 0
-        && (
-            HasNoSlotForWal
-            || (FreeSlots <= ReservedSlots + (HeadroomSlots / 4) && _empty.Count >= HeadroomSlots / 4)
-            || (
-                _empty.Count >= DeadSegmentThreshold
-                && _free.Count < DeadSegmentThreshold / 2
-                && FreeSlots > ReservedSlots + HeadroomSlots
-            )
-        );
+    public bool NeedsCheckpoint
+    {
+        get
+        {
+            if (_empty.Count == 0)
+            {
+                return false;
+            }
+
+            if (HasNoSlotForWal)
+            {
+                return true;
+            }
+
+            int quarterOfHeadroom = HeadroomSlots / 4;
+            bool isNearReserve = FreeSlots <= ReservedSlots + quarterOfHeadroom;
+            if (isNearReserve && _empty.Count >= quarterOfHeadroom)
+            {
+                return true;
+            }
+
+            bool hasManyEmptySegments = _empty.Count >= DeadSegmentThreshold;
+            bool hasFewFreeFiles = _free.Count < DeadSegmentThreshold / 2;
+            return hasManyEmptySegments && hasFewFreeFiles && FreeSlots > FreeSlotsAtStartOfCleaning;
+        }
+    }
 
     /// <summary>
     /// Whether slots are short, and a checkpoint may free some that were pinned, or give the cleaner former WAL files.
     /// </summary>
-    public bool MayGainFromCheckpoint => HasNoSlotForWal && (_dead.Count > 0 || _inWal.Count > 2);
+    public bool MayGainFromCheckpoint => HasNoSlotForWal && (_dead.Count > 0 || _inWal.Count > ActiveWalSlots);
 
     /// <summary>
     /// Whether a file should be preallocated for a free slot. While other processes are filling the file system, the
     /// files for cleaning and destaging are allocated early, before that space is also gone.
     /// </summary>
-    public bool NeedsPreallocation =>
-        (_open[0] ?? _open[1] ?? _open[2]) is not null
-        && (
-            IsLowOnSpace
-                ? _free.Count < CleanerSlots + SlotsForDestaging && AllocatedSlots < _slotsAvailable
-                : _free.Count
-                    < (FreeSlots > _slotsAvailable / 2 ? PreallocatedSlots : 1)
-                        + (AllocatedSlots / PreallocationDivisor)
-                    && FreeSlots > CleanerSlots + 1
-                    && AllocatedSlots < _slotsAvailable
-        );
+    public bool NeedsPreallocation
+    {
+        get
+        {
+            if (!HasOpenSegment || AllocatedSlots >= _slotsAvailable)
+            {
+                return false;
+            }
+
+            if (IsLowOnSpace)
+            {
+                return _free.Count < CleanerSlots + SlotsForDestaging;
+            }
+
+            bool isMostlyFree = FreeSlots > _slotsAvailable / 2;
+            int minFreeFiles = isMostlyFree ? PreallocatedSlots : 1;
+            int wantedFreeFiles = minFreeFiles + (AllocatedSlots / PreallocationDivisor);
+            return _free.Count < wantedFreeFiles && FreeSlots > CleanerSlots + 1;
+        }
+    }
+
+    /// <summary>Whether any stream is appending to a segment.</summary>
+    private bool HasOpenSegment => Array.Exists(_open, static open => open is not null);
 
     /// <summary>
     /// Acquires the slots whose files should be preallocated now, if any. The caller calls
@@ -332,10 +395,20 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public Segment[] AcquireForPreallocation()
     {
         RefreshAvailableSlots();
-        int count = NeedsPreallocation
-            ? Math.Min(1 + (AllocatedSlots / PreallocationDivisor), _slotsAvailable - AllocatedSlots)
-            : 0;
-        return [.. Enumerable.Range(0, count).Select(_ => Acquire(NextNewSlot))];
+        if (!NeedsPreallocation)
+        {
+            return [];
+        }
+
+        int batchSize = 1 + (AllocatedSlots / PreallocationDivisor);
+        int count = Math.Min(batchSize, _slotsAvailable - AllocatedSlots);
+        var acquired = new Segment[count];
+        for (int i = 0; i < count; i++)
+        {
+            acquired[i] = Acquire(NextNewSlot);
+        }
+
+        return acquired;
     }
 
     /// <summary>
@@ -344,14 +417,19 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </summary>
     public IBlockFile[] PreallocateFiles(Segment[] segments)
     {
-        IBlockFile[] files = Array.ConvertAll(segments, segment =>
+        var files = new IBlockFile[segments.Length];
+        for (int i = 0; i < segments.Length; i++)
         {
-            IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
-            segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
-            file.Allocate(0, segmentBytes);
-            return file;
-        });
-        Array.ForEach(storage.HasSharedSync ? files[..1] : files, static file => file.Sync());
+            files[i] = OpenForPreparation(segments[i]);
+            files[i].Allocate(0, segmentBytes);
+        }
+
+        IBlockFile[] filesToSync = storage.HasSharedSync ? files[..1] : files;
+        foreach (IBlockFile file in filesToSync)
+        {
+            file.Sync();
+        }
+
         storage.SyncDirectory(DirectoryName);
         return files;
     }
@@ -359,17 +437,24 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <summary>
     /// Acquires a free slot whose file should be deleted. The caller does that without the lock, and returns the slot.
     /// </summary>
+    /// <param name="isUrgent">Whether even a slot that is reserved for destaging and cleaning may be taken.</param>
     /// <returns>Null if none can be spared.</returns>
     public Segment? AcquireForDeletion(bool isUrgent)
     {
-        if (!_isLoaded || _free.Count == 0 || (!isUrgent && HasNoSlotForWal))
+        if (!_isLoaded || _free.Count == 0)
+        {
+            return null;
+        }
+
+        if (!isUrgent && HasNoSlotForWal)
         {
             return null;
         }
 
         Segment segment = Acquire(_free.Max);
         segment.File?.Dispose();
-        (segment.File, segment.IsPrewritten) = (null, false);
+        segment.File = null;
+        segment.IsPrewritten = false;
         return segment;
     }
 
@@ -400,19 +485,14 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public Segment? TryAcquireForWal(bool isLastResort = false)
     {
         RefreshAvailableSlots();
-        if (isLastResort ? _free.Count == 0 : HasNoSlotForWal)
+        bool canSpareSlot = isLastResort ? _free.Count > 0 : !HasNoSlotForWal;
+        if (!canSpareSlot)
         {
             return null;
         }
 
-        Segment segment = Acquire(
-            _free
-                .Take(MaxSearchedSlots)
-                .Where(slot => this[slot].IsPrewritten)
-                .Concat(_free)
-                .Append(NextNewSlot)
-                .First()
-        );
+        int slot = PrewrittenFreeSlots.FirstOrDefault(defaultValue: LowestFreeSlot);
+        Segment segment = Acquire(slot);
         segment.State = SegmentState.Wal;
         _inWal.Add(segment);
         return segment;
@@ -427,15 +507,24 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public Segment? AcquireForPrezeroing()
     {
         RefreshAvailableSlots();
+        int usedSlots = _slotsAvailable - FreeSlots;
+        int target = Math.Max(MinPrezeroedSegments, 2 * usedSlots);
         int limit = (int)Math.Min(_slotsAvailable / 8, MaxPrezeroedBytes / segmentBytes);
-        int wanted = Math.Min(limit, Math.Max(MinPrezeroedSegments, 2 * (_slotsAvailable - FreeSlots)));
-        int ready = _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten).Take(wanted).Count();
-        if (ready == wanted || FreeSlots - ready <= CleanerSlots + SlotsWithheldFromWal)
+        int wanted = Math.Min(target, limit);
+        int ready = PrewrittenFreeSlots.Take(wanted).Count();
+        if (ready == wanted)
         {
             return null;
         }
 
-        return Acquire(_free.Where(slot => !this[slot].IsPrewritten).Append(NextNewSlot).First());
+        int otherFreeSlots = FreeSlots - ready;
+        if (otherFreeSlots <= CleanerSlots + SlotsWithheldFromWal)
+        {
+            return null;
+        }
+
+        int slot = _free.FirstOrDefault(free => !this[free].IsPrewritten, defaultValue: NextNewSlot);
+        return Acquire(slot);
     }
 
     /// <summary>Creates and zero-fills the file of a slot for the WAL. Must be called without the lock.</summary>
@@ -444,8 +533,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         if (segment.File is null)
         {
-            IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
-            segment.IsPrewritten = file.Length >= segmentBytes; // Created by an earlier process.
+            IBlockFile file = OpenForPreparation(segment);
             if (!segment.IsPrewritten)
             {
                 // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the
@@ -484,7 +572,9 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         Segment segment = this[slot];
         _inWal.Remove(segment);
-        if (segment is { LiveBytes: 0, Pins: 0 } && segment.DeadSinceCheckpoint == checkpoint)
+
+        bool isUnused = segment.LiveBytes == 0 && segment.Pins == 0;
+        if (isUnused && segment.DeadSinceCheckpoint == checkpoint)
         {
             Free(segment);
             return;
@@ -497,7 +587,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public IBlockFile GetFile(int slot)
     {
         Segment segment = this[slot];
-        return segment.File ??= storage.Open(GetFileName(slot), create: false);
+        segment.File ??= storage.Open(GetFileName(slot), create: false);
+        return segment.File;
     }
 
     public void Dispose()
@@ -520,10 +611,18 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _free.Add(segment.Slot);
     }
 
+    /// <summary>Marks a segment as sealed, and records whether it is empty.</summary>
     private void Seal(Segment segment)
     {
         segment.State = SegmentState.Sealed;
-        _ = segment.LiveBytes == 0 ? _empty.Add(segment) : _empty.Remove(segment);
+        if (segment.LiveBytes == 0)
+        {
+            _empty.Add(segment);
+        }
+        else
+        {
+            _empty.Remove(segment);
+        }
     }
 
     /// <summary>
@@ -535,6 +634,31 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         MarkUnallocated(segment);
         _unusableBytes = FileSystemFreeBytes;
         RefreshAvailableSlots();
+    }
+
+    private HashSet<int> ListSlotsWithFiles()
+    {
+        HashSet<int> slots = [];
+        foreach (string name in storage.List(DirectoryName))
+        {
+            if (int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int slot))
+            {
+                slots.Add(slot);
+            }
+        }
+
+        return slots;
+    }
+
+    /// <summary>
+    /// Opens or creates the file of a slot. If it already has its full length, an earlier process created it, and it
+    /// counts as prewritten.
+    /// </summary>
+    private IBlockFile OpenForPreparation(Segment segment)
+    {
+        IBlockFile file = storage.Open(GetFileName(segment.Slot), create: true);
+        segment.IsPrewritten = file.Length >= segmentBytes;
+        return file;
     }
 
     private bool IsFullyAllocated(int slot)
@@ -549,6 +673,16 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         _inWal.Remove(segment);
         _free.Remove(segment.Slot);
         _unallocated.Add(segment.Slot);
+    }
+
+    /// <summary>Adds free slots until the table includes this one.</summary>
+    private void GrowToInclude(int slot)
+    {
+        while (_segments.Count <= slot)
+        {
+            _free.Add(_segments.Count);
+            _segments.Add(new Segment(_segments.Count));
+        }
     }
 
     private Segment Acquire(int slot)
@@ -572,8 +706,15 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
     private int NextNewSlot => _unallocated.Count > 0 ? _unallocated.Min : _segments.Count;
 
+    /// <summary>The lowest free slot that has a file, or else the next one that needs a file.</summary>
+    private int LowestFreeSlot => _free.Count > 0 ? _free.Min : NextNewSlot;
+
+    /// <summary>Those of the lowest free slots that have been written before.</summary>
+    private IEnumerable<int> PrewrittenFreeSlots => _free.Take(MaxSearchedSlots).Where(slot => this[slot].IsPrewritten);
+
     private long FileSystemFreeBytes => Math.Max(0, storage.FreeBytes - otherBytes);
 
+    /// <returns>Null if the remaining free slots are reserved for other streams.</returns>
     private Segment? TryOpenSegment(AppendStream stream)
     {
         RefreshAvailableSlots();
@@ -589,11 +730,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
 
         // Use the lowest slot first, so that a store with little data stays small on disk.
-        Segment segment = this[_free.Count > 0 ? _free.Min : NextNewSlot];
-        if (segment.File is null)
-        {
-            segment.File = OpenFile(segment);
-        }
+        Segment segment = this[LowestFreeSlot];
+        segment.File ??= OpenFile(segment);
 
         Acquire(segment.Slot);
         segment.State = SegmentState.Open;

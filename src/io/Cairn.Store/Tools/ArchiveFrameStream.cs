@@ -14,7 +14,11 @@ namespace Cairn.Store.Tools;
 /// </summary>
 internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archiveHeader)
 {
-    private const int PreludeBytes = 12;
+    // The preamble of a frame consists of its checksum and the two lengths.
+    private const int HeaderLengthOffset = 4;
+    private const int DataLengthOffset = 8;
+    private const int PreambleBytes = 12;
+
     private const int MaxLength = 256 << 20;
 
     private uint _archiveChecksum = Crc32C.Compute(archiveHeader);
@@ -37,17 +41,22 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         var header = new ArrayBufferWriter<byte>();
         var payload = new List<ReadOnlyMemory<byte>>();
         StoreTransactionCodec.Encode(transaction, header, payload);
-        byte[] preamble = new byte[PreludeBytes];
-        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(4), header.WrittenCount);
-        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(8), payload.Sum(static p => p.Length));
-        uint crc = Crc32C.Append(Crc32C.Compute(preamble.AsSpan(4)), header.WrittenSpan);
+
+        byte[] preamble = new byte[PreambleBytes];
+        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset), header.WrittenCount);
+        int dataLength = payload.Sum(static part => part.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(DataLengthOffset), dataLength);
+
+        uint checksum = ComputeChecksumOfLengths(preamble);
+        checksum = Crc32C.Append(checksum, header.WrittenSpan);
         foreach (ReadOnlyMemory<byte> part in payload)
         {
-            crc = Crc32C.Append(crc, part.Span);
+            checksum = Crc32C.Append(checksum, part.Span);
         }
 
-        BinaryPrimitives.WriteUInt32LittleEndian(preamble, crc);
+        BinaryPrimitives.WriteUInt32LittleEndian(preamble, checksum);
         _archiveChecksum = Crc32C.Append(_archiveChecksum, preamble);
+
         await stream.WriteAsync(preamble, cancellationToken);
         await stream.WriteAsync(header.WrittenMemory, cancellationToken);
         foreach (ReadOnlyMemory<byte> part in payload)
@@ -58,7 +67,7 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
 
     public async Task WriteEndAsync(CancellationToken cancellationToken)
     {
-        byte[] preamble = new byte[PreludeBytes];
+        byte[] preamble = new byte[PreambleBytes];
         BinaryPrimitives.WriteUInt32LittleEndian(preamble, _archiveChecksum);
         await stream.WriteAsync(preamble, cancellationToken);
         await stream.FlushAsync(cancellationToken);
@@ -68,11 +77,11 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
     /// <exception cref="MalformedDataException">The archive is corrupt or truncated.</exception>
     public async Task<StoreTransaction?> ReadAsync(CancellationToken cancellationToken)
     {
-        byte[] preamble = new byte[PreludeBytes];
+        byte[] preamble = new byte[PreambleBytes];
         await ReadExactlyAsync(stream, preamble, cancellationToken);
         uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(preamble);
-        int headerLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(4));
-        int dataLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(8));
+        int headerLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset));
+        int dataLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(DataLengthOffset));
         if (headerLength == 0 && dataLength == 0)
         {
             if (checksum != _archiveChecksum)
@@ -83,7 +92,7 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
             return null;
         }
 
-        if (headerLength is < 0 or > MaxLength || dataLength is < 0 or > MaxLength)
+        if (!IsValidLength(headerLength) || !IsValidLength(dataLength))
         {
             throw new MalformedDataException("PG export is corrupt: invalid frame length");
         }
@@ -91,8 +100,17 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         _archiveChecksum = Crc32C.Append(_archiveChecksum, preamble);
         byte[] frame = new byte[headerLength + dataLength];
         await ReadExactlyAsync(stream, frame, cancellationToken);
-        return checksum == Crc32C.Append(Crc32C.Compute(preamble.AsSpan(4)), frame)
-            ? StoreTransactionCodec.Decode(frame.AsSpan(0, headerLength), frame.AsMemory(headerLength))
-            : throw new MalformedDataException("PG export is corrupt: checksum mismatch");
+        uint actualChecksum = Crc32C.Append(ComputeChecksumOfLengths(preamble), frame);
+        if (checksum != actualChecksum)
+        {
+            throw new MalformedDataException("PG export is corrupt: checksum mismatch");
+        }
+
+        return StoreTransactionCodec.Decode(frame.AsSpan(0, headerLength), frame.AsMemory(headerLength));
     }
+
+    private static uint ComputeChecksumOfLengths(byte[] preamble) =>
+        Crc32C.Compute(preamble.AsSpan(HeaderLengthOffset));
+
+    private static bool IsValidLength(int length) => length is >= 0 and <= MaxLength;
 }

@@ -6,6 +6,7 @@ namespace Cairn.Store.Tools;
 /// <summary>Identifies the contents of a disk, and wipes disks.</summary>
 public static class DiskTool
 {
+    /// <summary>The number of bytes at each end of a disk that are inspected and wiped.</summary>
     private const int EndBytes = 1 << 20;
 
     /// <summary>Inspects a device without modifying or locking it. Another process may be using it.</summary>
@@ -27,13 +28,13 @@ public static class DiskTool
         {
             RawDevice device = new(path);
             DiskContent content = Inspect(path);
-            return new LockedDisk(device, content, () =>
-                ZeroHeadAndTail(device, content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0)
-            );
+            int headerBytes = content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0;
+            return new LockedDisk(device, content, () => ZeroHeadAndTail(device, headerBytes));
         }
 
         FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
-        if (block.LinkTarget is { } target)
+        string? target = block.LinkTarget;
+        if (target is not null)
         {
             throw new StoreFormatException(
                 ErrorCode.InvalidArgument,
@@ -43,11 +44,14 @@ public static class DiskTool
 
         if (block.Exists)
         {
-            return new LockedDisk(new RawDevice(block.FullName), Inspect(block.FullName), () => DeleteStore(path));
+            RawDevice blockFile = new(block.FullName);
+            DiskContent blockContent = Inspect(block.FullName);
+            return new LockedDisk(blockFile, blockContent, () => DeleteStore(path));
         }
 
         IBlockStorage files = BlockStorageFactory.Open(path);
-        return new LockedDisk(files, InspectOrReportUnreadable(() => IdentifyContent(files)), () => DeleteStore(path));
+        DiskContent filesContent = InspectOrReportUnreadable(() => IdentifyStore(files));
+        return new LockedDisk(files, filesContent, () => DeleteStore(path));
     }
 
     private static DiskContent InspectOrReportUnreadable(Func<DiskContent> inspect)
@@ -64,30 +68,46 @@ public static class DiskTool
 
     private static DiskContent IdentifyContent(IBlockFile device)
     {
-        using AlignedBuffer end = new(EndBytes);
-        foreach ((long at, int bytes) in GetHeadAndTailRanges(device))
+        using AlignedBuffer buffer = new(EndBytes);
+        foreach ((long offset, int bytes) in GetHeadAndTailRanges(device))
         {
-            device.Read(at, end.Span[..bytes]);
-            if (end.Span[..bytes].ContainsAnyExcept((byte)0))
+            device.Read(offset, buffer.Span[..bytes]);
+            bool hasData = buffer.Span[..bytes].ContainsAnyExcept((byte)0);
+            if (!hasData)
             {
-                return (at == 0 ? LuksLabel.Parse(end.Span) : null)
-                    ?? (
-                        DeviceLayout.Read(device) is null
-                            ? new DiskContent(DiskContentKind.Other)
-                            : IdentifyContent(new DeviceStorage(device))
-                    );
+                continue;
             }
+
+            DiskContent? encrypted = offset == 0 ? LuksLabel.Parse(buffer.Span) : null;
+            if (encrypted is not null)
+            {
+                return encrypted;
+            }
+
+            if (DeviceLayout.Read(device) is null)
+            {
+                return new DiskContent(DiskContentKind.Other);
+            }
+
+            return IdentifyStore(new DeviceStorage(device));
         }
 
         return new DiskContent(DiskContentKind.Empty);
     }
 
-    private static DiskContent IdentifyContent(IBlockStorage storage) =>
-        DevicePairLabel.Read(storage) is { } label
-            ? new(label.IsFast ? DiskContentKind.WalAndIndex : DiskContentKind.Store, label.Identity)
-            : new(DiskContentKind.Store, Superblock.Read(storage).Identity);
+    private static DiskContent IdentifyStore(IBlockStorage storage)
+    {
+        DevicePairLabel? label = DevicePairLabel.Read(storage);
+        if (label is null)
+        {
+            return new DiskContent(DiskContentKind.Store, Superblock.Read(storage).Identity);
+        }
 
-    private static (long At, int Bytes)[] GetHeadAndTailRanges(IBlockFile device)
+        DiskContentKind kind = label.IsFast ? DiskContentKind.WalAndIndex : DiskContentKind.Store;
+        return new DiskContent(kind, label.Identity);
+    }
+
+    private static (long Offset, int Bytes)[] GetHeadAndTailRanges(IBlockFile device)
     {
         long length = device.Length & -IBlockFile.BlockSize;
         int bytes = (int)Math.Min(length, EndBytes);
@@ -101,12 +121,16 @@ public static class DiskTool
     {
         using AlignedBuffer zeroes = new(EndBytes);
         zeroes.Span.Clear();
-        foreach (
-            (long at, int bytes) in GetHeadAndTailRanges(device)
-                .Concat(Enumerable.Range(0, headerBytes / EndBytes).Select(static i => ((long)i * EndBytes, EndBytes)))
-        )
+
+        foreach ((long offset, int bytes) in GetHeadAndTailRanges(device))
         {
-            device.Write(at, zeroes.Span[..bytes]);
+            device.Write(offset, zeroes.Span[..bytes]);
+        }
+
+        int headerWrites = headerBytes / EndBytes;
+        for (int i = 0; i < headerWrites; i++)
+        {
+            device.Write((long)i * EndBytes, zeroes.Span);
         }
 
         device.Sync();
@@ -126,12 +150,13 @@ public static class DiskTool
             "admin_addr",
             "mon_addrs",
         ];
-        foreach (
-            FileSystemInfo entry in new DirectoryInfo(directory)
-                .GetFileSystemInfos()
-                .Where(e => knownNames.Contains(e.Name))
-        )
+        foreach (FileSystemInfo entry in new DirectoryInfo(directory).GetFileSystemInfos())
         {
+            if (!knownNames.Contains(entry.Name))
+            {
+                continue;
+            }
+
             if (entry is DirectoryInfo { LinkTarget: null } inner)
             {
                 inner.Delete(recursive: true);
@@ -152,8 +177,12 @@ public sealed class LockedDisk : IDisposable
     private readonly IDisposable _claim;
     private readonly Action _wipe;
 
-    internal LockedDisk(IDisposable claim, DiskContent content, Action wipe) =>
-        (_claim, Content, _wipe) = (claim, content, wipe);
+    internal LockedDisk(IDisposable claim, DiskContent content, Action wipe)
+    {
+        _claim = claim;
+        Content = content;
+        _wipe = wipe;
+    }
 
     /// <summary>The contents of the disk when it was claimed.</summary>
     public DiskContent Content { get; }

@@ -19,11 +19,13 @@ internal sealed class Fsck(EngineContext engine)
 {
     private readonly List<string> _errors = [];
     private readonly List<string> _notes = [];
-    private readonly Dictionary<int, long> _live = [];
+
+    /// <summary>The live bytes that have been counted in each slot.</summary>
+    private readonly Dictionary<int, long> _liveBytesBySlot = [];
     private readonly DiskReader _disk = new(engine.Buffers);
     private long _objects;
     private long _dataBytes;
-    private long _verified;
+    private long _verifiedBytes;
 
     public static FsckReport Run(IBlockStorage storage, StoreOptions options)
     {
@@ -34,7 +36,7 @@ internal sealed class Fsck(EngineContext engine)
         }
         catch (StoreFailedException e)
         {
-            return new FsckReport([e.Message], [], 0, 0, 0, 0);
+            return new FsckReport([e.Message], Notes: [], Collections: 0, Objects: 0, DataBytes: 0, BytesVerified: 0);
         }
 
         using (engine)
@@ -58,12 +60,7 @@ internal sealed class Fsck(EngineContext engine)
                 CheckLog(collection);
             }
 
-            // Objects that are waiting to be deleted still count.
-            byte[] from = [(byte)RecordKind.Garbage];
-            GarbageCollector
-                .List(engine.Index.ScanBlocking, ref from, int.MaxValue)
-                .FindAll(static g => g.Kind == GarbageKind.Objects)
-                .ForEach(garbage => CheckObjects(garbage.ToCollection(), isRemoved: true));
+            CheckRemovedObjects();
             CheckSpaceAccounting();
         }
         catch (Exception e) when (e is StoreFailedException or FormatException)
@@ -72,7 +69,7 @@ internal sealed class Fsck(EngineContext engine)
         }
 
         CheckFiles();
-        return new FsckReport(_errors, _notes, collections.Length, _objects, engine.Catalog.DataBytes, _verified);
+        return new FsckReport(_errors, _notes, collections.Length, _objects, engine.Catalog.DataBytes, _verifiedBytes);
     }
 
     /// <summary>Verifies every block of the index, including those whose records have been replaced.</summary>
@@ -82,20 +79,31 @@ internal sealed class Fsck(EngineContext engine)
         using PageSet pages = new(engine.TableFiles, engine.Buffers) { IsBlocking = true, IsDirect = true };
         foreach (IndexTable table in engine.Manifest.Tables)
         {
-            for (
-                int page = 0;
-                page < table.Pages && pages.TryGet(table, page, ReadaheadPages, out ReadOnlySpan<byte> payload);
-
-            )
+            int page = 0;
+            while (page < table.Pages && pages.TryGet(table, page, ReadaheadPages, out ReadOnlySpan<byte> payload))
             {
                 page += BlockFrame.GetPageCount(payload.Length);
             }
         }
     }
 
+    /// <summary>Checks the objects that are waiting to be deleted, which still count toward the totals.</summary>
+    private void CheckRemovedObjects()
+    {
+        byte[] from = [(byte)RecordKind.Garbage];
+        List<Garbage> queue = GarbageCollector.List(engine.Index.ScanBlocking, ref from, int.MaxValue);
+        foreach (Garbage garbage in queue)
+        {
+            if (garbage.Kind == GarbageKind.Objects)
+            {
+                CheckObjects(garbage.ToCollection(), isRemoved: true);
+            }
+        }
+    }
+
     private void CheckObjects(Collection collection, bool isRemoved)
     {
-        const int Batch = 1024;
+        const int BatchSize = 1024;
         KeyspaceLister lister = new(
             engine.Catalog,
             engine.Index.ScanBlocking,
@@ -103,18 +111,25 @@ internal sealed class Fsck(EngineContext engine)
             collection.Keyspaces.List()
         );
         long cloneBytes = 0;
-        foreach (Func<ObjectId?, List<ObjectId>> list in lister.GetCloneAndHeadListings(Batch))
+        foreach (Func<ObjectId?, List<ObjectId>> listAfter in lister.GetCloneAndHeadListings(BatchSize))
         {
-            for (List<ObjectId> batch = list(null); batch.Count > 0; batch = list(batch[^1]))
+            List<ObjectId> batch = listAfter(null);
+            while (batch.Count > 0)
             {
-                cloneBytes += batch.Sum(id => Check(collection, id, isRemoved));
+                foreach (ObjectId id in batch)
+                {
+                    cloneBytes += CheckObject(collection, id, isRemoved);
+                }
+
+                batch = listAfter(batch[^1]);
             }
         }
 
-        if (cloneBytes != (collection.CloneBytes ?? cloneBytes))
+        if (collection.CloneBytes is not null && collection.CloneBytes != cloneBytes)
         {
             _errors.Add(
-                $"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, but actually has {cloneBytes}"
+                $"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, "
+                    + $"but actually has {cloneBytes}"
             );
         }
     }
@@ -126,17 +141,18 @@ internal sealed class Fsck(EngineContext engine)
             if (earlier.Last >= later.First)
             {
                 _errors.Add(
-                    $"pg {collection.Pg}: log blocks {earlier.Id} (ending at {earlier.Last}) and {later.Id} (starting at "
-                        + $"{later.First}) overlap"
+                    $"pg {collection.Pg}: log blocks {earlier.Id} (ending at {earlier.Last}) "
+                        + $"and {later.Id} (starting at {later.First}) overlap"
                 );
             }
         }
     }
 
     /// <returns>The bytes that the object owns if it is a clone; otherwise 0.</returns>
-    private long Check(Collection collection, ObjectId id, bool isRemoved)
+    private long CheckObject(Collection collection, ObjectId id, bool isRemoved)
     {
-        string name = $"{id} in {(isRemoved ? "a removed PG" : $"pg {collection.Pg}")}";
+        string location = isRemoved ? "a removed PG" : $"pg {collection.Pg}";
+        string name = $"{id} in {location}";
         _objects++;
         try
         {
@@ -152,15 +168,24 @@ internal sealed class Fsck(EngineContext engine)
                 CheckCloneChain(onode, name);
             }
 
-            long bytes = onode
-                .EnumerateChunks()
-                .Sum(number => Check(onode, engine.Catalog.FindChunk(onode, number)!, name));
+            long bytes = 0;
+            foreach (uint number in onode.EnumerateChunks())
+            {
+                Chunk chunk = engine.Catalog.FindChunk(onode, number)!;
+                bytes += CheckChunk(onode, chunk, name);
+            }
+
             _dataBytes += bytes;
-            return onode.OwnedBytes == (onode.IsClone ? bytes : 0)
-                ? onode.OwnedBytes
-                : throw new StoreFailedException(
+
+            long expectedOwnedBytes = onode.IsClone ? bytes : 0;
+            if (onode.OwnedBytes != expectedOwnedBytes)
+            {
+                throw new StoreFailedException(
                     $"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}"
                 );
+            }
+
+            return onode.OwnedBytes;
         }
         catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
         {
@@ -179,55 +204,57 @@ internal sealed class Fsck(EngineContext engine)
     /// </summary>
     private void CheckCloneChain(Onode onode, string name)
     {
-        if (
-            onode.OlderSnapshot != 0
-            && engine.Catalog.Find(onode.Collection, onode.OlderId)?.NewerSnapshot != onode.Id.Snapshot
-        )
+        if (onode.OlderSnapshot != 0)
         {
-            _errors.Add($"{name}: older clone {onode.OlderSnapshot:x} is missing or does not link back to this object");
+            Onode? older = engine.Catalog.Find(onode.Collection, onode.OlderId);
+            if (older is null || older.NewerSnapshot != onode.Id.Snapshot)
+            {
+                _errors.Add(
+                    $"{name}: older clone {onode.OlderSnapshot:x} is missing or does not link back to this object"
+                );
+            }
         }
 
-        if (
-            onode.NewerSnapshot != 0
-            && engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot))?.OlderSnapshot
-                != onode.Id.Snapshot
-        )
+        if (onode.NewerSnapshot != 0)
         {
-            _errors.Add($"{name}: the newer clone or head is missing or does not link back to this clone");
+            Onode? newer = engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot));
+            if (newer is null || newer.OlderSnapshot != onode.Id.Snapshot)
+            {
+                _errors.Add($"{name}: the newer clone or head is missing or does not link back to this clone");
+            }
         }
     }
 
     /// <returns>The size of the chunk's data.</returns>
-    private long Check(Onode onode, Chunk chunk, string name)
+    private long CheckChunk(Onode onode, Chunk chunk, string name)
     {
-        (int end, uint number) = (0, chunk.Id.Number);
-        ulong start = (ulong)number * ExtentLayout.ChunkBytes;
+        uint number = chunk.Id.Number;
+        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
+        int previousEnd = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            if (
-                extent.Offset < end
-                || extent.Length <= 0
-                || extent.End > ExtentLayout.ChunkBytes
-                || start + (ulong)extent.End > onode.Size
-            )
+            bool overlaps = extent.Offset < previousEnd;
+            bool isOutOfBounds = extent.End > ExtentLayout.ChunkBytes || chunkStart + (ulong)extent.End > onode.Size;
+            if (overlaps || extent.Length <= 0 || isOutOfBounds)
             {
                 _errors.Add(
-                    $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, overlaps another extent, "
-                        + "or extends beyond the chunk or the object"
+                    $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, "
+                        + "overlaps another extent, or extends beyond the chunk or the object"
                 );
             }
 
             if (extent.IsHole && onode.NewerSnapshot == 0)
             {
                 _errors.Add(
-                    $"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, but the object is not a clone"
+                    $"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, "
+                        + "but the object is not a clone"
                 );
             }
 
-            end = extent.End;
+            previousEnd = extent.End;
             if (extent.IsStored)
             {
-                _live[extent.Slot] = _live.GetValueOrDefault(extent.Slot) + extent.Length;
+                _liveBytesBySlot[extent.Slot] = _liveBytesBySlot.GetValueOrDefault(extent.Slot) + extent.Length;
                 VerifyExtent(extent, name);
             }
         }
@@ -246,10 +273,12 @@ internal sealed class Fsck(EngineContext engine)
 
             byte[] bytes = new byte[extent.Length];
             Segment segment = engine.Segments[extent.Slot];
-            _disk.Read([new ExtentRead(segment, engine.Segments.GetFile(extent.Slot), extent, 0)], bytes, name);
-            _verified += extent.StoredLength;
+            IBlockFile file = engine.Segments.GetFile(extent.Slot);
+            ExtentRead piece = new(segment, file, extent, ResultOffset: 0);
+            _disk.Read([piece], bytes, name);
+            _verifiedBytes += extent.StoredLength;
         }
-        catch (Exception e) when (e is IOException)
+        catch (IOException e)
         {
             _errors.Add(e.Message);
         }
@@ -259,66 +288,97 @@ internal sealed class Fsck(EngineContext engine)
     {
         foreach (Segment segment in engine.Segments.All)
         {
-            long counted = _live.GetValueOrDefault(segment.Slot);
-            if (segment.LiveBytes != counted)
-            {
-                _errors.Add(
-                    $"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, but actually has {counted}"
-                );
-            }
-            else if (counted > 0 && SumBytesOfOwners(segment) is var owned && owned != counted)
-            {
-                _errors.Add(
-                    $"segment {segment.Slot} has {counted} live bytes, but its owner records account for {owned}"
-                );
-            }
+            CheckSegmentUsage(segment);
         }
 
-        if ((_objects, _dataBytes) != (engine.Catalog.ObjectCount, engine.Catalog.DataBytes))
+        if (_objects != engine.Catalog.ObjectCount || _dataBytes != engine.Catalog.DataBytes)
         {
             _errors.Add(
-                $"the store is recorded as having {engine.Catalog.ObjectCount} objects with {engine.Catalog.DataBytes} bytes, "
-                    + $"but actually has {_objects} with {_dataBytes}"
+                $"the store is recorded as having {engine.Catalog.ObjectCount} objects "
+                    + $"with {engine.Catalog.DataBytes} bytes, but actually has {_objects} with {_dataBytes}"
             );
         }
     }
 
+    /// <summary>Checks the recorded live bytes of a segment, and that its owner records lead to all of them.</summary>
+    private void CheckSegmentUsage(Segment segment)
+    {
+        long counted = _liveBytesBySlot.GetValueOrDefault(segment.Slot);
+        if (segment.LiveBytes != counted)
+        {
+            _errors.Add(
+                $"segment {segment.Slot} is recorded as having {segment.LiveBytes} live bytes, "
+                    + $"but actually has {counted}"
+            );
+            return;
+        }
+
+        if (counted <= 0)
+        {
+            return;
+        }
+
+        long owned = SumBytesOfOwners(segment);
+        if (owned != counted)
+        {
+            _errors.Add($"segment {segment.Slot} has {counted} live bytes, but its owner records account for {owned}");
+        }
+    }
+
+    /// <summary>Returns the bytes in a segment that belong to the chunks in its owner records.</summary>
     private long SumBytesOfOwners(Segment segment)
     {
         List<ChunkId> owners = [];
-        engine.Catalog.SegmentRecords.ReadOwners(segment, 0, int.MaxValue, owners);
-        return owners
-            .Distinct()
-            .Sum(id =>
+        engine.Catalog.SegmentRecords.ReadOwners(segment, first: 0, count: int.MaxValue, owners);
+
+        long bytes = 0;
+        foreach (ChunkId id in owners.Distinct())
+        {
+            engine.Catalog.TrimCache();
+            Chunk? chunk = engine.Catalog.FindChunk(id);
+            if (chunk is null)
             {
-                engine.Catalog.TrimCache();
-                return (engine.Catalog.FindChunk(id)?.Extents.ToArray() ?? []).Sum(e =>
-                    e.IsStored && e.Slot == segment.Slot ? e.Length : 0L
-                );
-            });
+                continue;
+            }
+
+            foreach (ref readonly Extent extent in chunk.Extents)
+            {
+                if (extent.IsStored && extent.Slot == segment.Slot)
+                {
+                    bytes += extent.Length;
+                }
+            }
+        }
+
+        return bytes;
     }
 
     private void CheckFiles()
     {
         int unused = 0;
-        foreach (string name in engine.Storage.List("data").Where(static n => n != ".keep"))
+        foreach (string name in engine.Storage.List(SegmentTable.DirectoryName).Where(static n => n != ".keep"))
         {
-            if (
-                !int.TryParse(name, CultureInfo.InvariantCulture, out int slot)
-                || (slot >= engine.Segments.PlannedSlots && !_live.ContainsKey(slot))
-            )
+            bool isSlotNumber = int.TryParse(name, CultureInfo.InvariantCulture, out int slot);
+            if (isSlotNumber && _liveBytesBySlot.ContainsKey(slot))
             {
-                _notes.Add($"data/{name} does not belong to the store and can be deleted");
+                continue;
             }
-            else if (!_live.ContainsKey(slot))
+
+            if (isSlotNumber && slot < engine.Segments.PlannedSlots)
             {
                 unused++;
+            }
+            else
+            {
+                _notes.Add($"data/{name} does not belong to the store and can be deleted");
             }
         }
 
         _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
+
+        int walFiles = WalFormat.List(engine.Storage).Count;
         _notes.Add(
-            $"{WalFormat.List(engine.Storage).Count} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
+            $"{walFiles} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
                 + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments"
         );
     }

@@ -16,23 +16,46 @@ public static class LuksLabel
     private const int FieldBytes = 48;
 
     /// <summary>Returns the options of 'cryptsetup luksFormat' that write the label.</summary>
-    public static string[] GetFormatOptions(StoreIdentity owner, bool isFast) =>
-        [$"--subsystem=cairn:{owner.Fsid}", $"--label=osd.{owner.OsdId}-{(isFast ? "db" : "data")}-{owner.OsdUuid:N}"];
+    public static string[] GetFormatOptions(StoreIdentity owner, bool isFast)
+    {
+        string role = isFast ? "db" : "data";
+        return [$"--subsystem=cairn:{owner.Fsid}", $"--label=osd.{owner.OsdId}-{role}-{owner.OsdUuid:N}"];
+    }
 
     /// <param name="header">The first block of a device.</param>
     /// <returns>Null if that is not a LUKS2 header with such a label.</returns>
-    internal static DiskContent? Parse(ReadOnlySpan<byte> header) =>
-        header.StartsWith(LuksDevice.Magic)
-        && ReadField(header, SubsystemOffset).Split(':') is ["cairn", var cluster]
-        && Guid.TryParse(cluster, out Guid fsid)
-        && ReadField(header, LabelOffset).Split('.', '-') is ["osd", var number, ("data" or "db") and var role, var osd]
-        && int.TryParse(number, CultureInfo.InvariantCulture, out int id)
-        && Guid.TryParse(osd, out Guid uuid)
-            ? new(role == "db" ? DiskContentKind.WalAndIndex : DiskContentKind.Store, new StoreIdentity(fsid, uuid, id))
-            {
-                IsEncrypted = true,
-            }
-            : null;
+    internal static DiskContent? Parse(ReadOnlySpan<byte> header)
+    {
+        if (!header.StartsWith(LuksDevice.Magic))
+        {
+            return null;
+        }
+
+        string[] subsystem = ReadField(header, SubsystemOffset).Split(':');
+        if (subsystem is not ["cairn", string fsidText] || !Guid.TryParse(fsidText, out Guid fsid))
+        {
+            return null;
+        }
+
+        string[] label = ReadField(header, LabelOffset).Split('.', '-');
+        if (label is not ["osd", string idText, string role, string uuidText])
+        {
+            return null;
+        }
+
+        if (role is not ("data" or "db"))
+        {
+            return null;
+        }
+
+        if (!int.TryParse(idText, CultureInfo.InvariantCulture, out int id) || !Guid.TryParse(uuidText, out Guid uuid))
+        {
+            return null;
+        }
+
+        DiskContentKind kind = role == "db" ? DiskContentKind.WalAndIndex : DiskContentKind.Store;
+        return new DiskContent(kind, new StoreIdentity(fsid, uuid, id)) { IsEncrypted = true };
+    }
 
     private static string ReadField(ReadOnlySpan<byte> header, int offset) =>
         Encoding.ASCII.GetString(header.Slice(offset, FieldBytes)).TrimEnd('\0');

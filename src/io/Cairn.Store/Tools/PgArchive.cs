@@ -14,13 +14,18 @@ namespace Cairn.Store.Tools;
 internal static class PgArchive
 {
     private const int MaxDataBytes = 4 << 20;
+    private const int MaxPendingDataBytes = 1 << 20;
     private const int MaxKeys = 256;
+    private const int ObjectsPerPage = 64;
+    private const int HeaderBytes = 32;
 
     /// <summary>The position of the start of the fsid in the header.</summary>
     private const int FsidOffset = 24;
+    private const int FsidPrefixBytes = HeaderBytes - FsidOffset;
 
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
+    /// <returns>The number of objects exported.</returns>
     public static async Task<long> ExportAsync(
         ObjectStore store,
         PgId pg,
@@ -31,56 +36,16 @@ internal static class PgArchive
         if (!store.CollectionExists(pg))
         {
             string shards = string.Join(", ", store.ListCollections().Where(c => c.WithoutShard == pg.WithoutShard));
-            throw new ArgumentException(
-                $"pg {pg} does not exist in this store{(shards.Length > 0 ? $", but {shards} does" : "")}"
-            );
+            string hint = shards.Length > 0 ? $", but {shards} does" : "";
+            throw new ArgumentException($"pg {pg} does not exist in this store{hint}");
         }
 
-        var header = new ArrayBufferWriter<byte>();
-        header.Write(Magic);
-        var writer = new ByteWriter(header);
-        writer.WriteVarInt(pg.Pool);
-        writer.WriteVarUInt(pg.ShardedSeed);
-        header.Write(new byte[FsidOffset - header.WrittenCount]);
-        header.Write(GetFsidPrefix(store));
-        await stream.WriteAsync(header.WrittenMemory, cancellationToken);
-        var output = new ArchiveFrameStream(stream, header.WrittenSpan);
+        ReadOnlyMemory<byte> header = EncodeHeader(store, pg);
+        await stream.WriteAsync(header, cancellationToken);
 
-        var start = new StoreTransaction().Add(new CreateCollection());
-        foreach ((string key, byte[] value) in store.ListMeta(pg, "", "\uffff"))
-        {
-            start.Add(new SetMeta(key, value));
-            if (start.Ops.Count >= MaxKeys)
-            {
-                await output.WriteAsync(start, cancellationToken);
-                start = new StoreTransaction();
-            }
-        }
-
-        foreach ((Eversion version, byte[] value) in store.ListLog(pg))
-        {
-            start.Add(new SetLog(version, value));
-            if (start.Ops.Count >= MaxKeys)
-            {
-                await output.WriteAsync(start, cancellationToken);
-                start = new StoreTransaction();
-            }
-        }
-
-        await output.WriteAsync(start, cancellationToken);
-        long objects = 0;
-        ObjectId? after = null;
-        while (store.ListObjects(pg, after, 64) is { Count: > 0 } page)
-        {
-            foreach ((ObjectId id, _) in page)
-            {
-                await ExportObjectAsync(store, pg, id, output, cancellationToken);
-                objects++;
-            }
-
-            after = page[^1].Id;
-        }
-
+        var output = new ArchiveFrameStream(stream, header.Span);
+        await ExportMetadataAsync(store, pg, output, cancellationToken);
+        long objects = await ExportObjectsAsync(store, pg, output, cancellationToken);
         await ExportPendingDataAsync(store, pg, output, cancellationToken);
         await output.WriteEndAsync(cancellationToken);
         return objects;
@@ -96,7 +61,7 @@ internal static class PgArchive
         Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null
     )
     {
-        byte[] header = new byte[32];
+        byte[] header = new byte[HeaderBytes];
         await ArchiveFrameStream.ReadExactlyAsync(input, header, cancellationToken);
         PgId pg = ReadPgId(header);
         if (!header.AsSpan(FsidOffset).SequenceEqual(GetFsidPrefix(store)))
@@ -112,48 +77,72 @@ internal static class PgArchive
                 throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
             }
 
-            // An interrupted import left this collection.
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
+            // A collection without metadata is what an interrupted import leaves.
+            await SubmitOpAsync(store, pg, new RemoveCollection(), cancellationToken);
         }
 
         try
         {
-            // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing
-            // objects had been deleted.
-            var last = new StoreTransaction();
-            await store.SubmitAsync(pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
-            while (await frames.ReadAsync(cancellationToken) is { } transaction)
-            {
-                var next = new StoreTransaction();
-                foreach (StoreOp op in transaction.Ops)
-                {
-                    ValidateOp(pg, op);
-                    if (op is SetMeta meta)
-                    {
-                        checkMeta?.Invoke(store, pg, meta);
-                    }
-
-                    (op is SetMeta or SetLog ? last : next).Add(op);
-                }
-
-                if (!next.IsEmpty)
-                {
-                    await store.SubmitAsync(pg, next, cancellationToken);
-                }
-            }
-
-            await store.SubmitAsync(pg, last, cancellationToken);
+            await SubmitOpAsync(store, pg, new CreateCollection(), cancellationToken);
+            await ImportFramesAsync(store, pg, frames, checkMeta, cancellationToken);
             return pg;
         }
         catch
         {
             if (store.CollectionExists(pg))
             {
-                await store.SubmitAsync(pg, new StoreTransaction().Add(new RemoveCollection()), CancellationToken.None);
+                await SubmitOpAsync(store, pg, new RemoveCollection(), CancellationToken.None);
             }
 
             throw;
         }
+    }
+
+    private static async Task ImportFramesAsync(
+        ObjectStore store,
+        PgId pg,
+        ArchiveFrameStream frames,
+        Action<IObjectCatalog, PgId, SetMeta>? checkMeta,
+        CancellationToken cancellationToken
+    )
+    {
+        // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing objects
+        // had been deleted.
+        var metadata = new StoreTransaction();
+        while (true)
+        {
+            StoreTransaction? frame = await frames.ReadAsync(cancellationToken);
+            if (frame is null)
+            {
+                break;
+            }
+
+            var content = new StoreTransaction();
+            foreach (StoreOp op in frame.Ops)
+            {
+                ValidateOp(pg, op);
+                if (op is SetMeta meta)
+                {
+                    checkMeta?.Invoke(store, pg, meta);
+                }
+
+                StoreTransaction target = op is SetMeta or SetLog ? metadata : content;
+                target.Add(op);
+            }
+
+            if (!content.IsEmpty)
+            {
+                await store.SubmitAsync(pg, content, cancellationToken);
+            }
+        }
+
+        await store.SubmitAsync(pg, metadata, cancellationToken);
+    }
+
+    private static async Task SubmitOpAsync(ObjectStore store, PgId pg, StoreOp op, CancellationToken cancellationToken)
+    {
+        var transaction = new StoreTransaction().Add(op);
+        await store.SubmitAsync(pg, transaction, cancellationToken);
     }
 
     /// <summary>
@@ -162,19 +151,7 @@ internal static class PgArchive
     /// </summary>
     private static void ValidateOp(PgId pg, StoreOp op)
     {
-        bool isValid = op switch
-        {
-            CreateCollection or SetMeta or SetLog => true,
-            WriteData { Object.IsPending: true } write => write.Object.Pool == pg.Pool,
-            PerObjectStoreOp { Object: var id } when id.Pool != pg.Pool || id.Snapshot != ObjectId.Head => false,
-            CloneObject clone => clone.Target.Snapshot is > 0 and < ObjectId.Head
-                && !clone.Target.IsPending
-                && clone.Target.HeadId.Equals(clone.Object),
-            TouchObject or ClearXattrs or ClearOmap or SetXattr or SetOmap or ZeroData or WriteData or TruncateData =>
-                true,
-            _ => op is SetVersion or SetSnapshotInfo,
-        };
-        if (!isValid)
+        if (!IsAllowed(pg, op))
         {
             throw new MalformedDataException(
                 $"PG export is corrupt: it contains a {op.GetType().Name} operation that is not valid for pg {pg}"
@@ -182,7 +159,60 @@ internal static class PgArchive
         }
     }
 
-    private static ReadOnlySpan<byte> GetFsidPrefix(ObjectStore store) => store.Identity.Fsid.ToByteArray().AsSpan(..8);
+    private static bool IsAllowed(PgId pg, StoreOp op)
+    {
+        if (op is not PerObjectStoreOp objectOp)
+        {
+            return op is CreateCollection or SetMeta or SetLog;
+        }
+
+        ObjectId id = objectOp.Object;
+        if (id.Pool != pg.Pool)
+        {
+            return false;
+        }
+
+        // Apart from writes of pending data, an export operates only on heads.
+        if (op is WriteData && id.IsPending)
+        {
+            return true;
+        }
+
+        if (id.Snapshot != ObjectId.Head)
+        {
+            return false;
+        }
+
+        if (op is CloneObject clone)
+        {
+            ObjectId target = clone.Target;
+            bool isSnapshot = target.Snapshot is > 0 and < ObjectId.Head && !target.IsPending;
+            return isSnapshot && target.HeadId.Equals(id);
+        }
+
+        bool changesData = op is WriteData or ZeroData or TruncateData;
+        bool changesKeys = op is SetXattr or ClearXattrs or SetOmap or ClearOmap;
+        bool changesState = op is TouchObject or SetVersion or SetSnapshotInfo;
+        return changesData || changesKeys || changesState;
+    }
+
+    private static ReadOnlySpan<byte> GetFsidPrefix(ObjectStore store) =>
+        store.Identity.Fsid.ToByteArray().AsSpan(..FsidPrefixBytes);
+
+    private static ReadOnlyMemory<byte> EncodeHeader(ObjectStore store, PgId pg)
+    {
+        var header = new ArrayBufferWriter<byte>();
+        header.Write(Magic);
+
+        var writer = new ByteWriter(header);
+        writer.WriteVarInt(pg.Pool);
+        writer.WriteVarUInt(pg.ShardedSeed);
+
+        byte[] padding = new byte[FsidOffset - header.WrittenCount];
+        header.Write(padding);
+        header.Write(GetFsidPrefix(store));
+        return header.WrittenMemory;
+    }
 
     private static PgId ReadPgId(ReadOnlySpan<byte> header)
     {
@@ -200,7 +230,69 @@ internal static class PgArchive
         }
 
         var reader = new ByteReader(header[Magic.Length..]);
-        return PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32());
+        long pool = reader.ReadVarInt();
+        uint shardedSeed = reader.ReadVarUInt32();
+        return PgId.FromShardedSeed(pool, shardedSeed);
+    }
+
+    /// <summary>Exports the creation of the collection, followed by its metadata and its log.</summary>
+    private static async Task ExportMetadataAsync(
+        ObjectStore store,
+        PgId pg,
+        ArchiveFrameStream output,
+        CancellationToken cancellationToken
+    )
+    {
+        var transaction = new StoreTransaction().Add(new CreateCollection());
+        foreach ((string key, byte[] value) in store.ListMeta(pg, "", "\uffff"))
+        {
+            transaction.Add(new SetMeta(key, value));
+            if (transaction.Ops.Count >= MaxKeys)
+            {
+                await output.WriteAsync(transaction, cancellationToken);
+                transaction = new StoreTransaction();
+            }
+        }
+
+        foreach ((Eversion version, byte[] value) in store.ListLog(pg))
+        {
+            transaction.Add(new SetLog(version, value));
+            if (transaction.Ops.Count >= MaxKeys)
+            {
+                await output.WriteAsync(transaction, cancellationToken);
+                transaction = new StoreTransaction();
+            }
+        }
+
+        await output.WriteAsync(transaction, cancellationToken);
+    }
+
+    /// <returns>The number of objects, not counting their clones.</returns>
+    private static async Task<long> ExportObjectsAsync(
+        ObjectStore store,
+        PgId pg,
+        ArchiveFrameStream output,
+        CancellationToken cancellationToken
+    )
+    {
+        long objects = 0;
+        ObjectId? after = null;
+        while (true)
+        {
+            IReadOnlyList<(ObjectId Id, ObjectStat Stat)> page = store.ListObjects(pg, after, ObjectsPerPage);
+            if (page.Count == 0)
+            {
+                return objects;
+            }
+
+            foreach ((ObjectId id, _) in page)
+            {
+                await ExportObjectAsync(store, pg, id, output, cancellationToken);
+                objects++;
+            }
+
+            after = page[^1].Id;
+        }
     }
 
     /// <summary>
@@ -215,17 +307,21 @@ internal static class PgArchive
         CancellationToken cancellationToken
     )
     {
-        (ObjectId Id, ObjectStat Stat)? before = null;
+        (ObjectId Id, ObjectStat Stat)? older = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ObjectCloneQuery.ListHeadAndClones(store, pg, id).Reverse())
         {
-            IReadOnlyList<StoredRange> data = before is { } older
-                ? ObjectCloneQuery.ListChangesSinceClone(store, pg, older, state.Stat)
-                : [new StoredRange(0, state.Stat.Size)];
-            await ExportHeadOrCloneAsync(store, pg, id, state, data, output, cancellationToken);
-            before = state;
+            IReadOnlyList<StoredRange> changed = older is null
+                ? [new StoredRange(0, state.Stat.Size)]
+                : ObjectCloneQuery.ListChangesSinceClone(store, pg, older.Value, state.Stat);
+            await ExportHeadOrCloneAsync(store, pg, id, state, changed, output, cancellationToken);
+            older = state;
         }
     }
 
+    /// <summary>
+    /// Exports the operations that bring the head <paramref name="id"/> to this state, and then clone it if the state
+    /// is that of a clone. Only the data in <paramref name="ranges"/> is rewritten.
+    /// </summary>
     private static async Task ExportHeadOrCloneAsync(
         ObjectStore store,
         PgId pg,
@@ -250,24 +346,32 @@ internal static class PgArchive
             transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
         }
 
-        foreach (
-            StoredRange range in ranges.SelectMany(r => store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length))
-        )
+        IEnumerable<StoredRange> allocated = ranges.SelectMany(r =>
+            store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length)
+        );
+        foreach (StoredRange range in allocated)
         {
-            for (ulong at = range.Offset; at < range.End; )
+            ulong offset = range.Offset;
+            while (offset < range.End)
             {
-                int length = (int)Math.Min(MaxDataBytes, range.End - at);
-                using StoreBuffer? data = await store.ReadAsync(pg, state.Id, at, length, cancellationToken);
-                transaction.Add(new WriteData(id, at, data!.Memory));
-                at += (ulong)data.Memory.Length;
+                int length = (int)Math.Min(MaxDataBytes, range.End - offset);
+                using StoreBuffer? data = await store.ReadAsync(pg, state.Id, offset, length, cancellationToken);
+                transaction.Add(new WriteData(id, offset, data!.Memory));
+                offset += (ulong)data.Memory.Length;
                 await output.WriteAsync(transaction, cancellationToken);
                 transaction = new StoreTransaction();
             }
         }
 
         string? after = null;
-        while (store.GetOmapRange(pg, state.Id, after, MaxKeys) is { Count: > 0 } page)
+        while (true)
         {
+            IReadOnlyList<KeyValuePair<string, byte[]>> page = store.GetOmapRange(pg, state.Id, after, MaxKeys);
+            if (page.Count == 0)
+            {
+                break;
+            }
+
             foreach ((string key, byte[] value) in page)
             {
                 transaction.Add(new SetOmap(id, key, value));
@@ -278,14 +382,7 @@ internal static class PgArchive
             transaction = new StoreTransaction();
         }
 
-        transaction
-            .Add(new TruncateData(id, state.Stat.Size))
-            .Add(new SetVersion(id, state.Stat.Version, state.Stat.ModifiedUnixMs));
-        if (state.Stat.Since != 0 || state.Stat.IsWhiteout || state.Stat.OlderClone != 0)
-        {
-            transaction.Add(new SetSnapshotInfo(id, state.Stat.Since, state.Stat.IsWhiteout));
-        }
-
+        AddStatOps(transaction, id, state.Stat);
         if (state.Id.Snapshot != ObjectId.Head)
         {
             transaction.Add(new CloneObject(id, state.Id));
@@ -294,36 +391,66 @@ internal static class PgArchive
         await output.WriteAsync(transaction, cancellationToken);
     }
 
-    /// <summary>The metadata of a shard refers to this data, which may belong to acknowledged writes.</summary>
+    /// <summary>Adds the operations that set an object's size, version and snapshot information.</summary>
+    private static void AddStatOps(StoreTransaction transaction, ObjectId id, ObjectStat stat)
+    {
+        transaction.Add(new TruncateData(id, stat.Size));
+        transaction.Add(new SetVersion(id, stat.Version, stat.ModifiedUnixMs));
+
+        bool hasSnapshotInfo = stat.Since != 0 || stat.IsWhiteout || stat.OlderClone != 0;
+        if (hasSnapshotInfo)
+        {
+            transaction.Add(new SetSnapshotInfo(id, stat.Since, stat.IsWhiteout));
+        }
+    }
+
+    /// <summary>
+    /// Exports the data of pending objects. The metadata of a shard refers to this data, which may belong to
+    /// acknowledged writes.
+    /// </summary>
     private static async Task ExportPendingDataAsync(
         ObjectStore store,
         PgId pg,
         ArchiveFrameStream output,
-        CancellationToken token
+        CancellationToken cancellationToken
     )
     {
-        for (
-            ObjectId? after = null;
-            store.ListByNamespace(pg, after, 64, static id => !id.IsPending) is [.., var last] page;
-            after = last
-        )
+        ObjectId? after = null;
+        while (true)
         {
+            IReadOnlyList<ObjectId> page = store.ListByNamespace(pg, after, ObjectsPerPage, isSkipped: static id =>
+                !id.IsPending
+            );
+            if (page.Count == 0)
+            {
+                return;
+            }
+
             foreach (ObjectId id in page.Where(static id => id.IsPending))
             {
-                foreach (StoredRange range in StoredRange.Merge(store.ListAllocatedRanges(pg, id, 0, ulong.MaxValue)))
-                {
-                    for (ulong at = range.Offset; at < range.End; at += 1 << 20)
-                    {
-                        using var data = await store.ReadAsync(
-                            pg,
-                            id,
-                            at,
-                            (int)Math.Min(1 << 20, range.End - at),
-                            token
-                        );
-                        await output.WriteAsync(new StoreTransaction().Add(new WriteData(id, at, data!.Memory)), token);
-                    }
-                }
+                await ExportPendingObjectAsync(store, pg, id, output, cancellationToken);
+            }
+
+            after = page[^1];
+        }
+    }
+
+    private static async Task ExportPendingObjectAsync(
+        ObjectStore store,
+        PgId pg,
+        ObjectId id,
+        ArchiveFrameStream output,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (StoredRange range in StoredRange.Merge(store.ListAllocatedRanges(pg, id, 0, ulong.MaxValue)))
+        {
+            for (ulong offset = range.Offset; offset < range.End; offset += MaxPendingDataBytes)
+            {
+                int length = (int)Math.Min(MaxPendingDataBytes, range.End - offset);
+                using StoreBuffer? data = await store.ReadAsync(pg, id, offset, length, cancellationToken);
+                var transaction = new StoreTransaction().Add(new WriteData(id, offset, data!.Memory));
+                await output.WriteAsync(transaction, cancellationToken);
             }
         }
     }

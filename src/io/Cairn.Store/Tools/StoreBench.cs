@@ -4,6 +4,7 @@ using Cairn.Objects.Transactions;
 
 namespace Cairn.Store.Tools;
 
+/// <summary>The result of a benchmark of durable writes.</summary>
 /// <param name="Writers">The number of concurrent transactions.</param>
 /// <param name="Median">The median time from submission to commit.</param>
 public sealed record StoreBenchResult(
@@ -45,37 +46,45 @@ internal static class StoreBench
             );
         }
 
-        await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), cancellationToken);
+        var createPg = new StoreTransaction().Add(new CreateCollection());
+        await store.SubmitAsync(Pg, createPg, cancellationToken);
         try
         {
             long started = clock.GetTimestamp();
-            TimeSpan[][] latencies = await Task.WhenAll(
-                Enumerable
-                    .Range(0, writers)
-                    .Select(writer =>
-                        Task.Run(
-                            () => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken),
-                            cancellationToken
-                        )
-                    )
-            );
+            Task<TimeSpan[]> StartWriter(int writer) =>
+                Task.Run(
+                    () => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken),
+                    cancellationToken
+                );
+
+            var tasks = new Task<TimeSpan[]>[writers];
+            for (int writer = 0; writer < writers; writer++)
+            {
+                tasks[writer] = StartWriter(writer);
+            }
+
+            TimeSpan[][] latenciesByWriter = await Task.WhenAll(tasks);
             TimeSpan elapsed = clock.GetElapsedTime(started);
-            TimeSpan[] all = [.. latencies.SelectMany(static t => t).Order()];
+
+            TimeSpan[] sorted = [.. latenciesByWriter.SelectMany(static latencies => latencies).Order()];
             return new StoreBenchResult(
-                all.Length,
-                (long)all.Length * writeBytes,
-                writers,
-                elapsed,
-                all[all.Length / 2],
-                all[all.Length * 99 / 100]
+                Writes: sorted.Length,
+                Bytes: (long)sorted.Length * writeBytes,
+                Writers: writers,
+                Elapsed: elapsed,
+                Median: sorted[sorted.Length / 2],
+                Percentile99: sorted[sorted.Length * 99 / 100]
             );
         }
         finally
         {
-            await store.SubmitAsync(Pg, new StoreTransaction().Add(new RemoveCollection()), CancellationToken.None);
+            var removePg = new StoreTransaction().Add(new RemoveCollection());
+            await store.SubmitAsync(Pg, removePg, CancellationToken.None);
         }
     }
 
+    /// <summary>Writes to random locations, one write at a time, until the duration has passed.</summary>
+    /// <returns>The latency of each write. There is at least one.</returns>
     private static async Task<TimeSpan[]> WriteAsync(
         ObjectStore store,
         int writer,
@@ -89,15 +98,20 @@ internal static class StoreBench
         var random = new Random(writer);
         byte[] data = new byte[writeBytes];
         random.NextBytes(data);
+
         var latencies = new List<TimeSpan>();
         do
         {
-            var id = new ObjectId(Pg.Pool, "", $"bench.{random.Next(Objects)}");
-            var write = new WriteData(id, (ulong)random.Next(ObjectBytes / writeBytes) * (ulong)writeBytes, data);
+            int objectNumber = random.Next(Objects);
+            var id = new ObjectId(Pg.Pool, "", $"bench.{objectNumber}");
+            int blockNumber = random.Next(ObjectBytes / writeBytes);
+            var write = new WriteData(id, (ulong)blockNumber * (ulong)writeBytes, data);
+
             long submitted = clock.GetTimestamp();
             await store.SubmitAsync(Pg, new StoreTransaction().Add(write), cancellationToken);
             latencies.Add(clock.GetElapsedTime(submitted));
         } while (clock.GetElapsedTime(started) < duration);
+
         return [.. latencies];
     }
 }

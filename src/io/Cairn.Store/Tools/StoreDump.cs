@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using Cairn.Maps;
 using Cairn.Objects;
@@ -12,10 +13,19 @@ namespace Cairn.Store.Tools;
 /// <summary>Dumps the contents of an offline store as JSON.</summary>
 internal static class StoreDump
 {
+    private const int ObjectsPerPage = 1024;
+
     /// <returns>False if there is no such object.</returns>
     public static bool WriteObject(EngineContext engine, PgId pg, ObjectId id, Utf8JsonWriter json)
     {
-        if (engine.Catalog.Find(pg) is not { } collection || engine.Catalog.Find(collection, id) is not { } onode)
+        Collection? collection = engine.Catalog.Find(pg);
+        if (collection is null)
+        {
+            return false;
+        }
+
+        Onode? onode = engine.Catalog.Find(collection, id);
+        if (onode is null)
         {
             return false;
         }
@@ -27,29 +37,14 @@ internal static class StoreDump
         json.WriteNumber("size", onode.Size);
         json.WriteString("version", onode.Version.ToString());
         json.WriteNumber("modified_unix_ms", onode.ModifiedUnixMs);
-        json.WriteStartObject("xattrs");
-        foreach ((string name, byte[] value) in onode.Xattrs)
-        {
-            json.WriteBase64String(name, value);
-        }
+        WriteXattrs(onode, json);
+        WriteOmap(engine, pg, id, json);
 
-        json.WriteEndObject();
-        json.WriteStartObject("omap");
-        foreach (
-            (string key, byte[] value) in new StoreView(engine).ListOmap(pg, id, new OmapRange("", null), int.MaxValue)
-        )
-        {
-            json.WriteBase64String(
-                OmapKeyEncoding.IsBinary(key) ? $"0x{Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(key))}" : key,
-                value
-            );
-        }
-
-        json.WriteEndObject();
         json.WriteStartArray("extents");
         foreach (uint number in onode.EnumerateChunks())
         {
-            WriteExtents(number, engine.Catalog.FindChunk(onode, number)!, json);
+            Chunk chunk = engine.Catalog.FindChunk(onode, number)!;
+            WriteExtents(number, chunk, json);
         }
 
         json.WriteEndArray();
@@ -58,6 +53,7 @@ internal static class StoreDump
     }
 
     /// <summary>Writes a PG's object count, metadata and log, both raw and as the caller decodes them.</summary>
+    /// <returns>False if there is no such PG.</returns>
     public static bool WritePg(
         IObjectCatalog catalog,
         PgId pg,
@@ -74,6 +70,7 @@ internal static class StoreDump
         json.WriteString("pg", pg.ToString());
         json.WriteNumber("stored_objects", CountObjects(catalog, pg));
         decode(catalog, pg, json);
+
         json.WriteStartObject("meta");
         foreach ((string key, byte[] value) in catalog.ListMeta(pg, "", "\uffff"))
         {
@@ -81,6 +78,7 @@ internal static class StoreDump
         }
 
         json.WriteEndObject();
+
         json.WriteStartObject("stored_log");
         foreach ((Eversion version, byte[] value) in catalog.ListLog(pg))
         {
@@ -100,29 +98,67 @@ internal static class StoreDump
         json.WriteStartArray("ops");
         foreach (StoreOp op in transaction)
         {
-            json.WriteStringValue(
-                op switch
-                {
-                    WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
-                    SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
-                    SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
-                    SetXattr set => $"SetXattr {set.Object} {set.Name} ({set.Value.Length} bytes)",
-                    SetOmap set => $"SetOmap {set.Object} {set.Key} ({set.Value.Length} bytes)",
-                    _ => op.ToString(),
-                }
-            );
+            json.WriteStringValue(Describe(op));
         }
 
         json.WriteEndArray();
         json.WriteEndObject();
     }
 
-    private static void WriteExtents(uint chunk, Chunk extents, Utf8JsonWriter json)
+    /// <summary>Describes an operation in one line, with the lengths of its values instead of their bytes.</summary>
+    private static string Describe(StoreOp op) =>
+        op switch
+        {
+            WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
+            SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
+            SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
+            SetXattr set => $"SetXattr {set.Object} {set.Name} ({set.Value.Length} bytes)",
+            SetOmap set => $"SetOmap {set.Object} {set.Key} ({set.Value.Length} bytes)",
+            _ => op.ToString(),
+        };
+
+    private static void WriteXattrs(Onode onode, Utf8JsonWriter json)
     {
-        foreach (ref readonly Extent extent in extents.Extents)
+        json.WriteStartObject("xattrs");
+        foreach ((string name, byte[] value) in onode.Xattrs)
+        {
+            json.WriteBase64String(name, value);
+        }
+
+        json.WriteEndObject();
+    }
+
+    private static void WriteOmap(EngineContext engine, PgId pg, ObjectId id, Utf8JsonWriter json)
+    {
+        json.WriteStartObject("omap");
+        var view = new StoreView(engine);
+        var allKeys = new OmapRange("", null);
+        foreach ((string key, byte[] value) in view.ListOmap(pg, id, allKeys, int.MaxValue))
+        {
+            json.WriteBase64String(FormatOmapKey(key), value);
+        }
+
+        json.WriteEndObject();
+    }
+
+    private static string FormatOmapKey(string key)
+    {
+        if (!OmapKeyEncoding.IsBinary(key))
+        {
+            return key;
+        }
+
+        string hex = Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(key));
+        return $"0x{hex}";
+    }
+
+    private static void WriteExtents(uint chunkNumber, Chunk chunk, Utf8JsonWriter json)
+    {
+        ulong chunkStart = (ulong)chunkNumber * ExtentLayout.ChunkBytes;
+        foreach (ref readonly Extent extent in chunk.Extents)
         {
             json.WriteStartObject();
-            json.WriteNumber("offset", ((ulong)chunk * ExtentLayout.ChunkBytes) + (ulong)extent.Offset);
+            json.WriteNumber("offset", chunkStart + (ulong)extent.Offset);
             json.WriteNumber("length", extent.Length);
             if (extent.IsHole)
             {
@@ -137,32 +173,41 @@ internal static class StoreDump
             }
             else
             {
-                json.WriteNumber("segment", extent.Slot);
-                json.WriteNumber("position", extent.Position);
-                json.WriteNumber("skip", extent.Skip);
-                json.WriteStartArray("crc32c");
-                foreach (uint sum in extent.Checksums)
-                {
-                    json.WriteStringValue(sum.ToString("x8", System.Globalization.CultureInfo.InvariantCulture));
-                }
-
-                json.WriteEndArray();
+                WriteLocation(extent, json);
             }
 
             json.WriteEndObject();
         }
     }
 
+    private static void WriteLocation(in Extent extent, Utf8JsonWriter json)
+    {
+        json.WriteNumber("segment", extent.Slot);
+        json.WriteNumber("position", extent.Position);
+        json.WriteNumber("skip", extent.Skip);
+        json.WriteStartArray("crc32c");
+        foreach (uint checksum in extent.Checksums)
+        {
+            json.WriteStringValue(checksum.ToString("x8", CultureInfo.InvariantCulture));
+        }
+
+        json.WriteEndArray();
+    }
+
     private static long CountObjects(IObjectCatalog catalog, PgId pg)
     {
         long count = 0;
         ObjectId? after = null;
-        while (catalog.ListObjects(pg, after, 1024) is { Count: > 0 } page)
+        while (true)
         {
+            IReadOnlyList<(ObjectId Id, ObjectStat Stat)> page = catalog.ListObjects(pg, after, ObjectsPerPage);
+            if (page.Count == 0)
+            {
+                return count;
+            }
+
             count += page.Count;
             after = page[^1].Id;
         }
-
-        return count;
     }
 }

@@ -25,8 +25,12 @@ public static class StoreTool
     }
 
     /// <returns>False if the store has no such object.</returns>
-    public static bool DumpObject(string directory, PgId pg, ObjectId id, Stream output) =>
-        Dump(directory, output, (engine, json) => StoreDump.WriteObject(engine, pg, id, json));
+    public static bool DumpObject(string directory, PgId pg, ObjectId id, Stream output)
+    {
+        using EngineContext engine = StoreLoader.Load(BlockStorageFactory.Open(directory), Options);
+        using var json = new Utf8JsonWriter(output, new JsonWriterOptions { Indented = true });
+        return StoreDump.WriteObject(engine, pg, id, json);
+    }
 
     /// <summary>Dumps a PG and its metadata.</summary>
     /// <param name="decode">Adds the decoded metadata, which the store itself cannot interpret.</param>
@@ -50,11 +54,12 @@ public static class StoreTool
         using IBlockStorage storage = BlockStorageFactory.Open(directory);
         using var json = new Utf8JsonWriter(output, new JsonWriterOptions { Indented = true });
         Manifest manifest = Manifest.Read(storage);
+
         json.WriteStartArray();
-        new WalReader(storage, Superblock.Read(storage).Salt) { TolerateCorruption = true }.Read(
-            manifest.WalFile,
-            manifest.WalSequence,
-            record => StoreDump.WriteTransaction(record.Sequence, record.Pg, record.Transaction, json)
+        Superblock superblock = Superblock.Read(storage);
+        var reader = new WalReader(storage, superblock.Salt) { TolerateCorruption = true };
+        reader.Read(manifest.WalFile, manifest.WalSequence, record =>
+            StoreDump.WriteTransaction(record.Sequence, record.Pg, record.Transaction, json)
         );
         json.WriteEndArray();
     }
@@ -122,14 +127,12 @@ public static class StoreTool
             return false;
         }
 
-        PgId[] removed =
-        [
-            .. store.ListCollections().Where(c => c != pg && c.Pool == pg.Pool && isIncomplete(store, c)),
-            pg,
-        ];
+        IEnumerable<PgId> othersInPool = store.ListCollections().Where(other => other != pg && other.Pool == pg.Pool);
+        PgId[] removed = [.. othersInPool.Where(other => isIncomplete(store, other)), pg];
         foreach (PgId next in removed)
         {
-            await store.SubmitAsync(next, new StoreTransaction().Add(new RemoveCollection()), cancellationToken);
+            var transaction = new StoreTransaction().Add(new RemoveCollection());
+            await store.SubmitAsync(next, transaction, cancellationToken);
         }
 
         return true;
@@ -164,12 +167,5 @@ public static class StoreTool
     {
         using IBlockStorage storage = BlockStorageFactory.Open(directory);
         return WalRepair.Truncate(storage);
-    }
-
-    private static bool Dump(string directory, Stream output, Func<EngineContext, Utf8JsonWriter, bool> dump)
-    {
-        using EngineContext engine = StoreLoader.Load(BlockStorageFactory.Open(directory), Options);
-        using var json = new Utf8JsonWriter(output, new JsonWriterOptions { Indented = true });
-        return dump(engine, json);
     }
 }

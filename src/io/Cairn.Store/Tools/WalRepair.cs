@@ -17,6 +17,8 @@ public sealed record WalCorruption(string? Description, ulong FirstLost, ulong L
 /// </summary>
 internal static class WalRepair
 {
+    private const int ZeroBufferBytes = 1 << 20;
+
     public static WalCorruption FindCorruption(IBlockStorage storage) => FindCorruption(storage, out _);
 
     public static WalCorruption Truncate(IBlockStorage storage)
@@ -38,18 +40,19 @@ internal static class WalRepair
 
         // Everything after the corruption belongs to lost transactions, even in a file that would have become a
         // segment. Files before the checkpoint's first file are already segments.
-        ulong firstLost = reader.End is var (end, _) ? end.Number + 1 : manifest.WalFile;
-        foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLost))
+        (WalFile File, long Position)? intactEnd = reader.End;
+        ulong firstLostFile = intactEnd is null ? manifest.WalFile : intactEnd.Value.File.Number + 1;
+        foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLostFile))
         {
             // Zero the file first: a new file may soon reuse its number and location, and a raw device does not clear
             // freed space.
-            ZeroToEndOfFile(storage, file.Name, 0);
+            ZeroToEndOfFile(storage, file.Name, from: 0);
             storage.Delete(file.Name);
         }
 
-        if (reader.End is var (last, position))
+        if (intactEnd is not null)
         {
-            ZeroToEndOfFile(storage, last.Name, position);
+            ZeroToEndOfFile(storage, intactEnd.Value.File.Name, intactEnd.Value.Position);
         }
 
         storage.SyncDirectory(WalFormat.DirectoryName);
@@ -59,23 +62,25 @@ internal static class WalRepair
     private static WalCorruption FindCorruption(IBlockStorage storage, out WalReader reader)
     {
         Manifest manifest = Manifest.Read(storage);
-        reader = new WalReader(storage, Superblock.Read(storage).Salt) { TolerateCorruption = true };
+        Superblock superblock = Superblock.Read(storage);
+        reader = new WalReader(storage, superblock.Salt) { TolerateCorruption = true };
         reader.Read(manifest.WalFile, manifest.WalSequence, static _ => { });
-        return new WalCorruption(
-            reader.Corruption,
-            reader.NextSequence,
-            Math.Max(reader.LastLostSequence, reader.NextSequence)
-        );
+
+        ulong firstLost = reader.NextSequence;
+        ulong lastLost = Math.Max(reader.LastLostSequence, firstLost);
+        return new WalCorruption(reader.Corruption, firstLost, lastLost);
     }
 
     private static void ZeroToEndOfFile(IBlockStorage storage, string name, long from)
     {
         using IBlockFile file = storage.Open(name, create: false);
-        using var zeroes = new AlignedBuffer(1 << 20);
+        using var zeroes = new AlignedBuffer(ZeroBufferBytes);
         zeroes.Span.Clear();
-        for (long at = from; at < file.Length; at += zeroes.Capacity)
+
+        for (long offset = from; offset < file.Length; offset += zeroes.Capacity)
         {
-            file.Write(at, zeroes.Span[..(int)Math.Min(zeroes.Capacity, file.Length - at)]);
+            int count = (int)Math.Min(zeroes.Capacity, file.Length - offset);
+            file.Write(offset, zeroes.Span[..count]);
         }
 
         file.Sync();
