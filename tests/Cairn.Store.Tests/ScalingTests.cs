@@ -61,14 +61,15 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         (FaultStorage storage, long entries) = (new(), 0);
         storage.Fault = (call, _) => entries += call == DiskCall.SyncDirectory ? slots : 0;
         using SegmentTable segments = new(storage, segmentBytes: 4096, slots + (2 * Added), otherBytes: 0);
+        SegmentPreallocator preallocator = new(segments);
         Enumerable.Range(0, slots).ToList().ForEach(segments.RetainForReplay);
         for (int i = 0; i < Added; i++)
         {
             segments.TryAllocate(AppendStream.Bulk, 4096);
-            if (segments.AcquireForPreallocation() is [_, ..] batch)
+            if (preallocator.AcquireForPreallocation() is [_, ..] batch)
             {
                 batch
-                    .Zip(segments.PreallocateFiles(batch))
+                    .Zip(segments.Files.Preallocate(batch))
                     .ToList()
                     .ForEach(s => segments.ReturnSlot(s.First, s.Second));
             }

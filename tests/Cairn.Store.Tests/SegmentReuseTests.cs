@@ -173,8 +173,9 @@ public sealed class SegmentReuseTests
         const int SegmentBytes = 512 << 10;
         var storage = new FaultStorage { NotesFirstWrites = hasFirstWritePenalty };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 0);
+        var preallocator = new SegmentPreallocator(segments);
         int ahead = 0;
-        for (; segments.AcquireForPrezeroing() is { } segment; ahead++)
+        for (; preallocator.AcquireForPrezeroing() is { } segment; ahead++)
         {
             segments.ReturnSlot(segment, segments.PrepareForWal(segment));
         }
@@ -203,10 +204,11 @@ public sealed class SegmentReuseTests
         using var storage = new DeviceStorage(FaultDevice.Create(disk));
         using var segments = new SegmentTable(storage, segmentBytes: 512 << 10, slotCount: 40, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, 4096); // Make the store non-empty.
-        Segment segment = forWal ? segments.AcquireForPrezeroing()! : segments.AcquireForPreallocation()[0];
+        var preallocator = new SegmentPreallocator(segments);
+        Segment segment = forWal ? preallocator.AcquireForPrezeroing()! : preallocator.AcquireForPreallocation()[0];
         segments.ReturnSlot(
             segment,
-            forWal ? segments.PrepareForWal(segment) : segments.PreallocateFiles([segment])[0]
+            forWal ? segments.PrepareForWal(segment) : segments.Files.Preallocate([segment])[0]
         );
 
         using var after = new DeviceStorage(disk.Copy().Open(FaultDevice.Name, create: false));
@@ -271,9 +273,10 @@ public sealed class SegmentReuseTests
         var storage = new FaultStorage { FreeBytes = 48 * SegmentBytes };
         using var segments = new SegmentTable(storage, SegmentBytes, slotCount: 80, otherBytes: 0);
         segments.TryAllocate(AppendStream.Bulk, SegmentBytes);
-        while (segments.AcquireForPreallocation() is [var segment])
+        var preallocator = new SegmentPreallocator(segments);
+        while (preallocator.AcquireForPreallocation() is [var segment])
         {
-            segments.ReturnSlot(segment, segments.PreallocateFiles([segment])[0]);
+            segments.ReturnSlot(segment, segments.Files.Preallocate([segment])[0]);
         }
 
         int needed = 3; // One each for the WAL, destaging and cleaning.

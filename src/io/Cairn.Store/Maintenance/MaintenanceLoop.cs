@@ -41,6 +41,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private readonly SpaceReclaimer _reclaimer;
     private readonly Checkpointer _checkpointer;
     private readonly IndexRunCompactor _compactor;
+    private readonly SegmentPreallocator _preallocator;
     private readonly BackgroundWorker _reclaimWorker;
     private readonly BackgroundWorker _mergeWorker;
     private readonly object _wake = new();
@@ -62,6 +63,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         _reclaimer = new SpaceReclaimer(engine, WakeIfNeeded);
         _checkpointer = new Checkpointer(engine, commits);
         _compactor = new IndexRunCompactor(engine);
+        _preallocator = new SegmentPreallocator(engine.Segments);
         _reclaimWorker = new BackgroundWorker("store-reclaim", _reclaimer.RunStep, Wake, e => engine.Fail(e));
         _mergeWorker = new BackgroundWorker("store-merge", RunMergeStep, Wake, e => engine.Fail(e));
     }
@@ -203,7 +205,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool AreWorkersIdle => _reclaimWorker.IsIdle && _mergeWorker.IsIdle;
 
     private bool NeedsWork =>
-        NeedsCheckpoint || NeedsDestaging || !_engine.WalFileManager.IsNextReady || _engine.Segments.NeedsPreallocation;
+        NeedsCheckpoint || NeedsDestaging || !_engine.WalFileManager.IsNextReady || _preallocator.NeedsPreallocation;
 
     private void Run()
     {
@@ -533,7 +535,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// stall writers.
     /// </summary>
     private void PreallocateSegments() =>
-        TryPrepareFiles(_engine.Segments.AcquireForPreallocation, _engine.Segments.PreallocateFiles);
+        TryPrepareFiles(_preallocator.AcquireForPreallocation, _engine.Segments.Files.Preallocate);
 
     /// <summary>Pre-zeroes one more segment for the WAL.</summary>
     /// <returns>False if enough are ready, or if the WAL uses no segments.</returns>
@@ -550,7 +552,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
     private Segment[] AcquireForPrezeroing()
     {
-        Segment? segment = _engine.Segments.AcquireForPrezeroing();
+        Segment? segment = _preallocator.AcquireForPrezeroing();
         return segment is null ? [] : [segment];
     }
 
