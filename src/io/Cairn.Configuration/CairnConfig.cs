@@ -51,6 +51,7 @@ public sealed class CairnConfig
 
     public string TlsDirectory => GetText("tls_dir");
 
+    /// <summary>Reads the options of an entity from the file, the environment and the overrides.</summary>
     /// <param name="path">The INI file, or null to use only overrides and defaults.</param>
     /// <param name="entityName">The entity to load options for, such as <c>osd.0</c>.</param>
     /// <param name="overrides">Options that override the values in the file.</param>
@@ -78,7 +79,8 @@ public sealed class CairnConfig
 
         string? fullPath = path is null ? null : System.IO.Path.GetFullPath(path);
         string text = fullPath is null ? "" : ReadFile(fullPath);
-        return Parse(catalog, text, fullPath, entity, ConfigSources.FromEnvironment(catalog), overrides ?? [], origin);
+        IEnumerable<KeyValuePair<string, string>> environment = ConfigSources.FromEnvironment(catalog);
+        return Parse(catalog, text, fullPath, entity, environment, overrides ?? [], origin);
     }
 
     internal static CairnConfig Parse(
@@ -96,19 +98,12 @@ public sealed class CairnConfig
         sources.AddFile(lines);
         sources.Add(environment, "environment");
         sources.Add(overrides, origin);
-        IReadOnlyList<MonitorMember> members = catalog.Find("mon_addr") is null
-            ? []
-            : sources.ParseMonitorMembers(lines);
+
+        bool hasMonitorOptions = catalog.Find("mon_addr") is not null;
+        IReadOnlyList<MonitorMember> members = hasMonitorOptions ? sources.ParseMonitorMembers(lines) : [];
         return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)
         {
-            Osds =
-            [
-                .. lines
-                    .Select(static l => l.Section)
-                    .Where(static s => s.StartsWith("osd.", StringComparison.Ordinal))
-                    .Distinct()
-                    .Select(EntityName.Parse),
-            ],
+            Osds = FindOsds(lines),
         };
     }
 
@@ -165,6 +160,13 @@ public sealed class CairnConfig
     public long GetBytes(string name) => OptionValueParser.ParseBytes(GetText(name));
 
     public HostPort GetAddress(string name) => HostPort.Parse(GetText(name));
+
+    private static IReadOnlyList<EntityName> FindOsds(IReadOnlyList<IniLine> lines)
+    {
+        IEnumerable<string> sections = lines.Select(static line => line.Section).Distinct();
+        IEnumerable<string> osdSections = sections.Where(static s => s.StartsWith("osd.", StringComparison.Ordinal));
+        return [.. osdSections.Select(EntityName.Parse)];
+    }
 
     private static string ReadFile(string path)
     {

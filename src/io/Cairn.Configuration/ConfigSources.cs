@@ -33,34 +33,11 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     /// </summary>
     public void AddFile(IReadOnlyList<IniLine> lines)
     {
-        Dictionary<(string Section, string Name), int> seen = [];
-        foreach (IniLine line in lines)
-        {
-            string where = $"{path}:{line.LineNumber}";
-            if (Validate(line.Name, line.Value, where) is not { } option)
-            {
-                continue;
-            }
+        ValidateFile(lines);
 
-            if (option.PerDaemon && !line.Section.Contains('.', StringComparison.Ordinal))
-            {
-                throw new ConfigException(
-                    ErrorCode.OptionMisplaced,
-                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], not in [{line.Section}]"
-                );
-            }
-
-            if (!seen.TryAdd((line.Section, option.Name), line.LineNumber))
-            {
-                throw new ConfigException(
-                    ErrorCode.ConfigSyntax,
-                    $"{where}: option '{option.Name}' is set twice in [{line.Section}] (first on line "
-                        + $"{seen[(line.Section, option.Name)]})"
-                );
-            }
-        }
-
-        foreach (string section in (string[])["global", entity.TypeName, entity.ToString()])
+        // The more specific sections come later, so that their values override those of the general ones.
+        string[] sections = ["global", entity.TypeName, entity.ToString()];
+        foreach (string section in sections)
         {
             foreach (IniLine line in lines.Where(l => l.Section == section))
             {
@@ -69,12 +46,14 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         }
     }
 
+    /// <summary>Validates and adds options. They override the values that were added before.</summary>
     public void Add(IEnumerable<KeyValuePair<string, string>> options, string origin)
     {
         foreach ((string name, string value) in options)
         {
-            Validate(OptionCatalog.NormalizeName(name), value, origin);
-            Set(OptionCatalog.NormalizeName(name), value, origin);
+            string normalized = OptionCatalog.NormalizeName(name);
+            Validate(normalized, value, origin);
+            Set(normalized, value, origin);
         }
     }
 
@@ -87,41 +66,35 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())
         {
             string name = (string)variable.Key;
-            if (
-                name.StartsWith(EnvironmentPrefix, StringComparison.Ordinal)
-                && catalog.Find(name[EnvironmentPrefix.Length..].ToLowerInvariant()) is { } option
-            )
+            if (!name.StartsWith(EnvironmentPrefix, StringComparison.Ordinal))
+            {
+                continue;
+            }
+
+            string optionName = name[EnvironmentPrefix.Length..].ToLowerInvariant();
+            ConfigOption? option = catalog.Find(optionName);
+            if (option is not null)
             {
                 yield return new(option.Name, (string)variable.Value!);
             }
         }
     }
 
+    /// <summary>Returns the monitors that have a [mon.NAME] section, sorted by name.</summary>
     public IReadOnlyList<MonitorMember> ParseMonitorMembers(IReadOnlyList<IniLine> lines)
     {
+        IEnumerable<IGrouping<string, IniLine>> sections = lines
+            .Where(line => line.Section.StartsWith("mon.", StringComparison.Ordinal))
+            .GroupBy(line => line.Section)
+            .OrderBy(section => section.Key, StringComparer.Ordinal);
+
         List<MonitorMember> members = [];
-        foreach (
-            var section in lines
-                .Where(l => l.Section.StartsWith("mon.", StringComparison.Ordinal))
-                .GroupBy(l => l.Section)
-                .OrderBy(g => g.Key, StringComparer.Ordinal)
-        )
+        foreach (IGrouping<string, IniLine> section in sections)
         {
             EntityName monitor = EntityName.Parse(section.Key);
-            HostPort GetAddress(string option) =>
-                HostPort.Parse(
-                    ExpandMetavariables(
-                        section.FirstOrDefault(l => l.Name == option) is { Name: not null } line
-                            ? line.Value
-                            : throw new ConfigException(
-                                ErrorCode.OptionMissing,
-                                $"{path}: section [{section.Key}] is missing the required option '{option}'"
-                            ),
-                        path,
-                        monitor
-                    )
-                );
-            members.Add(new MonitorMember(monitor.Id, GetAddress("mon_addr"), GetAddress("mon_raft_addr")));
+            HostPort address = ParseRequiredAddress(section, "mon_addr", monitor);
+            HostPort raftAddress = ParseRequiredAddress(section, "mon_raft_addr", monitor);
+            members.Add(new MonitorMember(monitor.Id, address, raftAddress));
         }
 
         return members;
@@ -131,19 +104,72 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
     /// Expands <c>$id</c>, <c>$name</c>, <c>$type</c>, <c>$host</c> and <c>$cluster_dir</c> (the directory of the
     /// configuration file).
     /// </summary>
-    public static string ExpandMetavariables(string value, string? path, EntityName entity) =>
-        !value.Contains('$', StringComparison.Ordinal)
-            ? value
-            : value
-                .Replace(
-                    "$cluster_dir",
-                    path is null ? Directory.GetCurrentDirectory() : Path.GetDirectoryName(path),
-                    StringComparison.Ordinal
-                )
-                .Replace("$name", entity.ToString(), StringComparison.Ordinal)
-                .Replace("$type", entity.TypeName, StringComparison.Ordinal)
-                .Replace("$host", Environment.MachineName, StringComparison.Ordinal)
-                .Replace("$id", entity.Id, StringComparison.Ordinal);
+    public static string ExpandMetavariables(string value, string? path, EntityName entity)
+    {
+        if (!value.Contains('$', StringComparison.Ordinal))
+        {
+            return value;
+        }
+
+        string? clusterDirectory = path is null ? Directory.GetCurrentDirectory() : Path.GetDirectoryName(path);
+        return value
+            .Replace("$cluster_dir", clusterDirectory, StringComparison.Ordinal)
+            .Replace("$name", entity.ToString(), StringComparison.Ordinal)
+            .Replace("$type", entity.TypeName, StringComparison.Ordinal)
+            .Replace("$host", Environment.MachineName, StringComparison.Ordinal)
+            .Replace("$id", entity.Id, StringComparison.Ordinal);
+    }
+
+    private HostPort ParseRequiredAddress(IGrouping<string, IniLine> section, string option, EntityName monitor)
+    {
+        foreach (IniLine line in section)
+        {
+            if (line.Name == option)
+            {
+                return HostPort.Parse(ExpandMetavariables(line.Value, path, monitor));
+            }
+        }
+
+        throw new ConfigException(
+            ErrorCode.OptionMissing,
+            $"{path}: section [{section.Key}] is missing the required option '{option}'"
+        );
+    }
+
+    /// <summary>Checks that every option is valid, is in a permitted section, and is set only once there.</summary>
+    private void ValidateFile(IReadOnlyList<IniLine> lines)
+    {
+        Dictionary<(string Section, string Name), int> firstLineNumbers = [];
+        foreach (IniLine line in lines)
+        {
+            string where = $"{path}:{line.LineNumber}";
+            ConfigOption? option = Validate(line.Name, line.Value, where);
+            if (option is null)
+            {
+                continue;
+            }
+
+            bool isDaemonSection = line.Section.Contains('.', StringComparison.Ordinal);
+            if (option.PerDaemon && !isDaemonSection)
+            {
+                throw new ConfigException(
+                    ErrorCode.OptionMisplaced,
+                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], "
+                        + $"not in [{line.Section}]"
+                );
+            }
+
+            if (firstLineNumbers.TryGetValue((line.Section, option.Name), out int firstLine))
+            {
+                throw new ConfigException(
+                    ErrorCode.ConfigSyntax,
+                    $"{where}: option '{option.Name}' is set twice in [{line.Section}] (first on line {firstLine})"
+                );
+            }
+
+            firstLineNumbers.Add((line.Section, option.Name), line.LineNumber);
+        }
+    }
 
     private void Set(string name, string value, string origin)
     {
@@ -151,21 +177,23 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         Origins[name] = origin;
     }
 
-    /// <returns>
-    /// Null for an option of another program. A near miss of a known name is treated as a typo instead.
-    /// </returns>
+    /// <summary>Checks that the option exists and that the value is valid for it.</summary>
+    /// <returns>The option, or null if it belongs to another program and is therefore not checked.</returns>
     private ConfigOption? Validate(string name, string value, string where)
     {
-        if (catalog.Find(name) is null && catalog.HasIgnoredPrefix(name) && catalog.FormatSuggestion(name) is "")
+        ConfigOption? option = catalog.Find(name);
+        if (option is null)
         {
-            return null;
+            // A name that is close to a known one is treated as a typo, even if it has another program's prefix.
+            string suggestion = catalog.FormatSuggestion(name);
+            if (catalog.HasIgnoredPrefix(name) && suggestion.Length == 0)
+            {
+                return null;
+            }
+
+            throw new ConfigException(ErrorCode.OptionUnknown, $"{where}: unknown option '{name}'{suggestion}");
         }
 
-        ConfigOption option = catalog.Find(name)
-            ?? throw new ConfigException(
-                ErrorCode.OptionUnknown,
-                $"{where}: unknown option '{name}'{catalog.FormatSuggestion(name)}"
-            );
         try
         {
             string expanded = ExpandMetavariables(value, path, entity);

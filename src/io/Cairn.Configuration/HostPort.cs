@@ -10,12 +10,17 @@ namespace Cairn.Configuration;
 public readonly record struct HostPort(string Host, int Port)
 {
     /// <exception cref="FormatException">The text is not of the form HOST:PORT.</exception>
-    public static HostPort Parse(string text) =>
-        TryParse(text, out HostPort address)
-            ? address
-            : throw new FormatException(
+    public static HostPort Parse(string text)
+    {
+        if (!TryParse(text, out HostPort address))
+        {
+            throw new FormatException(
                 $"invalid address '{text}': expected HOST:PORT, with an IPv6 address in brackets"
             );
+        }
+
+        return address;
+    }
 
     public static bool TryParse(string? text, out HostPort address)
     {
@@ -27,7 +32,8 @@ public readonly record struct HostPort(string Host, int Port)
         }
 
         string host = text![..colon].Trim();
-        if (host.Length > 2 && host[0] == '[' && host[^1] == ']')
+        bool isBracketed = host.Length > 2 && host[0] == '[' && host[^1] == ']';
+        if (isBracketed)
         {
             host = host[1..^1];
         }
@@ -36,11 +42,14 @@ public readonly record struct HostPort(string Host, int Port)
             return false;
         }
 
-        if (
-            Uri.CheckHostName(host) == UriHostNameType.Unknown
-            || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out int port)
-            || port > ushort.MaxValue
-        )
+        if (Uri.CheckHostName(host) == UriHostNameType.Unknown)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> portText = text.AsSpan(colon + 1);
+        bool isNumber = int.TryParse(portText, NumberStyles.None, CultureInfo.InvariantCulture, out int port);
+        if (!isNumber || port > ushort.MaxValue)
         {
             return false;
         }
@@ -62,13 +71,14 @@ public readonly record struct HostPort(string Host, int Port)
         }
 
         IPAddress[] all = await Dns.GetHostAddressesAsync(Host, cancellationToken).ConfigureAwait(false);
-        // IPv4 first: "localhost" often resolves to ::1 where nothing listens.
-        return new IPEndPoint(
-            all.FirstOrDefault(a => a.AddressFamily == AddressFamily.InterNetwork)
-                ?? all.FirstOrDefault()
-                ?? throw new SocketException((int)SocketError.HostNotFound),
-            Port
-        );
+        if (all.Length == 0)
+        {
+            throw new SocketException((int)SocketError.HostNotFound);
+        }
+
+        // IPv4 is preferred, because "localhost" often resolves to ::1, where nothing listens.
+        IPAddress? ipv4 = all.FirstOrDefault(a => a.AddressFamily == AddressFamily.InterNetwork);
+        return new IPEndPoint(ipv4 ?? all[0], Port);
     }
 
     public static HostPort From(IPEndPoint endPoint)

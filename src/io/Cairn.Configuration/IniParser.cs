@@ -24,45 +24,58 @@ internal static class IniParser
 
             if (line[0] == '[')
             {
-                section =
-                    line.Length > 2 && line[^1] == ']' && IsValidSectionName(line[1..^1].Trim())
-                        ? line[1..^1].Trim()
-                        : throw new ConfigException(
-                            ErrorCode.ConfigSyntax,
-                            $"{path}:{number}: invalid section '{line}': expected [global], [mon], [osd], "
-                                + "[client] or a daemon section such as [osd.0]"
-                        );
-                continue;
+                section = ParseSectionHeader(line, path, number);
             }
-
-            int equals = line.IndexOf('=', StringComparison.Ordinal);
-            if (equals <= 0)
+            else
             {
-                throw new ConfigException(
-                    ErrorCode.ConfigSyntax,
-                    $"{path}:{number}: expected 'option = value', found '{line}'"
-                );
+                lines.Add(ParseOption(line, section, path, number));
             }
-
-            if (section is null)
-            {
-                throw new ConfigException(
-                    ErrorCode.ConfigSyntax,
-                    $"{path}:{number}: option '{line[..equals].Trim()}' must be inside a section, such as [global]"
-                );
-            }
-
-            lines.Add(
-                new IniLine(
-                    section,
-                    OptionCatalog.NormalizeName(line[..equals]),
-                    Unquote(line[(equals + 1)..].Trim()),
-                    number
-                )
-            );
         }
 
         return lines;
+    }
+
+    /// <summary>Returns the name of the section that a line such as <c>[osd.0]</c> starts.</summary>
+    private static string ParseSectionHeader(string line, string path, int number)
+    {
+        if (line.Length > 2 && line[^1] == ']')
+        {
+            string name = line[1..^1].Trim();
+            if (IsValidSectionName(name))
+            {
+                return name;
+            }
+        }
+
+        throw new ConfigException(
+            ErrorCode.ConfigSyntax,
+            $"{path}:{number}: invalid section '{line}': expected [global], [mon], [osd], "
+                + "[client] or a daemon section such as [osd.0]"
+        );
+    }
+
+    private static IniLine ParseOption(string line, string? section, string path, int number)
+    {
+        int equals = line.IndexOf('=', StringComparison.Ordinal);
+        if (equals <= 0)
+        {
+            throw new ConfigException(
+                ErrorCode.ConfigSyntax,
+                $"{path}:{number}: expected 'option = value', found '{line}'"
+            );
+        }
+
+        string name = line[..equals].Trim();
+        if (section is null)
+        {
+            throw new ConfigException(
+                ErrorCode.ConfigSyntax,
+                $"{path}:{number}: option '{name}' must be inside a section, such as [global]"
+            );
+        }
+
+        string value = line[(equals + 1)..].Trim();
+        return new IniLine(section, OptionCatalog.NormalizeName(name), Unquote(value), number);
     }
 
     private static bool IsValidSectionName(string name) =>
@@ -70,11 +83,17 @@ internal static class IniParser
 
     private static string StripComment(string line)
     {
-        bool quoted = false;
+        bool isQuoted = false;
         for (int i = 0; i < line.Length; i++)
         {
-            quoted ^= line[i] == '"';
-            if (!quoted && line[i] is '#' or ';' && (i == 0 || char.IsWhiteSpace(line[i - 1])))
+            if (line[i] == '"')
+            {
+                isQuoted = !isQuoted;
+            }
+
+            bool isCommentMarker = line[i] is '#' or ';';
+            bool startsWord = i == 0 || char.IsWhiteSpace(line[i - 1]);
+            if (isCommentMarker && startsWord && !isQuoted)
             {
                 return line[..i];
             }

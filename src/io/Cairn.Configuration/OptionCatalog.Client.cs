@@ -8,8 +8,8 @@ public sealed partial class OptionCatalog
                 "rados_osd_op_timeout",
                 OptionKind.Duration,
                 "0",
-                "Time a client waits for an OSD to complete an operation before timing out. An operation that timed out may still be applied. "
-                    + "0 disables the timeout."
+                "Time a client waits for an OSD to complete an operation before timing out. An operation that timed "
+                    + "out may still be applied. 0 disables the timeout."
             )
             {
                 Min = 0,

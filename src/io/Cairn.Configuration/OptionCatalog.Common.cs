@@ -14,14 +14,16 @@ public sealed partial class OptionCatalog
                 "mon_host",
                 OptionKind.AddressList,
                 null,
-                "Comma-separated list of monitor addresses (HOST:PORT) that daemons and clients use to connect to the cluster."
+                "Comma-separated list of monitor addresses (HOST:PORT) that daemons and clients use to connect to the "
+                    + "cluster."
             ),
             new(
                 "ms_mode",
                 OptionKind.Choice,
                 "crc",
-                "Connection mode for the data plane until 'cairn encryption set-mode' has set one for the cluster. 'secure' encrypts all "
-                    + "traffic with TLS 1.3. 'crc' authenticates peers with the same certificates but sends checksummed frames unencrypted."
+                "Connection mode for the data plane until 'cairn encryption set-mode' has set one for the cluster. "
+                    + "'secure' encrypts all traffic with TLS 1.3. 'crc' authenticates peers with the same "
+                    + "certificates but sends checksummed frames unencrypted."
             )
             {
                 Choices = ["crc", "secure"],
@@ -30,7 +32,8 @@ public sealed partial class OptionCatalog
                 "ms_local_sockets",
                 OptionKind.Flag,
                 "true",
-                "Use Unix domain sockets instead of TCP for data-plane connections within a host, which reduces CPU usage."
+                "Use Unix domain sockets instead of TCP for data-plane connections within a host, which reduces CPU "
+                    + "usage."
             ),
             new(
                 "tls_dir",
@@ -53,8 +56,9 @@ public sealed partial class OptionCatalog
                 "metrics_addr",
                 OptionKind.Address,
                 null,
-                "Address on which a daemon serves metrics. If not set, the daemon uses the IP address of its gRPC service with port 9283 "
-                    + "(monitors) or 26800 + N (osd.N). If that IP address is a loopback address, the daemon selects any free port."
+                "Address on which a daemon serves metrics. If not set, the daemon uses the IP address of its gRPC "
+                    + "service with port 9283 (monitors) or 26800 + N (osd.N). If that IP address is a loopback "
+                    + "address, the daemon selects any free port."
             ),
             new(
                 "ms_connect_timeout",
@@ -70,8 +74,8 @@ public sealed partial class OptionCatalog
                 "ms_tcp_user_timeout",
                 OptionKind.Duration,
                 "10s",
-                "Time that transmitted data may remain unacknowledged before the peer's host is considered dead and the connection is closed "
-                    + "(TCP_USER_TIMEOUT). Clients use six times this value."
+                "Time that transmitted data may remain unacknowledged before the peer's host is considered dead and "
+                    + "the connection is closed (TCP_USER_TIMEOUT). Clients use six times this value."
             )
             {
                 Min = 1,
@@ -81,7 +85,8 @@ public sealed partial class OptionCatalog
                 "ms_tcp_keepalive_idle",
                 OptionKind.Duration,
                 "15s",
-                "Time a connection may be idle before TCP keepalive probes are sent. The connection is closed after three unanswered probes."
+                "Time a connection may be idle before TCP keepalive probes are sent. The connection is closed after "
+                    + "three unanswered probes."
             )
             {
                 Min = 1,
@@ -91,8 +96,9 @@ public sealed partial class OptionCatalog
                 "ms_max_connections",
                 OptionKind.Number,
                 "16384",
-                "Maximum number of concurrent data-plane connections to a daemon. A quarter of them are reserved for OSDs. At the limit, "
-                    + "the daemon either rejects the new connection or closes a connection from the client with the most connections."
+                "Maximum number of concurrent data-plane connections to a daemon. A quarter of them are reserved for "
+                    + "OSDs. At the limit, the daemon either rejects the new connection or closes a connection from "
+                    + "the client with the most connections."
             )
             {
                 Min = 8,
@@ -113,7 +119,8 @@ public sealed partial class OptionCatalog
                 "ms_send_queue_bytes",
                 OptionKind.Bytes,
                 "64MiB",
-                "Maximum amount of reply data queued for one slow client. Above this limit, the daemon stops reading that client's requests."
+                "Maximum amount of reply data queued for one slow client. Above this limit, the daemon stops reading "
+                    + "that client's requests."
             )
             {
                 Min = 1 << 20,

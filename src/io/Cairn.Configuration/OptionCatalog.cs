@@ -37,32 +37,41 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
     /// <summary>
     /// Returns " (did you mean 'NAME'?)" for the nearest option, or an empty string if none is close.
     /// </summary>
-    public string FormatSuggestion(string name, int maxEdits = 2) =>
-        All.Where(o => Math.Abs(o.Name.Length - name.Length) <= maxEdits).MinBy(o => GetEditDistance(o.Name, name))
-            is { } nearest
-        && GetEditDistance(nearest.Name, name) <= maxEdits
-            ? $" (did you mean '{nearest.Name}'?)"
-            : "";
+    public string FormatSuggestion(string name, int maxEdits = 2)
+    {
+        IEnumerable<ConfigOption> similarInLength = All.Where(o => Math.Abs(o.Name.Length - name.Length) <= maxEdits);
+        ConfigOption? nearest = similarInLength.MinBy(o => GetEditDistance(o.Name, name));
+        if (nearest is null || GetEditDistance(nearest.Name, name) > maxEdits)
+        {
+            return "";
+        }
+
+        return $" (did you mean '{nearest.Name}'?)";
+    }
 
     internal bool HasIgnoredPrefix(string name) =>
         foreignPrefixes.Any(p => name.StartsWith(p, StringComparison.Ordinal));
 
     /// <summary>Computes the Levenshtein edit distance.</summary>
-    private static int GetEditDistance(string a, string b)
+    private static int GetEditDistance(string source, string target)
     {
-        int[] row = [.. Enumerable.Range(0, b.Length + 1)];
-        for (int i = 1; i <= a.Length; i++)
+        // Cell (i, j) of the table is the distance between the first i characters of the source and the first j
+        // characters of the target. Only one row is kept, and each row overwrites the one above it.
+        int[] row = [.. Enumerable.Range(0, target.Length + 1)];
+        for (int i = 1; i <= source.Length; i++)
         {
-            int diagonal = row[0];
+            int aboveLeft = row[0];
             row[0] = i;
-            for (int j = 1; j <= b.Length; j++)
+            for (int j = 1; j <= target.Length; j++)
             {
-                int up = row[j];
-                row[j] = Math.Min(Math.Min(up, row[j - 1]) + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1));
-                diagonal = up;
+                int above = row[j];
+                int byInsertionOrDeletion = Math.Min(above, row[j - 1]) + 1;
+                int bySubstitution = source[i - 1] == target[j - 1] ? aboveLeft : aboveLeft + 1;
+                row[j] = Math.Min(byInsertionOrDeletion, bySubstitution);
+                aboveLeft = above;
             }
         }
 
-        return row[b.Length];
+        return row[target.Length];
     }
 }

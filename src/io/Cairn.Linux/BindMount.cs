@@ -14,29 +14,58 @@ public static unsafe class BindMount
     private const int OpenTree = 428;
     private const int MoveMount = 429;
     private const int MountSetAttr = 442;
+
     private const int CurrentDirectory = -100;
     private const int CloneAndCloseOnExec = 1 | 0x80000;
     private const int EmptyPath = 0x1000;
     private const int EmptySourcePath = 4;
+    private const ulong ReadOnlyAttribute = 1;
 
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static void Create(string source, string target, bool isReadOnly)
     {
-        nint Check(nint result) =>
-            result >= 0
-                ? result
-                : throw new IOException($"cannot mount {source} at {target}: {Marshal.GetLastPInvokeErrorMessage()}");
-        ulong* attributes = stackalloc ulong[] { isReadOnly ? 1UL : 0, 0, 0, 0 }; // struct mount_attr
-        fixed (
-            byte* from = Encoding.UTF8.GetBytes(source + '\0'),
-                to = Encoding.UTF8.GetBytes(target + '\0'),
-                empty = "\0"u8
-        )
+        // The first of the four fields of struct mount_attr contains the attributes to set.
+        const int AttributeBytes = 4 * sizeof(ulong);
+        ulong* attributes = stackalloc ulong[] { isReadOnly ? ReadOnlyAttribute : 0, 0, 0, 0 };
+
+        fixed (byte* sourcePath = Encoding.UTF8.GetBytes(source + '\0'))
+        fixed (byte* targetPath = Encoding.UTF8.GetBytes(target + '\0'))
+        fixed (byte* noPath = "\0"u8)
         {
-            nint tree = Check(Libc.syscall(OpenTree, CurrentDirectory, (nint)from, CloneAndCloseOnExec, 0, 0, 0));
+            // The cloned mount is detached, so it is not visible until the last call moves it to the target.
+            nint tree = Libc.syscall(OpenTree, CurrentDirectory, (nint)sourcePath, CloneAndCloseOnExec, 0, 0, 0);
+            ThrowIfFailed(tree, source, target);
             using SafeFileHandle owner = new(tree, ownsHandle: true);
-            Check(Libc.syscall(MountSetAttr, tree, (nint)empty, EmptyPath, (nint)attributes, 4 * sizeof(ulong), 0));
-            Check(Libc.syscall(MoveMount, tree, (nint)empty, CurrentDirectory, (nint)to, EmptySourcePath, 0));
+
+            nint result = Libc.syscall(
+                MountSetAttr,
+                tree,
+                (nint)noPath,
+                EmptyPath,
+                (nint)attributes,
+                AttributeBytes,
+                0
+            );
+            ThrowIfFailed(result, source, target);
+
+            result = Libc.syscall(
+                MoveMount,
+                tree,
+                (nint)noPath,
+                CurrentDirectory,
+                (nint)targetPath,
+                EmptySourcePath,
+                0
+            );
+            ThrowIfFailed(result, source, target);
+        }
+    }
+
+    private static void ThrowIfFailed(nint result, string source, string target)
+    {
+        if (result < 0)
+        {
+            throw new IOException($"cannot mount {source} at {target}: {Marshal.GetLastPInvokeErrorMessage()}");
         }
     }
 }

@@ -17,12 +17,18 @@ public static class CurrentProcess
         // The kernel names the process after the path, so going through the link keeps the daemon's name in ps and the
         // journal.
         string executable = Environment.ProcessPath!;
-        var link = new FileInfo(Path.Combine(Path.GetDirectoryName(executable)!, Name));
-        _ = Libc.execv(
-            link.LinkTarget == Path.GetFileName(executable) ? link.FullName : executable,
-            [.. ReadArguments(), null]
-        );
+        string directory = Path.GetDirectoryName(executable)!;
+        var link = new FileInfo(Path.Combine(directory, Name));
+        bool isLinkToExecutable = link.LinkTarget == Path.GetFileName(executable);
+        string path = isLinkToExecutable ? link.FullName : executable;
+
+        _ = Libc.execv(path, [.. ReadArguments(), null]);
     }
 
-    private static string[] ReadArguments() => File.ReadAllText("/proc/self/cmdline").Split('\0')[..^1];
+    private static string[] ReadArguments()
+    {
+        // Every argument ends with a NUL character, so the last part is empty.
+        string[] parts = File.ReadAllText("/proc/self/cmdline").Split('\0');
+        return parts[..^1];
+    }
 }

@@ -55,24 +55,27 @@ public static class Epoll
         fixed (byte* start = events)
         {
             int count = Libc.epoll_wait(epoll, start, events.Length / EventBytes, timeoutMs);
-            return count >= 0 ? count
-                : Marshal.GetLastPInvokeError() == Interrupted ? 0
-                : ThrowIfFailed(count);
+            if (count < 0 && Marshal.GetLastPInvokeError() == Interrupted)
+            {
+                return 0;
+            }
+
+            return ThrowIfFailed(count);
         }
     }
 
     public static (uint Events, ulong Data) GetEvent(ReadOnlySpan<byte> events, int index)
     {
         ReadOnlySpan<byte> record = events.Slice(index * EventBytes, EventBytes);
-        return (
-            BinaryPrimitives.ReadUInt32LittleEndian(record),
-            BinaryPrimitives.ReadUInt64LittleEndian(record[DataOffset..])
-        );
+        uint flags = BinaryPrimitives.ReadUInt32LittleEndian(record);
+        ulong data = BinaryPrimitives.ReadUInt64LittleEndian(record[DataOffset..]);
+        return (flags, data);
     }
 
     public static unsafe void SignalEventFd(int eventFd)
     {
         ulong one = 1;
+
         // This fails only if the counter is full, in which case the loop is already awake.
         _ = Libc.write(eventFd, (byte*)&one, sizeof(ulong));
     }
@@ -154,9 +157,10 @@ public static class Epoll
         try
         {
             socket.DangerousAddRef(ref hasRef);
-            // Request no events, so only those that are always reported remain: an error or a hangup.
+
+            // No events are requested, so poll reports only those that it always does: an error or a hangup.
             var request = new PollDescriptor { Descriptor = (int)socket.DangerousGetHandle() };
-            return Libc.poll(ref request, 1, 0) > 0;
+            return Libc.poll(ref request, count: 1, timeoutMs: 0) > 0;
         }
         finally
         {
@@ -167,7 +171,12 @@ public static class Epoll
         }
     }
 
-    public static void Shutdown(int socket) => _ = Libc.shutdown(socket, 2);
+    /// <summary>Shuts down both directions of a socket. Errors are ignored.</summary>
+    public static void Shutdown(int socket)
+    {
+        const int ReadAndWrite = 2;
+        _ = Libc.shutdown(socket, ReadAndWrite);
+    }
 
     /// <summary>Returns the result of a non-blocking connect.</summary>
     public static unsafe int GetSocketError(int socket)
@@ -175,38 +184,44 @@ public static class Epoll
         const int Error = 4;
         int value = 0;
         int length = sizeof(int);
-        return Libc.getsockopt(socket, SocketLevel, Error, &value, &length) == 0
-            ? value
-            : Marshal.GetLastPInvokeError();
+        int result = Libc.getsockopt(socket, SocketLevel, Error, &value, &length);
+        return result == 0 ? value : Marshal.GetLastPInvokeError();
     }
 
     public static IOException ToIOException(int error) =>
         new(Marshal.GetPInvokeErrorMessage(error), ToSocketException(error));
 
-    public static SocketException ToSocketException(int error) =>
-        new(
-            (int)(
-                error switch
-                {
-                    32 => SocketError.Shutdown,
-                    101 => SocketError.NetworkUnreachable,
-                    103 => SocketError.ConnectionAborted,
-                    104 => SocketError.ConnectionReset,
-                    110 => SocketError.TimedOut,
-                    111 => SocketError.ConnectionRefused,
-                    113 => SocketError.HostUnreachable,
-                    _ => SocketError.SocketError,
-                }
-            )
-        );
+    public static SocketException ToSocketException(int error)
+    {
+        SocketError socketError = error switch
+        {
+            32 => SocketError.Shutdown, // EPIPE
+            101 => SocketError.NetworkUnreachable, // ENETUNREACH
+            103 => SocketError.ConnectionAborted, // ECONNABORTED
+            104 => SocketError.ConnectionReset, // ECONNRESET
+            110 => SocketError.TimedOut, // ETIMEDOUT
+            111 => SocketError.ConnectionRefused, // ECONNREFUSED
+            113 => SocketError.HostUnreachable, // EHOSTUNREACH
+            _ => SocketError.SocketError,
+        };
+        return new SocketException((int)socketError);
+    }
 
-    private static int ThrowIfFailed(int result) =>
-        result >= 0 ? result : throw ToIOException(Marshal.GetLastPInvokeError());
+    private static int ThrowIfFailed(int result)
+    {
+        if (result < 0)
+        {
+            throw ToIOException(Marshal.GetLastPInvokeError());
+        }
+
+        return result;
+    }
 
     private static unsafe void EpollCtl(int epoll, int operation, int descriptor, uint events, ulong data)
     {
-        byte* record = stackalloc byte[16];
-        var span = new Span<byte>(record, 16);
+        const int MaxEventBytes = 16;
+        byte* record = stackalloc byte[MaxEventBytes];
+        var span = new Span<byte>(record, MaxEventBytes);
         BinaryPrimitives.WriteUInt32LittleEndian(span, events);
         BinaryPrimitives.WriteUInt64LittleEndian(span[DataOffset..], data);
         ThrowIfFailed(Libc.epoll_ctl(epoll, operation, descriptor, record));

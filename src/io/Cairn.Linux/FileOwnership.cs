@@ -21,10 +21,13 @@ public static class FileOwnership
     /// </summary>
     public static void Copy(string from, string to)
     {
-        if (
-            Libc.statx(AtCurrentDirectory, from, 0, UserAndGroup, out FileStatus stat) == 0
-            && Libc.chown(to, stat.User, stat.Group) == 0
-        )
+        if (Libc.statx(AtCurrentDirectory, from, flags: 0, UserAndGroup, out FileStatus stat) != 0)
+        {
+            return;
+        }
+
+        bool hasCopiedOwner = Libc.chown(to, stat.User, stat.Group) == 0;
+        if (hasCopiedOwner)
         {
             File.SetUnixFileMode(to, File.GetUnixFileMode(from) & MostPermissiveMode);
         }
@@ -36,74 +39,123 @@ public static class FileOwnership
     /// </summary>
     public static void Inherit(string from, SafeFileHandle to)
     {
-        const uint Unchanged = uint.MaxValue,
-            Mode = 0x2,
-            Permissions = 0x1FF,
-            GroupPermissions = 0x38;
-        if (Libc.statx(AtCurrentDirectory, from, 0, UserAndGroup | Mode, out FileStatus stat) == 0)
+        const uint WantMode = 0x2;
+        const uint AllPermissions = 0x1FF;
+        const uint GroupPermissions = 0x38;
+        if (Libc.statx(AtCurrentDirectory, from, flags: 0, UserAndGroup | WantMode, out FileStatus stat) != 0)
         {
-            bool keepsGroup =
-                Libc.fchown(to, stat.User, stat.Group) == 0 || Libc.fchown(to, Unchanged, stat.Group) == 0;
-            byte[] acl = new byte[MaxXattrBytes];
-            if (keepsGroup && Libc.getxattr(from, AclXattr, acl, acl.Length) is > 0 and var length)
-            {
-                // With an ACL, the group bits are only its mask.
-                keepsGroup = Libc.fsetxattr(to, AclXattr, acl, length, flags: 0) == 0;
-            }
-
-            // Not every file system has modes.
-            _ = Libc.fchmod(to, stat.Mode & Permissions & ~(keepsGroup ? 0 : GroupPermissions));
+            return;
         }
+
+        bool keepsGroupAccess = TrySetOwner(to, stat.User, stat.Group);
+        if (keepsGroupAccess)
+        {
+            // If the file has an ACL, its group bits are only the ACL's mask, so they must not be copied without it.
+            keepsGroupAccess = TryCopyAcl(from, to);
+        }
+
+        uint mode = stat.Mode & AllPermissions;
+        if (!keepsGroupAccess)
+        {
+            mode &= ~GroupPermissions;
+        }
+
+        // A failure is ignored, because not every file system has modes.
+        _ = Libc.fchmod(to, mode);
     }
 
     /// <summary>
     /// Makes root access files as the owner of a directory would. The owner can then use what root creates there, and
     /// cannot reach the files of other users through symbolic links. Other users are not affected.
     /// </summary>
-    /// <param name="work">It must stay on this thread.</param>
+    /// <param name="work">The file accesses. They must stay on this thread.</param>
     public static T RunAsOwner<T>(string directory, Func<T> work)
     {
-        if (Libc.statx(AtCurrentDirectory, directory, 0, UserAndGroup, out FileStatus stat) != 0 || Libc.geteuid() != 0)
+        const uint Root = 0;
+        bool hasOwner = Libc.statx(AtCurrentDirectory, directory, flags: 0, UserAndGroup, out FileStatus stat) == 0;
+        if (!hasOwner || Libc.geteuid() != Root)
         {
             return work();
         }
 
-        uint[] groups = ReplaceThreadGroups([]);
-        (uint group, uint user) = (Libc.setfsgid(stat.Group), Libc.setfsuid(stat.User));
+        uint[] previousGroups = ReplaceThreadGroups([]);
+        uint previousGroup = Libc.setfsgid(stat.Group);
+        uint previousUser = Libc.setfsuid(stat.User);
         try
         {
             return work();
         }
         finally
         {
-            _ = (Libc.setfsuid(user), Libc.setfsgid(group));
-            ReplaceThreadGroups(groups);
+            _ = Libc.setfsuid(previousUser);
+            _ = Libc.setfsgid(previousGroup);
+            ReplaceThreadGroups(previousGroups);
         }
     }
 
+    /// <summary>Sets a file's user and group or, if that fails, only its group.</summary>
+    /// <returns>Whether the group was set.</returns>
+    private static bool TrySetOwner(SafeFileHandle file, uint user, uint group)
+    {
+        const uint Unchanged = uint.MaxValue;
+        if (Libc.fchown(file, user, group) == 0)
+        {
+            return true;
+        }
+
+        return Libc.fchown(file, Unchanged, group) == 0;
+    }
+
+    /// <returns>False if the source has an ACL that could not be set on the other file.</returns>
+    private static bool TryCopyAcl(string from, SafeFileHandle to)
+    {
+        byte[] acl = new byte[MaxXattrBytes];
+        nint length = Libc.getxattr(from, AclXattr, acl, acl.Length);
+        if (length <= 0)
+        {
+            return true;
+        }
+
+        return Libc.fsetxattr(to, AclXattr, acl, length, flags: 0) == 0;
+    }
+
     /// <summary>
-    /// Makes the system calls directly, because the C library would change the supplementary groups of every thread.
+    /// Replaces the supplementary groups of this thread. It makes the system calls directly, because the C library
+    /// would change the groups of every thread.
     /// </summary>
     /// <returns>The previous groups.</returns>
     private static unsafe uint[] ReplaceThreadGroups(uint[] groups)
     {
-        nint getGroups = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
-        uint[] previous = new uint[Libc.syscall(getGroups, 0, 0, 0, 0, 0, 0)];
-        fixed (
-            uint* from = previous,
-                to = groups
-        )
+        nint getGroupsCall = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
+        nint setGroupsCall = getGroupsCall + 1;
+
+        // Without a buffer, getgroups returns only the number of groups.
+        nint count = Libc.syscall(getGroupsCall, 0, 0, 0, 0, 0, 0);
+        uint[] previous = new uint[count];
+        if (previous.Length == 0 && groups.Length == 0)
         {
-            return
-                previous.Length + groups.Length == 0
-                || (
-                    Libc.syscall(getGroups, previous.Length, (nint)from, 0, 0, 0, 0) >= 0
-                    && Libc.syscall(getGroups + 1, groups.Length, (nint)to, 0, 0, 0, 0) == 0
-                )
-                ? previous
-                : throw new IOException(
-                    $"cannot drop the supplementary groups: {Marshal.GetLastPInvokeErrorMessage()}"
-                );
+            return previous;
         }
+
+        fixed (uint* previousStart = previous)
+        fixed (uint* groupsStart = groups)
+        {
+            nint result = Libc.syscall(getGroupsCall, previous.Length, (nint)previousStart, 0, 0, 0, 0);
+            if (result < 0)
+            {
+                throw CreateGroupsException();
+            }
+
+            result = Libc.syscall(setGroupsCall, groups.Length, (nint)groupsStart, 0, 0, 0, 0);
+            if (result != 0)
+            {
+                throw CreateGroupsException();
+            }
+        }
+
+        return previous;
     }
+
+    private static IOException CreateGroupsException() =>
+        new($"cannot drop the supplementary groups: {Marshal.GetLastPInvokeErrorMessage()}");
 }

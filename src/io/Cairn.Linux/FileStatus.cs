@@ -6,6 +6,14 @@ namespace Cairn.Linux;
 [StructLayout(LayoutKind.Explicit, Size = 256)]
 public struct FileStatus
 {
+    private const int WorkingDirectory = -100;
+    private const int NoFollow = 0x100;
+    private const uint WantType = 0x1;
+    private const uint WantInode = 0x100;
+    private const int TypeMask = 0xF000;
+    private const int SocketType = 0xC000;
+    private const int BlockDeviceType = 0x6000;
+
     [FieldOffset(20)]
     public uint User;
 
@@ -36,36 +44,40 @@ public struct FileStatus
     /// <summary>Whether the path is a socket. A symbolic link is not followed.</summary>
     public static bool IsSocket(string path)
     {
-        const int WorkingDirectory = -100,
-            NoFollow = 0x100,
-            WantType = 1,
-            TypeMask = 0xF000,
-            SocketType = 0xC000;
-        return Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) == 0
-            && (status.Mode & TypeMask) == SocketType;
+        if (Libc.statx(WorkingDirectory, path, NoFollow, WantType, out FileStatus status) != 0)
+        {
+            return false;
+        }
+
+        return (status.Mode & TypeMask) == SocketType;
     }
 
     /// <summary>Returns the number of the block device that a path leads to, or null if it leads to none.</summary>
     public static (uint Major, uint Minor)? GetBlockDevice(string path)
     {
-        const int WorkingDirectory = -100,
-            WantType = 1,
-            TypeMask = 0xF000,
-            BlockType = 0x6000;
-        return
-            Libc.statx(WorkingDirectory, path, 0, WantType, out FileStatus status) == 0
-            && (status.Mode & TypeMask) == BlockType
-            ? (status.RdevMajor, status.RdevMinor)
-            : null;
+        if (Libc.statx(WorkingDirectory, path, flags: 0, WantType, out FileStatus status) != 0)
+        {
+            return null;
+        }
+
+        bool isBlockDevice = (status.Mode & TypeMask) == BlockDeviceType;
+        return isBlockDevice ? (status.RdevMajor, status.RdevMinor) : null;
     }
 
     /// <summary>Whether both paths lead to the same existing file. Symbolic links are followed.</summary>
     public static bool IsSameFile(string path, string otherPath)
     {
-        const int WorkingDirectory = -100,
-            WantInode = 0x100;
-        return Libc.statx(WorkingDirectory, path, 0, WantInode, out FileStatus a) == 0
-            && Libc.statx(WorkingDirectory, otherPath, 0, WantInode, out FileStatus b) == 0
-            && (a.Major, a.Minor, a.Inode) == (b.Major, b.Minor, b.Inode);
+        if (Libc.statx(WorkingDirectory, path, flags: 0, WantInode, out FileStatus file) != 0)
+        {
+            return false;
+        }
+
+        if (Libc.statx(WorkingDirectory, otherPath, flags: 0, WantInode, out FileStatus other) != 0)
+        {
+            return false;
+        }
+
+        bool isSameDevice = file.Major == other.Major && file.Minor == other.Minor;
+        return isSameDevice && file.Inode == other.Inode;
     }
 }

@@ -15,10 +15,15 @@ public static class KernelPath
     public static string ResolveParents(string path)
     {
         string[] names = path.Split('/');
-        int count = Array.LastIndexOf(names, "..") + 1;
-        return count == 0
-            ? path
-            : Path.Join(GetRealPath(string.Join('/', names[..count])), string.Join('/', names[count..]));
+        int lastParent = Array.LastIndexOf(names, "..");
+        if (lastParent < 0)
+        {
+            return path;
+        }
+
+        string throughLastParent = string.Join('/', names[..(lastParent + 1)]);
+        string remainder = string.Join('/', names[(lastParent + 1)..]);
+        return Path.Join(GetRealPath(throughLastParent), remainder);
     }
 
     /// <summary>Follows symbolic links to a file, which need not exist.</summary>
@@ -28,9 +33,12 @@ public static class KernelPath
     {
         for (int links = 0; links <= MaxLinks; links++)
         {
-            string directory = GetRealPath(Path.GetDirectoryName(path) is { Length: > 0 } parent ? parent : ".");
+            string? parent = Path.GetDirectoryName(path);
+            string directory = GetRealPath(string.IsNullOrEmpty(parent) ? "." : parent);
             path = Path.Join(directory, Path.GetFileName(path));
-            if (new FileInfo(path).LinkTarget is not { } target)
+
+            string? target = new FileInfo(path).LinkTarget;
+            if (target is null)
             {
                 return path;
             }

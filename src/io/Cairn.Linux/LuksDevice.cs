@@ -13,6 +13,8 @@ public sealed record LuksDevice(string Path)
     /// <summary>The size of the header and keyslots of the devices formatted here. The data follows.</summary>
     public const int HeaderBytes = 16 << 20;
 
+    private const int SectorBytes = 512;
+
     /// <summary>
     /// The options for a random key, which unlike a passphrase gains nothing from a slow key derivation.
     /// </summary>
@@ -35,25 +37,29 @@ public sealed record LuksDevice(string Path)
         Tool.RunAsync(["cryptsetup", "resize", name], token);
 
     /// <summary>Writes a LUKS2 header with one keyslot, regardless of what the device contains.</summary>
-    public Task FormatAsync(ReadOnlyMemory<byte> key, string[] options, CancellationToken token) =>
-        RunAsync(
-            [
-                "luksFormat",
-                "--type=luks2",
-                "--cipher=aes-xts-plain64",
-                "--key-size=512",
-                $"--offset={HeaderBytes / 512}",
-                "--key-file=-",
-                .. options,
-                Path,
-            ],
-            key,
-            token
-        );
+    public Task FormatAsync(ReadOnlyMemory<byte> key, string[] options, CancellationToken token)
+    {
+        string[] arguments =
+        [
+            "luksFormat",
+            "--type=luks2",
+            "--cipher=aes-xts-plain64",
+            "--key-size=512",
+            $"--offset={HeaderBytes / SectorBytes}",
+            "--key-file=-",
+            .. options,
+            Path,
+        ];
+        return RunAsync(arguments, key, token);
+    }
 
     /// <summary>Whether the device has a valid LUKS header.</summary>
-    public async Task<bool> HasHeaderAsync(CancellationToken token) =>
-        await Tool.TryRunAsync(CreateCommand(["isLuks", Path]), notFound: 1, token).ConfigureAwait(false) is not null;
+    public async Task<bool> HasHeaderAsync(CancellationToken token)
+    {
+        string[] command = CreateCommand(["isLuks", Path]);
+        string? output = await Tool.TryRunAsync(command, notFound: 1, token).ConfigureAwait(false);
+        return output is not null;
+    }
 
     /// <summary>Maps the decrypted data as /dev/mapper/NAME.</summary>
     /// <returns>False if the key is wrong.</returns>
@@ -66,12 +72,8 @@ public sealed record LuksDevice(string Path)
     {
         // The header is not authenticated, so an attacker who can write to it could turn encryption off
         // (CVE-2025-59054).
-        if (
-            (await RunAsync(["luksDump", Path], default, token).ConfigureAwait(false)).Contains(
-                "cipher_null",
-                StringComparison.Ordinal
-            )
-        )
+        string header = await RunAsync(["luksDump", Path], input: default, token).ConfigureAwait(false);
+        if (header.Contains("cipher_null", StringComparison.Ordinal))
         {
             throw new IOException($"refusing to unlock {Path}: its LUKS header specifies the null cipher");
         }
@@ -80,21 +82,20 @@ public sealed record LuksDevice(string Path)
     }
 
     /// <summary>Whether the key opens this keyslot, or any if that is null.</summary>
-    public Task<bool> TestAsync(ReadOnlyMemory<byte> key, int? slot, CancellationToken token) =>
-        TryKeyAsync(
-            ["open", "--test-passphrase", .. slot is null ? [] : (string[])[$"--key-slot={slot}"], Path],
-            key,
-            token
-        );
+    public Task<bool> TestAsync(ReadOnlyMemory<byte> key, int? slot, CancellationToken token)
+    {
+        string[] slotOptions = slot is null ? [] : [$"--key-slot={slot}"];
+        return TryKeyAsync(["open", "--test-passphrase", .. slotOptions, Path], key, token);
+    }
 
     /// <summary>Adds a keyslot for a random key. Neither key may contain a line feed.</summary>
-    public Task AddKeyAsync(ReadOnlyMemory<byte> existing, ReadOnlyMemory<byte> key, CancellationToken token) =>
-        RunAsync(
-            ["luksAddKey", .. RandomKeyOptions, Path],
-            (byte[])[.. existing.Span, (byte)'\n', .. key.Span, (byte)'\n'],
-            token
-        );
+    public Task AddKeyAsync(ReadOnlyMemory<byte> existing, ReadOnlyMemory<byte> key, CancellationToken token)
+    {
+        byte[] input = [.. existing.Span, (byte)'\n', .. key.Span, (byte)'\n'];
+        return RunAsync(["luksAddKey", .. RandomKeyOptions, Path], input, token);
+    }
 
+    /// <summary>Erases a keyslot.</summary>
     /// <param name="remaining">The key of another keyslot.</param>
     public Task KillSlotAsync(int slot, ReadOnlyMemory<byte> remaining, CancellationToken token) =>
         RunAsync(["luksKillSlot", "--key-file=-", Path, $"{slot}"], remaining, token);
@@ -103,42 +104,50 @@ public sealed record LuksDevice(string Path)
         RunAsync(["token", "import", Path], Encoding.UTF8.GetBytes(json.ToJsonString()), token);
 
     public Task RemoveTokenAsync(int id, CancellationToken token) =>
-        RunAsync(["token", "remove", $"--token-id={id}", Path], default, token);
+        RunAsync(["token", "remove", $"--token-id={id}", Path], input: default, token);
 
     /// <summary>Lists the keyslots and the tokens of a LUKS2 header.</summary>
     public async Task<(int[] Slots, (int Id, JsonNode Json)[] Tokens)> ReadHeaderAsync(CancellationToken token)
     {
-        JsonNode header = JsonNode.Parse(
-            await RunAsync(["luksDump", "--dump-json-metadata", Path], default, token).ConfigureAwait(false)
-        )!;
-        static int ParseId(string id) => int.Parse(id, CultureInfo.InvariantCulture);
-        return (
-            [.. header["keyslots"]!.AsObject().Select(static slot => ParseId(slot.Key))],
-            [.. header["tokens"]!.AsObject().Select(static entry => (ParseId(entry.Key), entry.Value!))]
-        );
+        string[] arguments = ["luksDump", "--dump-json-metadata", Path];
+        string json = await RunAsync(arguments, input: default, token).ConfigureAwait(false);
+        JsonNode header = JsonNode.Parse(json)!;
+
+        JsonObject slotsById = header["keyslots"]!.AsObject();
+        int[] slots = [.. slotsById.Select(static slot => ParseId(slot.Key))];
+
+        JsonObject tokensById = header["tokens"]!.AsObject();
+        (int Id, JsonNode Json)[] tokens = [.. tokensById.Select(static entry => (ParseId(entry.Key), entry.Value!))];
+        return (slots, tokens);
     }
 
-    // The locks of block devices are in a directory that only root can access.
-    private static string[] CreateCommand(string[] arguments) =>
-        [
-            "cryptsetup",
-            "--batch-mode",
-            .. Environment.IsPrivilegedProcess ? [] : (string[])["--disable-locks"],
-            .. arguments,
-        ];
+    private static int ParseId(string id) => int.Parse(id, CultureInfo.InvariantCulture);
 
-    private static async Task<string> RunAsync(
-        string[] arguments,
-        ReadOnlyMemory<byte> input,
-        CancellationToken token
-    ) =>
-        (await Tool.TryRunAsync(CreateCommand(arguments), input, static (_, _) => false, token).ConfigureAwait(false))!;
+    private static string[] CreateCommand(string[] arguments)
+    {
+        // cryptsetup keeps the locks of block devices in a directory that only root can access.
+        string[] lockOptions = Environment.IsPrivilegedProcess ? [] : ["--disable-locks"];
+        return ["cryptsetup", "--batch-mode", .. lockOptions, .. arguments];
+    }
 
+    /// <summary>Runs cryptsetup, and treats every failure as an error.</summary>
+    /// <returns>The standard output.</returns>
+    private static async Task<string> RunAsync(string[] arguments, ReadOnlyMemory<byte> input, CancellationToken token)
+    {
+        string[] command = CreateCommand(arguments);
+        string? output = await Tool.TryRunAsync(command, input, static (_, _) => false, token).ConfigureAwait(false);
+        return output!;
+    }
+
+    /// <summary>Runs cryptsetup with the key on its standard input.</summary>
+    /// <returns>False if the key is wrong.</returns>
     private static async Task<bool> TryKeyAsync(string[] arguments, ReadOnlyMemory<byte> key, CancellationToken token)
     {
-        const int WrongKey = 2;
+        const int WrongKeyExitCode = 2;
+        static bool IsWrongKey(int exitCode, string errors) => exitCode == WrongKeyExitCode;
+
         string[] command = CreateCommand(["--key-file=-", .. arguments]);
-        return await Tool.TryRunAsync(command, key, static (code, _) => code == WrongKey, token).ConfigureAwait(false)
-            is not null;
+        string? output = await Tool.TryRunAsync(command, key, IsWrongKey, token).ConfigureAwait(false);
+        return output is not null;
     }
 }

@@ -17,7 +17,13 @@ public static class OpenFileLimit
         get
         {
             Span<ulong> limits = [0, 0];
-            return Libc.getrlimit(OpenFiles, limits) == 0 ? (int)Math.Min(limits[0], Unlimited) : Unlimited;
+            if (Libc.getrlimit(OpenFiles, limits) != 0)
+            {
+                return Unlimited;
+            }
+
+            ulong softLimit = limits[0];
+            return (int)Math.Min(softLimit, Unlimited);
         }
     }
 }

@@ -8,14 +8,18 @@ public static class Tool
 {
     /// <returns>The standard output.</returns>
     /// <exception cref="IOException">The tool failed.</exception>
-    public static async Task<string> RunAsync(string[] command, CancellationToken token) =>
-        (await TryRunAsync(command, 0, token).ConfigureAwait(false))!;
+    public static async Task<string> RunAsync(string[] command, CancellationToken token)
+    {
+        // Exit code 0 means success, so no failure counts as "not found" and the output is never null.
+        string? output = await TryRunAsync(command, notFound: 0, token).ConfigureAwait(false);
+        return output!;
+    }
 
     /// <param name="notFound">The exit code with which the tool silently reports that it has found nothing.</param>
     /// <returns>The standard output, or null if nothing was found.</returns>
     /// <inheritdoc cref="RunAsync" path="/exception"/>
     public static Task<string?> TryRunAsync(string[] command, int notFound, CancellationToken token) =>
-        TryRunAsync(command, default, (code, errors) => code == notFound && errors.Length == 0, token);
+        TryRunAsync(command, input: default, (code, errors) => code == notFound && errors.Length == 0, token);
 
     /// <param name="input">The standard input. Unlike arguments, it is hidden from other users.</param>
     /// <param name="isExpected">
@@ -42,34 +46,43 @@ public static class Tool
         );
 
         // The write fails if the tool has already exited, and its own error then explains why.
-        await process
-            .StandardInput.BaseStream.WriteAsync(input, token)
-            .AsTask()
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        process.StandardInput.BaseStream.Close();
-        string[] output = await reading.ConfigureAwait(false);
+        Stream standardInput = process.StandardInput.BaseStream;
+        Task writing = standardInput.WriteAsync(input, token).AsTask();
+        await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        standardInput.Close();
+
+        string[] texts = await reading.ConfigureAwait(false);
+        string output = texts[0];
+        string errors = texts[1];
+
         await process.WaitForExitAsync(token).ConfigureAwait(false);
         token.ThrowIfCancellationRequested();
-        return process.ExitCode == 0 ? output[0].Trim()
-            : isExpected(process.ExitCode, output[1]) ? null
-            : throw new IOException(
-                $"{command[0]} failed with exit code {process.ExitCode}: {output[1].ReplaceLineEndings(" ").Trim()}"
-            );
+        if (process.ExitCode == 0)
+        {
+            return output.Trim();
+        }
+
+        if (isExpected(process.ExitCode, errors))
+        {
+            return null;
+        }
+
+        string reason = errors.ReplaceLineEndings(" ").Trim();
+        throw new IOException($"{command[0]} failed with exit code {process.ExitCode}: {reason}");
     }
 
     private static Process Start(string[] command)
     {
         try
         {
-            return Process.Start(
-                new ProcessStartInfo(command[0], command[1..])
-                {
-                    RedirectStandardInput = true,
-                    RedirectStandardOutput = true,
-                    RedirectStandardError = true,
-                    Environment = { ["LC_ALL"] = "C" },
-                }
-            )!;
+            ProcessStartInfo startInfo = new(command[0], command[1..])
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+                Environment = { ["LC_ALL"] = "C" },
+            };
+            return Process.Start(startInfo)!;
         }
         catch (Win32Exception e)
         {

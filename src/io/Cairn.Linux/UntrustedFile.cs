@@ -21,27 +21,32 @@ public static class UntrustedFile
     /// <returns>The file, open for reading, or null if there is no such file.</returns>
     public static SafeFileHandle? TryOpenOwn(string path)
     {
-        using SafeFileHandle directory = new(
-            Libc.open(Path.GetDirectoryName(path)!, ReadNonBlockingCloseOnExec | NoFollow, 0),
-            ownsHandle: true
-        );
-        SafeFileHandle file = new(
-            directory.IsInvalid
-                ? -1
-                : Libc.openat(directory, Path.GetFileName(path), ReadNonBlockingCloseOnExec | NoFollow, 0),
-            ownsHandle: true
-        );
-        if (
-            !file.IsInvalid
-            && Libc.statx(file, "", EmptyPath, TypeAndUser, out FileStatus status) == 0
-            && (status.Mode & TypeMask) == RegularFile
-            && status.User == Libc.geteuid()
-        )
+        int flags = ReadNonBlockingCloseOnExec | NoFollow;
+        int directoryDescriptor = Libc.open(Path.GetDirectoryName(path)!, flags, mode: 0);
+        using SafeFileHandle directory = new(directoryDescriptor, ownsHandle: true);
+        if (directory.IsInvalid)
         {
-            return file;
+            return null;
         }
 
-        file.Dispose();
-        return null;
+        int fileDescriptor = Libc.openat(directory, Path.GetFileName(path), flags, mode: 0);
+        SafeFileHandle file = new(fileDescriptor, ownsHandle: true);
+        if (file.IsInvalid || !IsOwnRegularFile(file))
+        {
+            file.Dispose();
+            return null;
+        }
+
+        return file;
+    }
+
+    private static bool IsOwnRegularFile(SafeFileHandle file)
+    {
+        if (Libc.statx(file, "", EmptyPath, TypeAndUser, out FileStatus status) != 0)
+        {
+            return false;
+        }
+
+        return (status.Mode & TypeMask) == RegularFile && status.User == Libc.geteuid();
     }
 }

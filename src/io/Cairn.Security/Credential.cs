@@ -42,11 +42,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
                 return false;
             }
 
-            bool isEphemeral =
-                credential.Generation == uint.MaxValue
-                && certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime()
-                    <= EphemeralValidity;
-            credential = credential with { KeyId = isEphemeral ? 0 : GetKeyId(certificate.PublicKey) };
+            bool isEphemeral = credential.Generation == uint.MaxValue && GetValidity(certificate) <= EphemeralValidity;
+            ulong keyId = isEphemeral ? 0 : GetKeyId(certificate.PublicKey);
+            credential = credential with { KeyId = keyId };
             return true;
         }
         catch (CryptographicException)
@@ -59,6 +57,9 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     /// <summary>Returns the ID that all certificates for this key have.</summary>
     public static ulong GetKeyId(PublicKey key) => CredentialIds.FromHash(SHA256.HashData(key.EncodedKeyValue.RawData));
 
+    private static TimeSpan GetValidity(X509Certificate2 certificate) =>
+        certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime();
+
     private static bool TryRead(X500DistinguishedName subject, out Credential credential)
     {
         credential = default;
@@ -66,17 +67,23 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
         uint generation = 0;
         foreach (X500RelativeDistinguishedName part in subject.EnumerateRelativeDistinguishedNames())
         {
-            string? kind = part.HasMultipleElements ? null : part.GetSingleElementType().Value;
-            if (kind == CommonNameOid && EntityName.TryParse(part.GetSingleElementValue(), out EntityName entity))
+            if (part.HasMultipleElements)
+            {
+                continue;
+            }
+
+            string? oid = part.GetSingleElementType().Value;
+            if (oid == CommonNameOid && EntityName.TryParse(part.GetSingleElementValue(), out EntityName entity))
             {
                 name = entity;
             }
-            else if (
-                kind == GenerationOid
-                && !uint.TryParse(part.GetSingleElementValue(), NumberStyles.None, null, out generation)
-            )
+            else if (oid == GenerationOid)
             {
-                return false;
+                string? digits = part.GetSingleElementValue();
+                if (!uint.TryParse(digits, NumberStyles.None, provider: null, out generation))
+                {
+                    return false;
+                }
             }
         }
 
@@ -85,10 +92,15 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     }
 
     /// <summary>Returns a message with advice if the map has revoked this credential, and null otherwise.</summary>
-    public string? GetRevocationReason(OsdMap? map) =>
-        map is { Revocations.IsEmpty: false }
-            ? map.Revocations.GetRevocationMessage(Name.ToString(), Generation, KeyId, map.Epoch)
-            : null;
+    public string? GetRevocationReason(OsdMap? map)
+    {
+        if (map is null || map.Revocations.IsEmpty)
+        {
+            return null;
+        }
+
+        return map.Revocations.GetRevocationMessage(Name.ToString(), Generation, KeyId, map.Epoch);
+    }
 
     /// <summary>Builds a certificate's subject from this credential.</summary>
     internal X500DistinguishedName ToSubject()

@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Wire;
 
 namespace Cairn.Security;
 
@@ -18,7 +19,7 @@ public sealed class EntityIdentity : IDisposable
     /// </summary>
     public const string RenewedFileName = "renewed.crt";
 
-    /// <summary>ECDSA P-256, because data-plane signatures are 64 bytes long.</summary>
+    /// <summary>Keys are ECDSA P-256 keys, because data-plane signatures are 64 bytes long.</summary>
     private const int KeyBits = 256;
 
     /// <summary>
@@ -85,13 +86,19 @@ public sealed class EntityIdentity : IDisposable
     public bool IsIssuedByCurrentCa => Certificate.Issuer == _trustedCas.Current.Subject;
 
     /// <summary>The version of the trusted CAs, or 0 until the certificate is from their issuing CA.</summary>
-    public uint AdoptedCaVersion =>
-        _trustedCas is var trusted && Certificate.Issuer == trusted.Current.Subject ? trusted.Version : 0;
+    public uint AdoptedCaVersion
+    {
+        get
+        {
+            TrustedCas trusted = _trustedCas;
+            return Certificate.Issuer == trusted.Current.Subject ? trusted.Version : 0;
+        }
+    }
 
     /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
-    public bool IsRenewalDue =>
-        !IsEphemeral
-        && (Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow || !IsIssuedByCurrentCa);
+    public bool IsRenewalDue => !IsEphemeral && (ExpiresSoon || !IsIssuedByCurrentCa);
+
+    private bool ExpiresSoon => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow;
 
     private bool IsEphemeral => Credential.Generation == uint.MaxValue;
 
@@ -128,9 +135,9 @@ public sealed class EntityIdentity : IDisposable
     )
     {
         time ??= TimeProvider.System;
-        TrustedCas trustedCas = new(0, [new X509Certificate2(authority)]);
+        TrustedCas trustedCas = new(Version: 0, [new X509Certificate2(authority)]);
         Credential credential = Validate(name, certificate, trustedCas, $"the certificate for {name}", time);
-        return new EntityIdentity(credential, new X509Certificate2(certificate), trustedCas, null, time);
+        return new EntityIdentity(credential, new X509Certificate2(certificate), trustedCas, files: null, time);
     }
 
     /// <summary>
@@ -148,22 +155,26 @@ public sealed class EntityIdentity : IDisposable
         holder = default;
         if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out error))
         {
-            error = trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out string chainError)
+            bool isFromTrustedCa = trustedCas.IsIssuerOf(
+                certificate,
+                ignoreValidityPeriod: true,
+                out string chainError
+            );
+            error = isFromTrustedCa
                 ? FormatValidityError(certificate, trustedCas, time ?? TimeProvider.System)
                 : $"the certificate was not issued by this cluster's CA: {chainError}";
             return false;
         }
 
-        error = Credential.TryRead(certificate, out holder)
-            ? ""
-            : $"the certificate's subject '{certificate.Subject}' is not an entity name";
-        return error.Length == 0;
-    }
+        if (!Credential.TryRead(certificate, out holder))
+        {
+            error = $"the certificate's subject '{certificate.Subject}' is not an entity name";
+            return false;
+        }
 
-    private static ErrorCode GetVerificationErrorCode(TrustedCas trustedCas, X509Certificate2 certificate) =>
-        !trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _) ? ErrorCode.CertificateUntrusted
-        : !trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out _) ? ErrorCode.CertificateExpired
-        : ErrorCode.CertificateInvalid;
+        error = "";
+        return true;
+    }
 
     /// <summary>
     /// Verifies that the cluster CA issued the certificate and that it is currently valid, and reads its credential.
@@ -175,9 +186,11 @@ public sealed class EntityIdentity : IDisposable
     public void ApplyMap(OsdMap map)
     {
         _map = map;
-        if (map.Revocations.TrustedCas is { } listed && listed.Version > _trustedCas.Version)
+
+        TrustedCaList? listed = map.Revocations.TrustedCas;
+        if (listed is not null && listed.Version > _trustedCas.Version)
         {
-            Update(null, TrustedCas.From(listed));
+            Update(renewed: null, TrustedCas.From(listed));
         }
     }
 
@@ -193,28 +206,9 @@ public sealed class EntityIdentity : IDisposable
             trustedCas = _trustedCas.Merge(trustedCas);
             if (renewed is not null)
             {
-                if (
-                    !TryVerify(trustedCas, renewed, out Credential holder, out string error, Time)
-                    || holder != Credential
-                    || !PemFile.HaveSameKey(renewed, Certificate)
-                )
-                {
-                    throw new IdentityException(
-                        ErrorCode.CertificateInvalid,
-                        $"cannot use the renewed certificate: {(error.Length > 0 ? error : "it belongs to a different identity")}"
-                    );
-                }
-
-                // A rotation was aborted while the renewal was in flight. The next step would lock this entity out.
-                if (renewed.Issuer != trustedCas.Current.Subject)
-                {
-                    throw new IdentityException(
-                        ErrorCode.CertificateInvalid,
-                        "cannot use the renewed certificate: the cluster has switched to another CA"
-                    );
-                }
-
+                Credential holder = ValidateRenewed(renewed, trustedCas);
                 using ECDsa key = Certificate.GetECDsaPrivateKey()!;
+
                 // The old certificate is not disposed, because handshakes may still be using it.
                 _certificateState = new CertificateState(holder, renewed.CopyWithPrivateKey(key));
             }
@@ -250,11 +244,9 @@ public sealed class EntityIdentity : IDisposable
                     return false;
                 }
 
-                (_certificateState, _trustedCas, certificate) = (
-                    new CertificateState(credential, certificate),
-                    trustedCas,
-                    null
-                );
+                _certificateState = new CertificateState(credential, certificate);
+                _trustedCas = trustedCas;
+                certificate = null; // The identity now owns the certificate, so it must not be disposed below.
             }
         }
         catch (IdentityException)
@@ -296,7 +288,7 @@ public sealed class EntityIdentity : IDisposable
         X509Certificate2 certificate,
         TrustedCas trusted,
         TimeProvider time
-    ) => new(new Credential(name, uint.MaxValue), certificate, trusted, null, time);
+    ) => new(new Credential(name, uint.MaxValue), certificate, trusted, files: null, time);
 
     /// <summary>Signs with the entity's key: ECDSA P-256 over SHA-256, 64 bytes.</summary>
     public byte[] Sign(ReadOnlySpan<byte> data)
@@ -323,7 +315,11 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>Describes the certificate's validity period and the current time.</summary>
     internal string FormatValidityError() => FormatValidityError(Certificate, _trustedCas, Time);
 
+    /// <summary>
+    /// Checks that the entity can use a certificate as its own. An expired one is accepted if it can still be renewed.
+    /// </summary>
     /// <param name="source">The name of the certificate, for error messages.</param>
+    /// <returns>The credential in the certificate.</returns>
     private static Credential Validate(
         EntityName name,
         X509Certificate2 certificate,
@@ -332,63 +328,134 @@ public sealed class EntityIdentity : IDisposable
         TimeProvider time
     )
     {
-        using (ECDsa? key = certificate.GetECDsaPrivateKey())
-        {
-            if (key?.KeySize != KeyBits)
-            {
-                throw new IdentityException(
-                    ErrorCode.CertificateInvalid,
-                    $"{source}: the key is {(key is null ? "not an" : $"a {key.KeySize}-bit")} ECDSA key; "
-                        + $"a {KeyBits}-bit ECDSA key is required, as created by 'cairn auth issue'"
-                );
-            }
-        }
+        ValidateKey(certificate, source);
 
         DateTime now = time.GetUtcNow().LocalDateTime;
-        bool isUsable =
-            TryVerify(trustedCas, certificate, out Credential holder, out string error, time)
-            || (
-                certificate.NotAfter <= now
-                && now < trustedCas.Current.NotAfter
-                && trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _)
-                && Credential.TryRead(certificate, out holder)
+        bool isUsable = TryVerify(trustedCas, certificate, out Credential holder, out string error, time);
+        if (!isUsable && IsExpiredButRenewable(certificate, trustedCas, now))
+        {
+            isUsable = Credential.TryRead(certificate, out holder);
+        }
+
+        if (!isUsable)
+        {
+            throw CreateVerificationException(name, certificate, trustedCas, $"{source}: {error}");
+        }
+
+        if (holder.Name != name)
+        {
+            throw new IdentityException(
+                ErrorCode.CertificateInvalid,
+                $"{source} was issued to {holder.Name}, not to {name}"
             );
-        string advice =
-            isUsable || trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _)
-                ? ""
-                : $". If the CA has been rotated, run 'cairn auth issue {name} --keep-old' on the host that has the CA key, "
-                    + "or rejoin with a token from 'cairn auth token'";
-        return !isUsable
-                ? throw new IdentityException(
-                    GetVerificationErrorCode(trustedCas, certificate),
-                    $"{source}: {error}{advice}"
-                )
-            : holder.Name != name
-                ? throw new IdentityException(
-                    ErrorCode.CertificateInvalid,
-                    $"{source} was issued to {holder.Name}, not to {name}"
-                )
-            : holder;
+        }
+
+        return holder;
     }
 
-    // The certificate was necessarily issued in the past. If it is not yet valid, the local clock is behind or the
-    // issuer's was ahead.
+    private static void ValidateKey(X509Certificate2 certificate, string source)
+    {
+        using ECDsa? key = certificate.GetECDsaPrivateKey();
+        if (key is not null && key.KeySize == KeyBits)
+        {
+            return;
+        }
+
+        string problem = key is null ? "not an ECDSA key" : $"a {key.KeySize}-bit ECDSA key";
+        throw new IdentityException(
+            ErrorCode.CertificateInvalid,
+            $"{source}: the key is {problem}; a {KeyBits}-bit ECDSA key is required, as created by 'cairn auth issue'"
+        );
+    }
+
+    private static bool IsExpiredButRenewable(X509Certificate2 certificate, TrustedCas trustedCas, DateTime now) =>
+        certificate.NotAfter <= now
+        && now < trustedCas.Current.NotAfter
+        && trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _);
+
+    /// <summary>Chooses the error code and the advice for an entity's certificate that failed verification.</summary>
+    private static IdentityException CreateVerificationException(
+        EntityName name,
+        X509Certificate2 certificate,
+        TrustedCas trustedCas,
+        string message
+    )
+    {
+        if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _))
+        {
+            return new IdentityException(
+                ErrorCode.CertificateUntrusted,
+                $"{message}. If the CA has been rotated, run 'cairn auth issue {name} --keep-old' "
+                    + "on the host that has the CA key, or rejoin with a token from 'cairn auth token'"
+            );
+        }
+
+        if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out _))
+        {
+            return new IdentityException(ErrorCode.CertificateExpired, message);
+        }
+
+        return new IdentityException(ErrorCode.CertificateInvalid, message);
+    }
+
+    /// <summary>
+    /// Checks that a renewed certificate is valid, has this entity's credential and key, and is from the current CA.
+    /// The caller holds the lock.
+    /// </summary>
+    /// <returns>The credential in the certificate.</returns>
+    private Credential ValidateRenewed(X509Certificate2 renewed, TrustedCas trustedCas)
+    {
+        if (!TryVerify(trustedCas, renewed, out Credential holder, out string error, Time))
+        {
+            throw CreateRenewalException(error);
+        }
+
+        if (holder != Credential || !PemFile.HaveSameKey(renewed, Certificate))
+        {
+            throw CreateRenewalException("it belongs to a different identity");
+        }
+
+        // The issuer differs if a CA rotation was aborted while the renewal was in flight. If this entity used the
+        // certificate, the next step of the rotation would lock it out.
+        if (renewed.Issuer != trustedCas.Current.Subject)
+        {
+            throw CreateRenewalException("the cluster has switched to another CA");
+        }
+
+        return holder;
+    }
+
+    private static IdentityException CreateRenewalException(string reason) =>
+        new(ErrorCode.CertificateInvalid, $"cannot use the renewed certificate: {reason}");
+
     private static string FormatValidityError(X509Certificate2 certificate, TrustedCas trustedCas, TimeProvider time)
     {
         X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer)
             ?? trustedCas.Current;
         DateTime now = time.GetUtcNow().UtcDateTime;
+
+        // The certificate is valid only while its CA's certificate is valid too.
         DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
         DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
         string times =
             $"the certificate is valid from {Timestamp.Format(from)} to {Timestamp.Format(to)}, "
             + $"but this host's clock shows {Timestamp.Format(now)}";
-        return now < from
-            ? $"{times}; the clock is probably wrong (check it with 'timedatectl')"
-            : $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
-                + "run 'cairn auth issue' to create a new one";
+
+        // The certificate was necessarily issued in the past. If it is not yet valid, the local clock is behind or the
+        // issuer's was ahead.
+        if (now < from)
+        {
+            return $"{times}; the clock is probably wrong (check it with 'timedatectl')";
+        }
+
+        return $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
+            + "run 'cairn auth issue' to create a new one";
     }
 
+    /// <summary>
+    /// Writes the certificate and the trusted CAs, and records a failure in <see cref="SaveError"/>. The caller holds
+    /// the lock.
+    /// </summary>
     private void Save()
     {
         try
@@ -405,6 +472,6 @@ public sealed class EntityIdentity : IDisposable
     private sealed record CertificateState(Credential Credential, X509Certificate2 Certificate)
     {
         public SslStreamCertificateContext TlsContext { get; } =
-            SslStreamCertificateContext.Create(Certificate, null, offline: true);
+            SslStreamCertificateContext.Create(Certificate, additionalCertificates: null, offline: true);
     }
 }

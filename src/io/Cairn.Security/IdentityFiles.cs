@@ -12,16 +12,18 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
 {
     public string CertificatePath { get; } = Path.Combine(tlsDirectory, $"{name}.crt");
 
+    private string KeyPath => Path.Combine(tlsDirectory, $"{name}.key");
+
     private string? RenewedPath =>
         dataDirectory is null ? null : Path.Combine(dataDirectory, EntityIdentity.RenewedFileName);
 
+    /// <summary>
+    /// Reads the certificate with its key, and the trusted CAs. A daemon's renewed certificate is preferred.
+    /// </summary>
     /// <exception cref="IdentityException">A file is missing or unreadable.</exception>
     public (X509Certificate2 Certificate, TrustedCas TrustedCas) Read()
     {
-        string keyPath = Path.Combine(tlsDirectory, $"{name}.key");
-        X509Certificate2 issued = PemFile.Read(CertificatePath, path =>
-            X509Certificate2.CreateFromPemFile(path, keyPath)
-        );
+        X509Certificate2 issued = ReadWithKey(CertificatePath);
         TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
         if (!File.Exists(RenewedPath))
         {
@@ -36,10 +38,9 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         }
 
         issued.Dispose();
-        return (
-            PemFile.Read(RenewedPath, path => X509Certificate2.CreateFromPemFile(path, keyPath)),
-            trustedCas.Merge(saved with { All = [.. saved.All.Skip(1)] })
-        );
+        X509Certificate2 renewed = ReadWithKey(RenewedPath);
+        TrustedCas savedCas = saved with { All = [.. saved.All.Skip(1)] };
+        return (renewed, trustedCas.Merge(savedCas));
     }
 
     /// <exception cref="IOException">The files cannot be written.</exception>
@@ -55,15 +56,20 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         }
 
         PemFile.WriteTrustedCas(tlsDirectory, trustedCas);
-        // Another process may have renewed it further, or the client may have been given another key.
+
+        // Another process may have renewed the certificate again, or the client may have been given another key.
         using X509Certificate2 existing = PemFile.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
-        if (
-            PemFile.HaveSameKey(existing, certificate)
-            && !existing.Equals(certificate)
-            && existing.NotBefore <= certificate.NotBefore
-        )
+        if (IsRenewalOf(certificate, existing))
         {
             PemFile.Replace(CertificatePath, pem, isSecret: false);
         }
     }
+
+    private static bool IsRenewalOf(X509Certificate2 certificate, X509Certificate2 existing) =>
+        PemFile.HaveSameKey(existing, certificate)
+        && !existing.Equals(certificate)
+        && existing.NotBefore <= certificate.NotBefore;
+
+    private X509Certificate2 ReadWithKey(string certificatePath) =>
+        PemFile.Read(certificatePath, path => X509Certificate2.CreateFromPemFile(path, KeyPath));
 }

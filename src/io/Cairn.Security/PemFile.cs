@@ -16,12 +16,12 @@ public static class PemFile
     public static void WriteIdentity(string tlsDirectory, EntityName entity, ECDsa key, X509Certificate2 certificate)
     {
         Directory.CreateDirectory(tlsDirectory);
-        Replace(Path.Combine(tlsDirectory, $"{entity}.key"), key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
-        Replace(
-            Path.Combine(tlsDirectory, $"{entity}.crt"),
-            certificate.ExportCertificatePem() + "\n",
-            isSecret: false
-        );
+
+        string keyPath = Path.Combine(tlsDirectory, $"{entity}.key");
+        Replace(keyPath, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+
+        string certificatePath = Path.Combine(tlsDirectory, $"{entity}.crt");
+        Replace(certificatePath, certificate.ExportCertificatePem() + "\n", isSecret: false);
     }
 
     /// <summary>Writes ca.crt to the directory, unless the existing file is at least as up to date.</summary>
@@ -67,15 +67,13 @@ public static class PemFile
     /// <inheritdoc cref="Replace" path="/param"/>
     public static void Write(string path, FileMode mode, string text, bool isSecret)
     {
-        using FileStream file = new(
-            path,
-            new FileStreamOptions
-            {
-                Mode = mode,
-                Access = FileAccess.Write,
-                UnixCreateMode = OwnerOnly,
-            }
-        );
+        FileStreamOptions options = new()
+        {
+            Mode = mode,
+            Access = FileAccess.Write,
+            UnixCreateMode = OwnerOnly,
+        };
+        using FileStream file = new(path, options);
         if (!isSecret)
         {
             // This overrides the umask, because daemons have to read what root writes.

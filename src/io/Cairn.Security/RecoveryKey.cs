@@ -12,6 +12,7 @@ public sealed class RecoveryKey : IDisposable
 {
     private const int Bits = 4096;
     private const int MaxFileChars = 1 << 16;
+    private const int FingerprintBytes = 8;
 
     private readonly RSA _rsa;
 
@@ -28,21 +29,25 @@ public sealed class RecoveryKey : IDisposable
     {
         using StreamReader file = path == "-" ? new(Console.OpenStandardInput()) : new(path);
         char[] text = new char[MaxFileChars];
-        return Parse(new string(text, 0, file.ReadBlock(text)), path);
+        int length = file.ReadBlock(text);
+        return Parse(new string(text, 0, length), path);
     }
 
     /// <param name="source">The origin of the text, for the error message.</param>
     /// <inheritdoc cref="Read" path="/exception"/>
-    public static RecoveryKey Parse(string pem, string source) =>
-        TryImport(rsa =>
+    public static RecoveryKey Parse(string pem, string source)
+    {
+        RecoveryKey? key = TryImport(rsa => ImportPrivateKey(rsa, pem));
+        if (key is null)
         {
-            rsa.ImportFromPem(pem);
-            _ = rsa.ExportPkcs8PrivateKey(); // Fails for the public half, which anybody can get.
-        })
-        ?? throw new IdentityException(
-            ErrorCode.WrongKey,
-            $"{source} is not a recovery key (a private RSA-{Bits} key in plain PEM)"
-        );
+            throw new IdentityException(
+                ErrorCode.WrongKey,
+                $"{source} is not a recovery key (a private RSA-{Bits} key in plain PEM)"
+            );
+        }
+
+        return key;
+    }
 
     /// <returns>A key that can only seal, or null if the bytes are not the public half of a recovery key.</returns>
     public static RecoveryKey? FromPublicKey(ByteString key) =>
@@ -50,7 +55,7 @@ public sealed class RecoveryKey : IDisposable
 
     /// <summary>Identifies a key by the start of the SHA-256 of its public half.</summary>
     public static string GetFingerprint(ByteString publicKey) =>
-        Convert.ToHexStringLower(SHA256.HashData(publicKey.Span), 0, 8);
+        Convert.ToHexStringLower(SHA256.HashData(publicKey.Span), 0, FingerprintBytes);
 
     public string ToPem() => _rsa.ExportPkcs8PrivateKeyPem() + "\n";
 
@@ -62,7 +67,8 @@ public sealed class RecoveryKey : IDisposable
     {
         try
         {
-            return Secret.Parser.ParseFrom(_rsa.Decrypt(sealedSecret.Span, RSAEncryptionPadding.OaepSHA256));
+            byte[] plaintext = _rsa.Decrypt(sealedSecret.Span, RSAEncryptionPadding.OaepSHA256);
+            return Secret.Parser.ParseFrom(plaintext);
         }
         catch (Exception e) when (e is CryptographicException or InvalidProtocolBufferException)
         {
@@ -72,18 +78,32 @@ public sealed class RecoveryKey : IDisposable
 
     public void Dispose() => _rsa.Dispose();
 
+    private static void ImportPrivateKey(RSA rsa, string pem)
+    {
+        rsa.ImportFromPem(pem);
+
+        // The export throws if the text contained only the public half, which anybody can get.
+        _ = rsa.ExportPkcs8PrivateKey();
+    }
+
+    /// <returns>The key, or null if the import fails or the key has the wrong size.</returns>
     private static RecoveryKey? TryImport(Action<RSA> import)
     {
         RSA rsa = RSA.Create();
         try
         {
             import(rsa);
-            return rsa.KeySize == Bits ? new RecoveryKey(rsa) : throw new CryptographicException();
+            if (rsa.KeySize == Bits)
+            {
+                return new RecoveryKey(rsa);
+            }
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
-            rsa.Dispose();
-            return null;
+            // The input is not a suitable RSA key.
         }
+
+        rsa.Dispose();
+        return null;
     }
 }

@@ -27,8 +27,11 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
 
     /// <summary>Decodes the CA list of a map.</summary>
     /// <exception cref="CryptographicException">An entry is not a valid certificate.</exception>
-    public static TrustedCas From(TrustedCaList list) =>
-        From(list.Version, new[] { list.Current, list.Next, list.Previous }.Where(static c => !c.IsEmpty));
+    public static TrustedCas From(TrustedCaList list)
+    {
+        ByteString[] entries = [list.Current, list.Next, list.Previous];
+        return From(list.Version, entries.Where(static entry => !entry.IsEmpty));
+    }
 
     /// <summary>Decodes CA certificates. The first is that of the current CA.</summary>
     /// <exception cref="CryptographicException">An entry is not a valid certificate, or the list is empty.</exception>
@@ -44,16 +47,15 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
     /// Returns the newer of two lists. If both have a certificate for the same CA, the one that expires later is used,
     /// because renewing a CA certificate does not create a new version.
     /// </summary>
+    /// <returns>This same instance if the other list changes nothing.</returns>
     public TrustedCas Merge(TrustedCas other)
     {
         TrustedCas newer = other.Version > Version ? other : this;
-        X509Certificate2[] longest =
-        [
-            .. newer.All.Select(c =>
-                All.Concat(other.All).Where(t => PemFile.HaveSameKey(t, c)).MaxBy(static t => t.NotAfter)!
-            ),
-        ];
-        return newer.Version == Version && longest.SequenceEqual(All) ? this : new TrustedCas(newer.Version, longest);
+        X509Certificate2[] known = [.. All, .. other.All];
+        X509Certificate2[] merged = [.. newer.All.Select(authority => FindLastToExpire(authority, known))];
+
+        bool isUnchanged = newer.Version == Version && merged.SequenceEqual(All);
+        return isUnchanged ? this : new TrustedCas(newer.Version, merged);
     }
 
     /// <summary>Checks whether one of these CAs issued the certificate.</summary>
@@ -71,9 +73,14 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
             : X509VerificationFlags.NoFlag;
         try
         {
-            bool isIssued = chain.Build(certificate);
-            error = isIssued ? "" : string.Join(", ", chain.ChainStatus.Select(static s => s.StatusInformation.Trim()));
-            return isIssued;
+            if (chain.Build(certificate))
+            {
+                error = "";
+                return true;
+            }
+
+            error = string.Join(", ", chain.ChainStatus.Select(static s => s.StatusInformation.Trim()));
+            return false;
         }
         catch (CryptographicException e)
         {
@@ -88,15 +95,44 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
     {
         X509Certificate2Collection all = [];
         all.ImportFromPem(pem);
-        string? line = pem.Split('\n').LastOrDefault(static l => l.StartsWith(VersionLine, StringComparison.Ordinal));
-        _ = uint.TryParse(line?[VersionLine.Length..], CultureInfo.InvariantCulture, out uint version);
-        return CreateNonEmpty(version, [.. all]);
+        return CreateNonEmpty(ParseVersion(pem), [.. all]);
     }
 
-    public string ToPem() =>
-        string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"))
-        + (Version == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $"{VersionLine}{Version}\n"));
+    public string ToPem()
+    {
+        string certificates = string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"));
+        if (Version == 0)
+        {
+            return certificates;
+        }
 
-    private static TrustedCas CreateNonEmpty(uint version, X509Certificate2[] all) =>
-        all.Length > 0 ? new TrustedCas(version, all) : throw new CryptographicException("no CA certificate found");
+        return string.Create(CultureInfo.InvariantCulture, $"{certificates}{VersionLine}{Version}\n");
+    }
+
+    /// <returns>The number in the last version line, or 0 if that line is missing or malformed.</returns>
+    private static uint ParseVersion(string pem)
+    {
+        string? line = pem.Split('\n').LastOrDefault(static l => l.StartsWith(VersionLine, StringComparison.Ordinal));
+        if (line is null)
+        {
+            return 0;
+        }
+
+        string digits = line[VersionLine.Length..];
+        return uint.TryParse(digits, CultureInfo.InvariantCulture, out uint version) ? version : 0;
+    }
+
+    /// <summary>Of the known certificates that have this CA's key, returns the one that expires last.</summary>
+    private static X509Certificate2 FindLastToExpire(X509Certificate2 authority, X509Certificate2[] known) =>
+        known.Where(c => PemFile.HaveSameKey(c, authority)).MaxBy(static c => c.NotAfter)!;
+
+    private static TrustedCas CreateNonEmpty(uint version, X509Certificate2[] all)
+    {
+        if (all.Length == 0)
+        {
+            throw new CryptographicException("no CA certificate found");
+        }
+
+        return new TrustedCas(version, all);
+    }
 }

@@ -12,8 +12,16 @@ public static class ActAs
     /// <summary>
     /// Returns the options for a call on behalf of the user, or the same options if the user is null.
     /// </summary>
-    public static CallOptions ForUser(this CallOptions options, string? user) =>
-        user is null ? options : options.WithHeaders([.. options.Headers ?? [], new Metadata.Entry(Header, user)]);
+    public static CallOptions ForUser(this CallOptions options, string? user)
+    {
+        if (user is null)
+        {
+            return options;
+        }
+
+        Metadata headers = options.Headers ?? [];
+        return options.WithHeaders([.. headers, new Metadata.Entry(Header, user)]);
+    }
 
     /// <summary>Returns an invoker that makes all its calls on behalf of the user, unless that is null.</summary>
     public static CallInvoker ForUser(this ChannelBase channel, string? user) =>

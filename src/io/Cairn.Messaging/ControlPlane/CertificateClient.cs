@@ -30,15 +30,16 @@ public static class CertificateClient
     )
     {
         RenewRequest request = new() { Certificate = ByteString.CopyFrom(identity.Certificate.RawData) };
-        (X509Certificate2 renewed, TrustedCas trustedCas) = await RequestCertificateAsync(
-                monitors,
-                monitor => GrpcChannelFactory.CreateAnonymous(monitor, identity.TrustedCas, identity),
-                RenewalTimeout,
-                identity.Time,
-                (client, options) => client.RenewAsync(request, options),
-                cancellationToken
-            )
-            .ConfigureAwait(false);
+        Task<(X509Certificate2, TrustedCas)> renewal = RequestCertificateAsync(
+            monitors,
+            connect: monitor => GrpcChannelFactory.CreateAnonymous(monitor, identity.TrustedCas, identity),
+            RenewalTimeout,
+            identity.Time,
+            call: (client, options) => client.RenewAsync(request, options),
+            cancellationToken
+        );
+        (X509Certificate2 renewed, TrustedCas trustedCas) = await renewal.ConfigureAwait(false);
+
         try
         {
             identity.Update(renewed, trustedCas);
@@ -68,14 +69,16 @@ public static class CertificateClient
         };
         return RequestCertificateAsync(
             token.Monitors.Select(HostPort.Parse),
-            monitor => GrpcChannelFactory.CreateAnonymous(monitor, TrustedCas.From(0, token.TrustedCas)),
+            connect: monitor =>
+                GrpcChannelFactory.CreateAnonymous(monitor, TrustedCas.From(version: 0, token.TrustedCas)),
             RedeemTimeout,
             time,
-            (client, options) => client.RedeemAsync(request, options),
+            call: (client, options) => client.RedeemAsync(request, options),
             cancellationToken
         );
     }
 
+    /// <summary>Calls the monitors in random order, until one issues a certificate or rejects the request.</summary>
     private static async Task<(X509Certificate2, TrustedCas)> RequestCertificateAsync(
         IEnumerable<HostPort> monitors,
         Func<HostPort, GrpcChannel> connect,
@@ -85,23 +88,23 @@ public static class CertificateClient
         CancellationToken cancellationToken
     )
     {
-        RpcException? last = null;
+        // The random order spreads the load, because all daemons renew at the same time after a CA rotation.
         HostPort[] order = [.. monitors];
-        Random.Shared.Shuffle(order); // Spread the load: after a CA rotation, all daemons renew at the same time.
+        Random.Shared.Shuffle(order);
+
+        RpcException? failure = null;
         foreach (HostPort monitor in order)
         {
             using GrpcChannel channel = connect(monitor);
             try
             {
-                CertificateReply reply = await call(
-                        new CertificateService.CertificateServiceClient(channel),
-                        new CallOptions(deadline: time.GetDeadline(timeout), cancellationToken: cancellationToken)
-                    )
-                    .ConfigureAwait(false);
-                return (
-                    X509CertificateLoader.LoadCertificate(reply.Certificate.Span),
-                    TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas)
-                );
+                CertificateService.CertificateServiceClient client = new(channel);
+                CallOptions options = new(deadline: time.GetDeadline(timeout), cancellationToken: cancellationToken);
+                CertificateReply reply = await call(client, options).ConfigureAwait(false);
+
+                X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(reply.Certificate.Span);
+                TrustedCas trustedCas = TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas);
+                return (certificate, trustedCas);
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.PermissionDenied or StatusCode.InvalidArgument)
             {
@@ -110,11 +113,11 @@ public static class CertificateClient
             catch (RpcException e)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                last = RpcFailureClassifier.SelectErrorToReport(last, e);
+                failure = RpcFailureClassifier.SelectErrorToReport(failure, e);
             }
         }
 
-        string reason = last is null ? "no monitor addresses are known" : RpcFailureClassifier.GetReason(last);
-        throw new MonitorException(StatusCode.Unavailable, $"no monitor could issue a certificate: {reason}", last);
+        string reason = failure is null ? "no monitor addresses are known" : RpcFailureClassifier.GetReason(failure);
+        throw new MonitorException(StatusCode.Unavailable, $"no monitor could issue a certificate: {reason}", failure);
     }
 }

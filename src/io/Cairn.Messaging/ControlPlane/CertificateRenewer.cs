@@ -15,7 +15,8 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
     private static readonly TimeSpan MaxDelay = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// Short, because a process with an expired certificate can do nothing else, and the monitors may just be starting.
+    /// This limit is short, because a process with an expired certificate can do nothing else, and the monitors may
+    /// just be starting.
     /// </summary>
     private static readonly TimeSpan MaxDelayWhenExpired = TimeSpan.FromSeconds(2);
 
@@ -32,10 +33,11 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
 
         try
         {
-            long before = identity.ExpiresUnixMs;
-            bool wasCurrent = identity.IsIssuedByCurrentCa;
+            long previousExpiry = identity.ExpiresUnixMs;
+            bool wasFromCurrentCa = identity.IsIssuedByCurrentCa;
             await renew(cancellationToken).ConfigureAwait(false);
-            if (identity.ExpiresUnixMs != before || !wasCurrent)
+
+            if (identity.ExpiresUnixMs != previousExpiry || !wasFromCurrentCa)
             {
                 ControlPlaneLog.CertificateRenewed(logger, identity.Certificate.NotAfter, identity.Certificate.Issuer);
             }
@@ -56,48 +58,14 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
     /// <summary>Renews the certificate as needed until canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
-        var changes = Channel.CreateBounded<bool>(
-            new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
-        );
-        uint version = identity.TrustedCas.Version;
-        void OnChanged()
-        {
-            if (identity.SaveError is { } reason)
-            {
-                ControlPlaneLog.CertificateNotSaved(logger, reason);
-            }
+        BoundedChannelOptions options = new(capacity: 1) { FullMode = BoundedChannelFullMode.DropWrite };
+        Channel<bool> caChanges = Channel.CreateBounded<bool>(options);
+        uint caVersion = identity.TrustedCas.Version;
 
-            // A renewal also raises this event. Ignore it, or a CA that is itself about to expire would trigger
-            // renewals in a tight loop.
-            if (Interlocked.Exchange(ref version, identity.TrustedCas.Version) != identity.TrustedCas.Version)
-            {
-                changes.Writer.TryWrite(true);
-            }
-        }
-
-        identity.Changed += OnChanged;
+        identity.Changed += OnIdentityChanged;
         try
         {
-            for (TimeSpan retry = MinDelay; ; )
-            {
-                bool hasFailed = await RenewIfDueAsync(stop).ConfigureAwait(false) is not null;
-                TimeSpan delayLimit = identity.IsExpired ? MaxDelayWhenExpired : MaxDelay;
-                retry =
-                    !hasFailed ? MinDelay
-                    : retry * 2 < delayLimit ? retry * 2
-                    : delayLimit;
-                if (
-                    await WaitForCaChangeAsync(
-                            changes.Reader,
-                            hasFailed ? retry * (0.5 + Random.Shared.NextDouble()) : MaxDelay,
-                            stop
-                        )
-                        .ConfigureAwait(false)
-                )
-                {
-                    retry = MinDelay;
-                }
-            }
+            await RenewRepeatedlyAsync(caChanges.Reader, stop).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -105,8 +73,64 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
         }
         finally
         {
-            identity.Changed -= OnChanged;
+            identity.Changed -= OnIdentityChanged;
         }
+
+        void OnIdentityChanged()
+        {
+            string? saveError = identity.SaveError;
+            if (saveError is not null)
+            {
+                ControlPlaneLog.CertificateNotSaved(logger, saveError);
+            }
+
+            // A renewal also raises this event, but only a new version of the CA list ends the wait. Otherwise, a CA
+            // that is itself about to expire would trigger renewals in a tight loop.
+            uint previousVersion = Interlocked.Exchange(ref caVersion, identity.TrustedCas.Version);
+            if (previousVersion != identity.TrustedCas.Version)
+            {
+                caChanges.Writer.TryWrite(true);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Checks whether renewal is due periodically, and whenever the trusted CAs change. A failed renewal is retried
+    /// with exponential backoff.
+    /// </summary>
+    private async Task RenewRepeatedlyAsync(ChannelReader<bool> caChanges, CancellationToken stop)
+    {
+        TimeSpan backoff = MinDelay;
+        while (true)
+        {
+            MonitorException? failure = await RenewIfDueAsync(stop).ConfigureAwait(false);
+
+            TimeSpan delay;
+            if (failure is null)
+            {
+                backoff = MinDelay;
+                delay = MaxDelay;
+            }
+            else
+            {
+                backoff = GetNextBackoff(backoff);
+                double jitter = 0.5 + Random.Shared.NextDouble();
+                delay = backoff * jitter;
+            }
+
+            bool hasCaChanged = await WaitForCaChangeAsync(caChanges, delay, stop).ConfigureAwait(false);
+            if (hasCaChanged)
+            {
+                backoff = MinDelay;
+            }
+        }
+    }
+
+    private TimeSpan GetNextBackoff(TimeSpan backoff)
+    {
+        TimeSpan limit = identity.IsExpired ? MaxDelayWhenExpired : MaxDelay;
+        TimeSpan doubled = backoff * 2;
+        return doubled < limit ? doubled : limit;
     }
 
     /// <returns>Whether the trusted CAs changed before the delay elapsed.</returns>

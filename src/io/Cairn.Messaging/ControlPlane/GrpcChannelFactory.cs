@@ -24,11 +24,12 @@ public static class GrpcChannelFactory
     private static readonly TimeSpan TcpConnectTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Includes the TLS handshake. If callers abandoned it early and started again, a busy daemon would complete none.
-    /// It is shorter than the usual deadline of 10 s, so that a hung daemon is reported as unavailable.
+    /// This timeout includes the TLS handshake. If callers abandoned it early and started again, a busy daemon would
+    /// complete none. It is shorter than the usual deadline of 10 s, so that a hung daemon is reported as unavailable.
     /// </summary>
     private static readonly TimeSpan DefaultConnectTimeout = TimeSpan.FromSeconds(8);
 
+    /// <summary>Creates a channel to a daemon on which both sides authenticate.</summary>
     /// <param name="address">The daemon's address.</param>
     /// <param name="peerType">
     /// The required type of the peer, so that a client cannot mistake an OSD's reply for a monitor's.
@@ -38,41 +39,51 @@ public static class GrpcChannelFactory
         EntityIdentity identity,
         EntityType peerType,
         TimeSpan? connectTimeout = null
-    ) =>
-        Create(
-            address,
-            connectTimeout,
-            new SslClientAuthenticationOptions
-            {
-                EnabledSslProtocols = SslProtocols.Tls13,
-                // No host name is verified, because certificates are issued to entities.
-                ClientCertificates = new X509CertificateCollection { identity.Certificate },
-                LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
-                RemoteCertificateValidationCallback = identity.CreatePeerValidator(peer =>
-                    peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null
-                ),
-            }
-        );
+    )
+    {
+        bool IsAcceptable(Credential peer) => peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null;
+
+        SslClientAuthenticationOptions tls = new()
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            ClientCertificates = new X509CertificateCollection { identity.Certificate },
+            LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
+            // No host name is verified, because certificates are issued to entities.
+            RemoteCertificateValidationCallback = identity.CreatePeerValidator(IsAcceptable),
+        };
+        return Create(address, connectTimeout, tls);
+    }
 
     /// <summary>Creates a channel on which only the monitor authenticates. It is used to obtain certificates.</summary>
     /// <param name="identity">
     /// The caller's identity, if it already has a certificate. It is used to check whether the monitor's certificate
     /// has been revoked.
     /// </param>
-    public static GrpcChannel CreateAnonymous(HostPort monitor, TrustedCas trusted, EntityIdentity? identity = null) =>
-        Create(
-            monitor,
-            null,
-            new SslClientAuthenticationOptions
-            {
-                EnabledSslProtocols = SslProtocols.Tls13,
-                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
-                    certificate is X509Certificate2 peer
-                    && EntityIdentity.TryVerify(trusted, peer, out Credential credential, out _)
-                    && credential.Name.Type == EntityType.Monitor
-                    && identity?.GetRefusalReason(credential) is null,
-            }
-        );
+    public static GrpcChannel CreateAnonymous(HostPort monitor, TrustedCas trusted, EntityIdentity? identity = null)
+    {
+        SslClientAuthenticationOptions tls = new()
+        {
+            EnabledSslProtocols = SslProtocols.Tls13,
+            RemoteCertificateValidationCallback = (_, certificate, _, _) =>
+                IsTrustedMonitor(certificate, trusted, identity),
+        };
+        return Create(monitor, connectTimeout: null, tls);
+    }
+
+    private static bool IsTrustedMonitor(X509Certificate? certificate, TrustedCas trusted, EntityIdentity? identity)
+    {
+        if (certificate is not X509Certificate2 peer)
+        {
+            return false;
+        }
+
+        if (!EntityIdentity.TryVerify(trusted, peer, out Credential credential, out _))
+        {
+            return false;
+        }
+
+        return credential.Name.Type == EntityType.Monitor && identity?.GetRefusalReason(credential) is null;
+    }
 
     private static GrpcChannel Create(HostPort address, TimeSpan? connectTimeout, SslClientAuthenticationOptions tls)
     {
@@ -92,16 +103,14 @@ public static class GrpcChannelFactory
             UseProxy = false,
             SslOptions = tls,
         };
-        return GrpcChannel.ForAddress(
-            $"https://{address}",
-            new GrpcChannelOptions
-            {
-                HttpHandler = new ConnectTimeoutTranslator(handler),
-                DisposeHttpClient = true,
-                MaxReceiveMessageSize = MaxMessageBytes,
-                MaxSendMessageSize = MaxMessageBytes,
-            }
-        );
+        GrpcChannelOptions options = new()
+        {
+            HttpHandler = new ConnectTimeoutTranslator(handler),
+            DisposeHttpClient = true,
+            MaxReceiveMessageSize = MaxMessageBytes,
+            MaxSendMessageSize = MaxMessageBytes,
+        };
+        return GrpcChannel.ForAddress($"https://{address}", options);
     }
 
     /// <summary>Creates a channel to a process on this host over its Unix socket.</summary>
@@ -109,28 +118,27 @@ public static class GrpcChannelFactory
     {
         SocketsHttpHandler handler = new()
         {
-            ConnectCallback = async (_, cancellationToken) =>
-            {
-                Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-                try
-                {
-                    await socket
-                        .ConnectAsync(new UnixDomainSocketEndPoint(socketPath), cancellationToken)
-                        .ConfigureAwait(false);
-                    return new NetworkStream(socket, ownsSocket: true);
-                }
-                catch
-                {
-                    socket.Dispose();
-                    throw;
-                }
-            },
+            ConnectCallback = (_, cancellationToken) => ConnectLocalAsync(socketPath, cancellationToken),
             UseProxy = false,
         };
-        return GrpcChannel.ForAddress(
-            "http://localhost",
-            new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true }
-        );
+        GrpcChannelOptions options = new() { HttpHandler = handler, DisposeHttpClient = true };
+        return GrpcChannel.ForAddress("http://localhost", options);
+    }
+
+    private static async ValueTask<Stream> ConnectLocalAsync(string socketPath, CancellationToken cancellationToken)
+    {
+        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            UnixDomainSocketEndPoint endPoint = new(socketPath);
+            await socket.ConnectAsync(endPoint, cancellationToken).ConfigureAwait(false);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
     }
 
     private static async ValueTask<Stream> ConnectAsync(

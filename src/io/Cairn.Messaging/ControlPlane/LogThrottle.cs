@@ -8,14 +8,19 @@ public sealed class LogThrottle
     private readonly Lock _gate = new();
     private long? _lastMs;
 
+    /// <summary>Whether to log the message now. A true result starts the next interval.</summary>
     public bool ShouldLog(TimeProvider time)
     {
         lock (_gate)
         {
             long now = time.GetMonotonicMs();
-            bool isDue = _lastMs is not { } last || now - last >= IntervalMs;
-            _lastMs = isDue ? now : _lastMs;
-            return isDue;
+            if (_lastMs is not null && now - _lastMs.Value < IntervalMs)
+            {
+                return false;
+            }
+
+            _lastMs = now;
+            return true;
         }
     }
 }

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
 using Cairn.Messaging.Wire;
+using Google.Protobuf;
 
 namespace Cairn.Messaging.ControlPlane;
 
@@ -19,36 +20,27 @@ public static class MapUpdateApplier
     /// <exception cref="MapFormatException">The monitor sent a malformed map.</exception>
     public static OsdMap? Apply(OsdMap? map, MapUpdate update, IMapSink sink)
     {
-        // After a reconnect, the full map may be older than ours, and the incrementals that follow it advance beyond
-        // ours. A full map of the same epoch means that we requested it because an incremental did not apply.
-        if (!update.Full.IsEmpty && (map is null || update.FullEpoch >= map.Epoch.Value))
+        if (!update.Full.IsEmpty)
         {
-            OsdMap full = OsdMap.Decode(update.Full.Span);
-            bool isNew = map is null || full.Epoch > map.Epoch;
-            if (map is not null)
-            {
-                MapLineage.RequireDescendant(map, full, update.Ancestor.ToMapVersion());
-            }
-
-            map = full;
-            if (isNew)
-            {
-                sink.OnMap(map);
-            }
+            map = ApplyFullMap(map, update, sink);
         }
 
-        foreach (Google.Protobuf.ByteString encoded in update.Incrementals)
+        foreach (ByteString encoded in update.Incrementals)
         {
             OsdMapIncremental incremental = OsdMapIncremental.Decode(encoded.Span);
-            if (map is not null && incremental.Epoch <= map.Epoch)
+            if (map is null)
+            {
+                throw new OsdMapMismatchException(
+                    $"received the incremental map for epoch {incremental.Epoch} before any full map"
+                );
+            }
+
+            if (incremental.Epoch <= map.Epoch)
             {
                 continue;
             }
 
-            map = map?.Apply(incremental)
-                ?? throw new OsdMapMismatchException(
-                    $"received the incremental map for epoch {incremental.Epoch} before any full map"
-                );
+            map = map.Apply(incremental);
             sink.OnMap(map);
         }
 
@@ -61,4 +53,30 @@ public static class MapUpdateApplier
 
     public static MapVersion? ToMapVersion(this MapId? wire) =>
         wire is null ? null : new MapVersion(new Epoch(wire.Epoch), wire.Digest);
+
+    /// <returns>The map to which the update's incrementals are then applied.</returns>
+    private static OsdMap ApplyFullMap(OsdMap? current, MapUpdate update, IMapSink sink)
+    {
+        // After a reconnect, the full map may be older than ours, and the incrementals that follow it advance beyond
+        // ours.
+        if (current is not null && update.FullEpoch < current.Epoch.Value)
+        {
+            return current;
+        }
+
+        OsdMap full = OsdMap.Decode(update.Full.Span);
+        if (current is not null)
+        {
+            MapLineage.RequireDescendant(current, full, update.Ancestor.ToMapVersion());
+        }
+
+        // A full map of the current epoch means that we requested it because an incremental did not apply. It replaces
+        // our map, but it is not new to the sink.
+        if (current is null || full.Epoch > current.Epoch)
+        {
+            sink.OnMap(full);
+        }
+
+        return full;
+    }
 }

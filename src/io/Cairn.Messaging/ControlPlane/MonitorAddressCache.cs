@@ -30,25 +30,13 @@ public sealed class MonitorAddressCache(
     /// </summary>
     public bool IsEnabled => directories.Count > 0;
 
-    public static MonitorAddressCache For(CairnConfig config)
-    {
-        bool isFromFile =
-            config.Path is { } path && config.GetOrigin("mon_host").StartsWith(path, StringComparison.Ordinal);
-        string? own = GetDirectory("STATE_DIRECTORY", "")
-            ?? GetDirectory("XDG_STATE_HOME", "cairn")
-            ?? (Environment.IsPrivilegedProcess ? null : GetDirectory("HOME", ".local/state/cairn"));
-        return new(
-            config.Fsid,
-            config.MonitorHosts,
-            !isFromFile ? []
-                : own is null ? [SystemDirectory]
-                : [own, SystemDirectory]
-        );
-    }
+    public static MonitorAddressCache For(CairnConfig config) =>
+        new(config.Fsid, config.MonitorHosts, ChooseDirectories(config));
 
     /// <summary>Returns the configured addresses, followed by the remembered ones.</summary>
     public IReadOnlyList<HostPort> GetAddresses() => [.. configured.Union(directories.SelectMany(Read))];
 
+    /// <summary>Remembers the monitors that are not in <c>mon_host</c>. A failure to write is ignored.</summary>
     public void Save(MonitorMap monitors)
     {
         if (!IsEnabled || monitors.Version <= _savedVersion)
@@ -57,26 +45,18 @@ public sealed class MonitorAddressCache(
         }
 
         _savedVersion = monitors.Version;
-        HostPort[] added = [.. monitors.Members.Select(static m => HostPort.Parse(m.Address)).Except(configured)];
-        if (added.SequenceEqual(Read(directories[0])))
+
+        string directory = directories[0];
+        IEnumerable<HostPort> members = monitors.Members.Select(static m => HostPort.Parse(m.Address));
+        HostPort[] added = [.. members.Except(configured)];
+        if (added.SequenceEqual(Read(directory)))
         {
             return;
         }
 
-        string path = GetPath(directories[0]),
-            staged = $"{path}.{Path.GetRandomFileName()}";
         try
         {
-            Directory.CreateDirectory(directories[0]);
-            try
-            {
-                File.WriteAllLines(staged, [_header, string.Join(',', added)]);
-                File.Move(staged, path, overwrite: true);
-            }
-            finally
-            {
-                File.Delete(staged);
-            }
+            Write(directory, added);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -84,27 +64,80 @@ public sealed class MonitorAddressCache(
         }
     }
 
-    private static string? GetDirectory(string variable, string subdirectory) =>
-        Environment.GetEnvironmentVariable(variable)?.Split(':')[0] is ['/', ..] path
-            ? Path.Combine(path, subdirectory)
-            : null;
+    private static IReadOnlyList<string> ChooseDirectories(CairnConfig config)
+    {
+        // The origin of an option that is set in the file has the form FILE:LINE.
+        string origin = config.GetOrigin("mon_host");
+        bool isFromFile = config.Path is not null && origin.StartsWith(config.Path, StringComparison.Ordinal);
+        if (!isFromFile)
+        {
+            return [];
+        }
+
+        string? own = GetDirectory("STATE_DIRECTORY", "") ?? GetDirectory("XDG_STATE_HOME", "cairn");
+        if (own is null && !Environment.IsPrivilegedProcess)
+        {
+            own = GetDirectory("HOME", ".local/state/cairn");
+        }
+
+        return own is null ? [SystemDirectory] : [own, SystemDirectory];
+    }
+
+    /// <summary>Returns a subdirectory of the first directory that an environment variable lists.</summary>
+    /// <returns>Null if the variable is not set or does not start with an absolute path.</returns>
+    private static string? GetDirectory(string variable, string subdirectory)
+    {
+        string? value = Environment.GetEnvironmentVariable(variable);
+        if (value is null || !value.StartsWith('/'))
+        {
+            return null;
+        }
+
+        string first = value.Split(':')[0];
+        return Path.Combine(first, subdirectory);
+    }
 
     private string GetPath(string directory) => Path.Combine(directory, $"mon_addrs.{fsid}");
 
+    /// <returns>The addresses, or none if the file is missing or invalid, or extends another <c>mon_host</c>.</returns>
     private IReadOnlyList<HostPort> Read(string directory)
     {
         try
         {
-            return
-                File.Exists(GetPath(directory))
-                && File.ReadAllLines(GetPath(directory)) is [var header, var list]
-                && header == _header
-                ? HostPort.ParseList(list)
-                : [];
+            string path = GetPath(directory);
+            if (!File.Exists(path))
+            {
+                return [];
+            }
+
+            string[] lines = File.ReadAllLines(path);
+            if (lines.Length != 2 || lines[0] != _header)
+            {
+                return [];
+            }
+
+            return HostPort.ParseList(lines[1]);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException)
         {
             return [];
+        }
+    }
+
+    /// <summary>Replaces the file atomically.</summary>
+    private void Write(string directory, HostPort[] addresses)
+    {
+        string path = GetPath(directory);
+        string temporaryPath = $"{path}.{Path.GetRandomFileName()}";
+        Directory.CreateDirectory(directory);
+        try
+        {
+            File.WriteAllLines(temporaryPath, [_header, string.Join(',', addresses)]);
+            File.Move(temporaryPath, path, overwrite: true);
+        }
+        finally
+        {
+            File.Delete(temporaryPath);
         }
     }
 }

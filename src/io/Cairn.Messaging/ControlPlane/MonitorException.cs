@@ -7,14 +7,26 @@ public sealed class MonitorException(StatusCode status, string message, Exceptio
     : IOException(message, inner),
         IHasErrorCode
 {
-    public ErrorCode Code { get; init; } =
-        status == StatusCode.Unavailable ? ErrorCode.MonitorUnreachable
-        : inner is RpcException or IHasErrorCode ? ErrorCodeMapper.FromException(inner)
-        : RpcErrors.GetErrorCode(status);
+    public ErrorCode Code { get; init; } = GetDefaultCode(status, inner);
 
     /// <summary>
     /// The gRPC status. <see cref="StatusCode.Unavailable"/> means that no monitor replied in time or that there is no
     /// quorum.
     /// </summary>
     public StatusCode Status { get; } = status;
+
+    private static ErrorCode GetDefaultCode(StatusCode status, Exception? inner)
+    {
+        if (status == StatusCode.Unavailable)
+        {
+            return ErrorCode.MonitorUnreachable;
+        }
+
+        if (inner is RpcException or IHasErrorCode)
+        {
+            return ErrorCodeMapper.FromException(inner);
+        }
+
+        return RpcErrors.GetErrorCode(status);
+    }
 }

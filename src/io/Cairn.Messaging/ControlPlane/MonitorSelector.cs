@@ -22,14 +22,17 @@ internal sealed class MonitorSelector : IDisposable
     private Monitor[] _members;
     private Monitor _current;
     private uint _version;
-    private int _failures;
+    private int _consecutiveFailures;
 
     public MonitorSelector(IReadOnlyList<HostPort> configured, EntityIdentity identity, string? user = null)
     {
-        (_identity, _user) = (identity, user);
-        _members = _configured = [.. configured.Select(GetOrConnect)];
+        _identity = identity;
+        _user = user;
+        _configured = [.. configured.Select(GetOrConnect)];
+        _members = _configured;
+
         // Start with a random monitor so that clients do not all connect to the first one in the list.
-        _current = _members[Random.Shared.Next(_members.Length)];
+        _current = ChooseRandomMember();
     }
 
     public Monitor Current
@@ -65,10 +68,11 @@ internal sealed class MonitorSelector : IDisposable
             }
 
             _version = monitors.Version;
-            _members = [.. monitors.Members.Select(m => GetOrConnect(HostPort.Parse(m.Address)))];
+            IEnumerable<HostPort> addresses = monitors.Members.Select(static m => HostPort.Parse(m.Address));
+            _members = [.. addresses.Select(GetOrConnect)];
             if (!_members.Contains(_current))
             {
-                _current = _members[Random.Shared.Next(_members.Length)];
+                _current = ChooseRandomMember();
             }
         }
     }
@@ -78,7 +82,7 @@ internal sealed class MonitorSelector : IDisposable
     {
         lock (_gate)
         {
-            _failures = 0;
+            _consecutiveFailures = 0;
         }
     }
 
@@ -87,11 +91,17 @@ internal sealed class MonitorSelector : IDisposable
     {
         lock (_gate)
         {
-            if (_current == failed)
+            if (_current != failed)
             {
-                Monitor[] next = ++_failures < _members.Length ? _members : [.. _members.Union(_configured)];
-                _current = next[(Array.IndexOf(next, failed) + 1) % next.Length];
+                return;
             }
+
+            _consecutiveFailures++;
+            bool haveAllMembersFailed = _consecutiveFailures >= _members.Length;
+            Monitor[] candidates = haveAllMembersFailed ? [.. _members.Union(_configured)] : _members;
+
+            int failedIndex = Array.IndexOf(candidates, failed);
+            _current = candidates[(failedIndex + 1) % candidates.Length];
         }
     }
 
@@ -100,8 +110,10 @@ internal sealed class MonitorSelector : IDisposable
     {
         lock (_gate)
         {
-            _retired.AddRange(_opened); // They stay open, because calls may still be in flight.
+            // The old channels stay open, because calls may still be in flight.
+            _retired.AddRange(_opened);
             _opened.Clear();
+
             _configured = [.. _configured.Select(m => GetOrConnect(m.Address))];
             _members = [.. _members.Select(m => GetOrConnect(m.Address))];
             _current = GetOrConnect(_current.Address);
@@ -112,22 +124,30 @@ internal sealed class MonitorSelector : IDisposable
     {
         lock (_gate)
         {
-            _opened.ForEach(static m => m.Channel.Dispose());
-            _retired.ForEach(static m => m.Channel.Dispose());
+            foreach (Monitor monitor in _opened.Concat(_retired))
+            {
+                monitor.Channel.Dispose();
+            }
         }
     }
 
-    // A channel stays open when its monitor is removed, because calls may still be in flight and the monitor may
-    // return.
+    private Monitor ChooseRandomMember() => _members[Random.Shared.Next(_members.Length)];
+
+    /// <summary>
+    /// Returns the monitor at an address, and opens a channel to it if there is none. A channel stays open when its
+    /// monitor is removed, because calls may still be in flight and the monitor may return.
+    /// </summary>
     private Monitor GetOrConnect(HostPort address)
     {
-        if (_opened.Find(m => m.Address == address) is { } known)
+        Monitor? known = _opened.Find(m => m.Address == address);
+        if (known is not null)
         {
             return known;
         }
 
         GrpcChannel channel = GrpcChannelFactory.Create(address, _identity, EntityType.Monitor);
-        Monitor opened = new(address, channel, new MonitorService.MonitorServiceClient(channel.ForUser(_user)));
+        MonitorService.MonitorServiceClient client = new(channel.ForUser(_user));
+        Monitor opened = new(address, channel, client);
         _opened.Add(opened);
         return opened;
     }

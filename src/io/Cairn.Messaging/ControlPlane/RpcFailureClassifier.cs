@@ -13,29 +13,40 @@ internal static class RpcFailureClassifier
     /// Picks the more informative failure. An error returned by a monitor is more useful than a failure to reach
     /// another one.
     /// </summary>
-    public static RpcException SelectErrorToReport(RpcException? previous, RpcException next) =>
-        previous is not null && IsServerReportedUnavailable(previous) && !IsServerReportedUnavailable(next)
-            ? previous
-            : next;
-
-    // gRPC wraps the reason in its own message; the innermost exception has the system error.
-    public static string GetReason(RpcException failure)
+    public static RpcException SelectErrorToReport(RpcException? previous, RpcException next)
     {
-        if (failure.Status.DebugException is { } exception)
+        if (previous is null || IsServerReportedUnavailable(next))
         {
-            while (exception.InnerException is { } inner)
-            {
-                exception = inner;
-            }
-
-            // Errors from the TLS library are nested more deeply. This exception is innermost only when certificate
-            // validation fails.
-            return exception is AuthenticationException ? NotTrusted : exception.Message;
+            return next;
         }
 
-        return failure.Status.Detail;
+        return IsServerReportedUnavailable(previous) ? previous : next;
     }
 
-    private static bool IsServerReportedUnavailable(RpcException failure) =>
-        failure is { StatusCode: StatusCode.Unavailable, Status: { DebugException: null, Detail.Length: > 0 } };
+    /// <summary>Returns the cause of a failure, for an error message.</summary>
+    public static string GetReason(RpcException failure)
+    {
+        Exception? cause = failure.Status.DebugException;
+        if (cause is null)
+        {
+            return failure.Status.Detail;
+        }
+
+        // gRPC wraps the reason in its own message. The innermost exception has the system error.
+        while (cause.InnerException is not null)
+        {
+            cause = cause.InnerException;
+        }
+
+        // Errors from the TLS library are nested more deeply, so an AuthenticationException is innermost only when
+        // certificate validation fails.
+        return cause is AuthenticationException ? NotTrusted : cause.Message;
+    }
+
+    private static bool IsServerReportedUnavailable(RpcException failure)
+    {
+        Status status = failure.Status;
+        bool isFromServer = status.DebugException is null && !string.IsNullOrEmpty(status.Detail);
+        return status.StatusCode == StatusCode.Unavailable && isFromServer;
+    }
 }

@@ -19,7 +19,8 @@ public static class TracePropagation
     internal const int Field = 70;
 
     private const int TraceIdBytes = 16;
-    private const int WireBytes = TraceIdBytes + 8;
+    private const int SpanIdBytes = 8;
+    private const int WireBytes = TraceIdBytes + SpanIdBytes;
 
     /// <summary>Starts a span.</summary>
     /// <param name="parent">
@@ -34,12 +35,13 @@ public static class TracePropagation
     )
     {
         Activity? current = Activity.Current;
-        Activity? span = source.StartActivity(name, kind, parent is null ? default : ToActivityContext(parent));
+        ActivityContext parentContext = parent is null ? default : ToActivityContext(parent);
+        Activity? span = source.StartActivity(name, kind, parentContext);
         RestoreCurrentActivity(current);
         return span;
     }
 
-    /// <summary>Records the median latency of an interval.</summary>
+    /// <summary>Ends a span, and marks it as failed if there is an error.</summary>
     /// <param name="error">The error message, or null on success.</param>
     public static void EndSpan(this Activity span, string? error = null)
     {
@@ -74,13 +76,17 @@ public static class TracePropagation
     /// The context, or null if it is malformed. As W3C Trace Context requires, the operation then proceeds without a
     /// trace.
     /// </returns>
-    internal static TraceParent? Read(ReadOnlySpan<byte> bytes) =>
-        bytes.Length != WireBytes
-            ? null
-            : new TraceParent(
-                BinaryPrimitives.ReadUInt128BigEndian(bytes),
-                BinaryPrimitives.ReadUInt64BigEndian(bytes[TraceIdBytes..])
-            );
+    internal static TraceParent? Read(ReadOnlySpan<byte> bytes)
+    {
+        if (bytes.Length != WireBytes)
+        {
+            return null;
+        }
+
+        UInt128 traceId = BinaryPrimitives.ReadUInt128BigEndian(bytes);
+        ulong spanId = BinaryPrimitives.ReadUInt64BigEndian(bytes[TraceIdBytes..]);
+        return new TraceParent(traceId, spanId);
+    }
 
     internal static void Write(ProtoWriter writer, TraceParent parent) =>
         writer.WriteBytes(Field, ToBytes(parent, stackalloc byte[WireBytes]));
