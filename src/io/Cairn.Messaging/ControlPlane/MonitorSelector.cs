@@ -78,7 +78,7 @@ internal sealed class MonitorSelector : IDisposable
     }
 
     /// <summary>Records that a monitor has responded.</summary>
-    public void RecordSuccess(Monitor monitor)
+    public void RecordSuccess()
     {
         lock (_gate)
         {

@@ -9,6 +9,19 @@ internal static class RpcFailureClassifier
     /// <summary>The reason reported when the peer is running but this host rejected its certificate.</summary>
     public const string NotTrusted = "its certificate is not trusted by this host";
 
+    /// <summary>Whether a call that failed with this status may succeed if it is retried.</summary>
+    public static bool IsTransient(StatusCode status) =>
+        status
+            is StatusCode.Unavailable
+                or StatusCode.DeadlineExceeded
+                or StatusCode.Cancelled
+                or StatusCode.Aborted
+                or StatusCode.Internal
+                or StatusCode.Unknown;
+
+    public static MonitorException ToMonitorException(RpcException failure) =>
+        new(failure.StatusCode, failure.Status.Detail, failure);
+
     /// <summary>
     /// Picks the more informative failure. An error returned by a monitor is more useful than a failure to reach
     /// another one.

@@ -1,0 +1,219 @@
+using Cairn.Maps;
+using Cairn.Maps.Codecs;
+using Cairn.Maps.History;
+using Cairn.Maps.Monitors;
+using Cairn.Messaging.Wire;
+using Google.Protobuf;
+using Grpc.Core;
+using Microsoft.Extensions.Logging;
+
+namespace Cairn.Messaging.ControlPlane;
+
+/// <summary>
+/// The map subscription of a <see cref="MonitorSession"/>. It streams map updates from one monitor, and passes each new
+/// map to a sink. When the stream ends or fails, it waits briefly and resubscribes at the next monitor, starting from
+/// the map that it has. <see cref="MapHistoryVerifier"/> checks each new stream before its first update is applied.
+/// </summary>
+internal sealed class MapSubscription(
+    MonitorSelector monitors,
+    MonitorCaller caller,
+    MapHistoryVerifier historyVerifier,
+    IdentityMaintainer identityMaintainer,
+    MonitorAddressCache? addressCache,
+    Guid fsid,
+    TimeProvider time,
+    ILogger logger
+)
+{
+    /// <inheritdoc cref="MonitorSession.Fault"/>
+    public MonitorException? Fault { get; private set; }
+
+    /// <summary>Receives maps until <paramref name="stopping"/> is canceled or <see cref="Fault"/> is set.</summary>
+    public async Task RunAsync(OsdMap? knownMap, IMapSink sink, bool isOsd, CancellationToken stopping)
+    {
+        Subscriber subscriber = new(knownMap, sink, isOsd);
+        while (!stopping.IsCancellationRequested)
+        {
+            MonitorSelector.Monitor monitor = monitors.Current;
+            try
+            {
+                MonitorCaller.OpenedStream<MapUpdate> opened = await OpenAsync(subscriber, stopping)
+                    .ConfigureAwait(false);
+                monitor = opened.Monitor;
+
+                using AsyncServerStreamingCall<MapUpdate> stream = opened.Stream;
+                await ReceiveUpdatesAsync(subscriber, stream.ResponseStream, stopping).ConfigureAwait(false);
+            }
+            catch (Exception) when (stopping.IsCancellationRequested)
+            {
+                return;
+            }
+            catch (Exception e) when (e is RpcException or MonitorException)
+            {
+                MonitorException failure =
+                    e as MonitorException ?? RpcFailureClassifier.ToMonitorException((RpcException)e);
+                bool shouldRetry = HandleCallFailure(subscriber, failure);
+                if (!shouldRetry)
+                {
+                    Fault = failure;
+                    return;
+                }
+            }
+            catch (Exception e) when (e is OsdMapMismatchException or MapFormatException)
+            {
+                // Starting over from a full map discards whatever was wrong with ours.
+                ControlPlaneLog.MapUpdateFailed(logger, monitor.Address, e.Message);
+                subscriber.WantsFullMap = true;
+            }
+            catch (DivergentMapException e)
+            {
+                historyVerifier.LogDivergence(monitor.Address, e);
+                await HandleDivergenceAsync(subscriber, stopping).ConfigureAwait(false);
+            }
+
+            monitors.SwitchToNextMonitor(monitor);
+            await Task.Delay(subscriber.Backoff, time, CancellationToken.None).ConfigureAwait(false);
+            subscriber.Backoff = MonitorBackoff.GetNext(subscriber.Backoff);
+        }
+    }
+
+    /// <summary>Switches the session to the monitors and the trusted CAs that a map lists.</summary>
+    public void UpdateMonitorsAndTrustedCas(OsdMap? map)
+    {
+        MonitorMap monitorMap = map?.Monitors ?? MonitorMap.None;
+        monitors.Update(monitorMap);
+        addressCache?.Save(monitorMap);
+        if (map is not null)
+        {
+            identityMaintainer.ApplyMap(map);
+        }
+    }
+
+    private Task<MonitorCaller.OpenedStream<MapUpdate>> OpenAsync(Subscriber subscriber, CancellationToken stopping)
+    {
+        Epoch haveEpoch = subscriber.WantsFullMap ? Epoch.None : subscriber.Map!.Epoch;
+        SubscribeMapsRequest request = new()
+        {
+            HaveEpoch = haveEpoch.Value,
+            Fsid = ByteString.CopyFrom(fsid.ToByteArray(bigEndian: true)),
+            Newest = subscriber.Map.ToWire() ?? subscriber.ConfirmedMap,
+        };
+        return caller.OpenStreamAsync((client, options) => client.SubscribeMaps(request, options), stopping);
+    }
+
+    /// <summary>Verifies the monitor's map history, and then applies its updates until the stream ends.</summary>
+    private async Task ReceiveUpdatesAsync(
+        Subscriber subscriber,
+        IAsyncStreamReader<MapUpdate> updates,
+        CancellationToken stopping
+    )
+    {
+        Task<bool> firstUpdate = updates.MoveNext(stopping);
+        if (subscriber.Map is not null)
+        {
+            await historyVerifier
+                .VerifyMonitorsAsync(firstUpdate, subscriber.Map, subscriber.IsOsd, stopping)
+                .ConfigureAwait(false);
+        }
+
+        bool hasUpdate = await firstUpdate.ConfigureAwait(false);
+        if (hasUpdate && subscriber.Map is null && subscriber.ConfirmedMap is not null)
+        {
+            MapHistoryVerifier.VerifyFirstMap(updates.Current, subscriber.ConfirmedMap);
+        }
+
+        while (hasUpdate)
+        {
+            subscriber.Map = MapUpdateApplier.Apply(subscriber.Map, updates.Current, subscriber.Sink);
+            subscriber.WantsFullMap = subscriber.Map is null;
+            UpdateMonitorsAndTrustedCas(subscriber.Map);
+            subscriber.WasAuthorized = true;
+            subscriber.Backoff = MonitorBackoff.Min;
+
+            hasUpdate = await updates.MoveNext(stopping).ConfigureAwait(false);
+        }
+    }
+
+    /// <returns>
+    /// Whether to subscribe again. It is false if the monitors rejected a subscriber that has never had access and has
+    /// no new key.
+    /// </returns>
+    private bool HandleCallFailure(Subscriber subscriber, MonitorException failure)
+    {
+        bool isTransient = RpcFailureClassifier.IsTransient(failure.Status);
+        if (isTransient)
+        {
+            ControlPlaneLog.SubscriptionLost(logger, failure.Message);
+        }
+        else
+        {
+            ControlPlaneLog.SubscriptionRejected(logger, failure.Message);
+        }
+
+        // Any failure is a reason to look for a new key, because a certificate that is rejected in the TLS handshake
+        // looks like an unreachable monitor.
+        bool hasNewKey = identityMaintainer.TryReloadKey();
+        if (isTransient)
+        {
+            return true;
+        }
+
+        if (!hasNewKey && !subscriber.WasAuthorized)
+        {
+            return false;
+        }
+
+        // An administrator may restore access, so the subscription keeps trying at the slowest rate.
+        subscriber.Backoff = MonitorBackoff.Max;
+        return true;
+    }
+
+    /// <summary>
+    /// Handles a monitor whose history differs from the subscriber's. The subscriber normally keeps its map, because
+    /// the correct monitors will continue from it. A client abandons its map if the OSDs confirm the leader's history.
+    /// </summary>
+    private async Task HandleDivergenceAsync(Subscriber subscriber, CancellationToken stopping)
+    {
+        subscriber.Backoff = MonitorBackoff.Max;
+        if (subscriber.IsOsd)
+        {
+            return;
+        }
+
+        MapId? confirmed = await historyVerifier.FindConfirmedMapAsync(stopping).ConfigureAwait(false);
+        if (confirmed is null)
+        {
+            return;
+        }
+
+        subscriber.Map = null;
+        subscriber.WantsFullMap = true;
+        subscriber.ConfirmedMap = confirmed;
+        subscriber.Sink.OnMapHistoryReset();
+    }
+
+    /// <summary>
+    /// The state that lasts from one stream to the next. Only the loop in RunAsync uses it, so it has no lock.
+    /// </summary>
+    private sealed class Subscriber(OsdMap? knownMap, IMapSink sink, bool isOsd)
+    {
+        public IMapSink Sink { get; } = sink;
+
+        public bool IsOsd { get; } = isOsd;
+
+        /// <summary>The latest map, or null before the first one and after its history was abandoned.</summary>
+        public OsdMap? Map { get; set; } = knownMap;
+
+        /// <summary>Whether the next stream must start with a full map.</summary>
+        public bool WantsFullMap { get; set; } = knownMap is null;
+
+        /// <summary>Whether the subscriber started with a map or has received an update.</summary>
+        public bool WasAuthorized { get; set; } = knownMap is not null;
+
+        /// <summary>A map of the history that the subscriber is switching to, which OSDs have confirmed.</summary>
+        public MapId? ConfirmedMap { get; set; }
+
+        /// <summary>The delay before the next attempt to subscribe.</summary>
+        public TimeSpan Backoff { get; set; } = MonitorBackoff.Min;
+    }
+}

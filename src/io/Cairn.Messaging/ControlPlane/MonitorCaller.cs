@@ -1,0 +1,269 @@
+using Cairn.Messaging.Wire;
+using Grpc.Core;
+using Monitor = Cairn.Messaging.ControlPlane.MonitorSelector.Monitor;
+
+namespace Cairn.Messaging.ControlPlane;
+
+/// <summary>
+/// Makes the calls of a <see cref="MonitorSession"/>, with failover and hedging. If a monitor fails, the next is tried.
+/// If one is slow to respond, the request is also sent to the next, and the first reply wins. Several monitors may
+/// therefore process the same request, so every request must be idempotent.
+/// </summary>
+/// <remarks>The call timeout covers a whole call, including its retries on other monitors.</remarks>
+internal sealed class MonitorCaller(
+    MonitorSelector monitors,
+    IdentityMaintainer identityMaintainer,
+    TimeSpan callTimeout,
+    TimeProvider time
+)
+{
+    /// <summary>
+    /// The time to wait for a reply before also asking the next monitor. It is longer than most replies take, and a
+    /// hung monitor would never reply.
+    /// </summary>
+    public static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The delay is shorter until the first reply, because no monitor is known to be working yet.</summary>
+    private static readonly TimeSpan InitialHedgeDelay = TimeSpan.FromMilliseconds(100);
+
+    private volatile Monitor? _lastResponder;
+    private volatile bool _hasCheckedTrust;
+
+    /// <summary>The monitor that most recently completed a call successfully, or null if none has.</summary>
+    public Monitor? LastResponder => _lastResponder;
+
+    /// <inheritdoc cref="MonitorSession.CallAsync"/>
+    public Task<T> CallAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
+        CancellationToken cancellationToken
+    )
+    {
+        return CallWithFailoverAsync(Start, cancellationToken);
+
+        PendingCall<T> Start(Monitor monitor, CallOptions options)
+        {
+            AsyncUnaryCall<T> started = call(monitor.Client, options);
+            return new(started, started.ResponseAsync);
+        }
+    }
+
+    /// <inheritdoc cref="MonitorSession.ReadStreamAsync"/>
+    public Task<List<T>> ReadStreamAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    )
+    {
+        return CallWithFailoverAsync(Start, cancellationToken);
+
+        PendingCall<List<T>> Start(Monitor monitor, CallOptions options)
+        {
+            AsyncServerStreamingCall<T> started = call(monitor.Client, options);
+            return new(started, ReadAllAsync(started, options.CancellationToken));
+        }
+    }
+
+    /// <inheritdoc cref="MonitorSession.OpenServerStreamAsync"/>
+    public Task<OpenedStream<T>> OpenStreamAsync<T>(
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncServerStreamingCall<T>> call,
+        CancellationToken cancellationToken
+    )
+    {
+        return CallWithFailoverAsync(Start, cancellationToken);
+
+        PendingCall<OpenedStream<T>> Start(Monitor monitor, CallOptions options)
+        {
+            // A gRPC deadline would apply to the whole stream, which is unbounded.
+            CallOptions withoutDeadline = new(cancellationToken: options.CancellationToken);
+            AsyncServerStreamingCall<T> started = call(monitor.Client, withoutDeadline);
+            return new(started, WaitForHeadersAsync(monitor, started));
+        }
+    }
+
+    /// <summary>
+    /// Starts the call on one monitor after another, until one replies or rejects it, or the call times out. The calls
+    /// that are still pending on other monitors are then canceled.
+    /// </summary>
+    private async Task<T> CallWithFailoverAsync<T>(
+        Func<Monitor, CallOptions, PendingCall<T>> startCall,
+        CancellationToken cancellationToken
+    )
+    {
+        DateTime deadline = time.GetDeadline(callTimeout);
+        await identityMaintainer.EnsureCertificateAsync(cancellationToken).ConfigureAwait(false);
+
+        TimeSpan backoff = MonitorBackoff.Min;
+        RpcException? failure = null;
+        Dictionary<Monitor, PendingCall<T>> pendingCalls = [];
+        try
+        {
+            for (int attempt = 1; ; attempt++)
+            {
+                Monitor current = monitors.Current;
+                if (!pendingCalls.ContainsKey(current))
+                {
+                    CallOptions options = new(deadline: deadline, cancellationToken: cancellationToken);
+                    PendingCall<T> started = startCall(current, options);
+                    pendingCalls.Add(current, started);
+                }
+
+                Monitor? finished = await WaitForFirstCompletedAsync(pendingCalls).ConfigureAwait(false);
+                if (finished is null)
+                {
+                    // The slow calls stay pending while the next monitor is tried.
+                    monitors.SwitchToNextMonitor(current);
+                    ThrowIfPastDeadline(deadline, failure);
+                    continue;
+                }
+
+                pendingCalls.Remove(finished, out PendingCall<T> completed);
+                try
+                {
+                    T result = await completed.Result.ConfigureAwait(false);
+                    _lastResponder = finished;
+                    monitors.RecordSuccess();
+                    return result;
+                }
+                catch (RpcException e)
+                {
+                    completed.Call.Dispose();
+                    ThrowIfNotRetryable(e, cancellationToken);
+                    failure = RpcFailureClassifier.SelectErrorToReport(failure, e);
+                }
+
+                ThrowIfPastDeadline(deadline - backoff, failure);
+                monitors.SwitchToNextMonitor(finished);
+
+                bool isEndOfRound = attempt % monitors.All.Count == 0;
+                if (isEndOfRound)
+                {
+                    await ThrowIfUntrustedAsync(cancellationToken).ConfigureAwait(false);
+                    await Task.Delay(backoff, time, cancellationToken).ConfigureAwait(false);
+                    backoff = MonitorBackoff.GetNext(backoff);
+                }
+            }
+        }
+        finally
+        {
+            foreach (PendingCall<T> pending in pendingCalls.Values)
+            {
+                pending.Call.Dispose();
+            }
+        }
+    }
+
+    /// <returns>A monitor whose call has succeeded or failed, or null if none has within the hedge delay.</returns>
+    private async Task<Monitor?> WaitForFirstCompletedAsync<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
+    {
+        TimeSpan delay = _lastResponder is null ? InitialHedgeDelay : HedgeDelay;
+        Task anyCompleted = Task.WhenAny(pendingCalls.Values.Select(static pending => pending.Result));
+        Task completedOrTimedOut = anyCompleted.WaitAsync(delay, time, CancellationToken.None);
+        await completedOrTimedOut.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        foreach ((Monitor monitor, PendingCall<T> pending) in pendingCalls)
+        {
+            if (pending.Result.IsCompleted)
+            {
+                return monitor;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its
+    /// certificate during the TLS handshake, which looks as if they were down. Only a renewal, which needs no client
+    /// certificate, returns the reason.
+    /// </summary>
+    private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
+    {
+        if (_hasCheckedTrust || _lastResponder is not null)
+        {
+            return;
+        }
+
+        if (!identityMaintainer.IsInCaRotation || identityMaintainer.IsMonitor)
+        {
+            return;
+        }
+
+        try
+        {
+            await identityMaintainer.RenewCertificateAsync(cancellationToken).ConfigureAwait(false);
+            _hasCheckedTrust = true;
+        }
+        catch (MonitorException e) when (e.Code != ErrorCode.CertificateUntrusted)
+        {
+            _hasCheckedTrust = true; // The monitors are down, or have another problem that the call will report.
+        }
+    }
+
+    private void ThrowIfPastDeadline(DateTime deadline, RpcException? failure)
+    {
+        if (time.GetUtcNow().UtcDateTime < deadline)
+        {
+            return;
+        }
+
+        string addresses = string.Join(", ", monitors.All.Select(static m => m.Address));
+        string reason = FormatReason(failure);
+        throw new MonitorException(
+            StatusCode.Unavailable,
+            $"no monitor was available within {callTimeout.TotalSeconds:0.###}s (tried {addresses}): {reason}",
+            failure
+        );
+    }
+
+    private static string FormatReason(RpcException? failure)
+    {
+        string? reason = failure is null ? null : RpcFailureClassifier.GetReason(failure);
+        if (string.IsNullOrEmpty(reason))
+        {
+            return "no response; run 'cairn mon stat' to check that enough monitors are running";
+        }
+
+        return reason;
+    }
+
+    /// <summary>Throws unless a retry may succeed.</summary>
+    private static void ThrowIfNotRetryable(RpcException failure, CancellationToken cancellationToken)
+    {
+        if (failure.StatusCode == StatusCode.Cancelled && cancellationToken.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(failure.Status.Detail, failure, cancellationToken);
+        }
+
+        if (!RpcFailureClassifier.IsTransient(failure.StatusCode))
+        {
+            throw RpcFailureClassifier.ToMonitorException(failure);
+        }
+    }
+
+    private static async Task<List<T>> ReadAllAsync<T>(
+        AsyncServerStreamingCall<T> call,
+        CancellationToken cancellationToken
+    )
+    {
+        List<T> all = [];
+        await foreach (T item in call.ResponseStream.ReadAllAsync(cancellationToken).ConfigureAwait(false))
+        {
+            all.Add(item);
+        }
+
+        return all;
+    }
+
+    private static async Task<OpenedStream<T>> WaitForHeadersAsync<T>(Monitor monitor, AsyncServerStreamingCall<T> call)
+    {
+        await call.ResponseHeadersAsync.ConfigureAwait(false);
+        return new OpenedStream<T>(monitor, call);
+    }
+
+    /// <summary>
+    /// A stream whose headers have arrived, and the monitor that serves it. The caller disposes the stream.
+    /// </summary>
+    internal readonly record struct OpenedStream<T>(Monitor Monitor, AsyncServerStreamingCall<T> Stream);
+
+    /// <summary>A call to one monitor. Disposing <paramref name="Call"/> cancels it.</summary>
+    private readonly record struct PendingCall<T>(IDisposable Call, Task<T> Result);
+}
