@@ -24,9 +24,10 @@ internal abstract class CachedRecord
 
     public CachedRecord? NextDirty { get; set; }
 
-    /// <summary>Its memory use beyond that of a small record, in multiples of that.</summary>
+    /// <summary>The memory that it uses beyond that of a small record, measured in small records.</summary>
     public abstract int ExtraWeight { get; }
 
+    /// <summary>Builds its key in the given buffer, and returns that buffer.</summary>
     public abstract RecordKey GetKey(RecordKey key);
 
     public abstract void Encode(ByteWriter writer);

@@ -4,7 +4,7 @@ using Cairn.Store.Extents;
 
 namespace Cairn.Store.Catalog;
 
-/// <summary>What startup could otherwise learn only by reading the entire index.</summary>
+/// <summary>The totals that startup could otherwise learn only by reading the entire index.</summary>
 /// <param name="DefragmentationCredit">See <see cref="StoreCatalog.DefragmentationCredit"/>.</param>
 /// <param name="StagedChunks">The chunks that refer to data which is only in the WAL.</param>
 internal sealed record CatalogSummary(
@@ -20,15 +20,14 @@ internal sealed record CatalogSummary(
     public static CatalogSummary Decode(ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        CatalogSummary summary = new(
-            reader.ReadVarUInt(),
-            reader.ReadVarInt(),
-            reader.ReadVarInt(),
-            reader.ReadVarInt(),
-            []
-        );
-        ChunkIdCodec.Decode(reader, summary.StagedChunks);
-        return summary;
+        ulong nextId = reader.ReadVarUInt();
+        long objectCount = reader.ReadVarInt();
+        long dataBytes = reader.ReadVarInt();
+        long defragmentationCredit = reader.ReadVarInt();
+
+        List<ChunkId> stagedChunks = [];
+        ChunkIdCodec.Decode(reader, stagedChunks);
+        return new CatalogSummary(nextId, objectCount, dataBytes, defragmentationCredit, stagedChunks);
     }
 
     public void Encode(ByteWriter writer)

@@ -9,6 +9,9 @@ namespace Cairn.Store.Catalog;
 /// </summary>
 internal sealed class Collection(ulong id, PgId pg)
 {
+    /// <summary>The value that the record has in place of a <see cref="CloneBytes"/> of null.</summary>
+    private const long UnknownCloneBytes = -1;
+
     public ulong Id { get; } = id;
 
     public PgId Pg { get; } = pg;
@@ -21,6 +24,7 @@ internal sealed class Collection(ulong id, PgId pg)
     /// <summary>Whether the collection differs from its record.</summary>
     public bool IsDirty { get; set; }
 
+    /// <summary>The set of metadata keys. The values of the map are not used.</summary>
     public SortedBlockMap<string, bool, NameComparer> MetaKeys { get; } = new();
 
     /// <summary>The log's blocks, in version order. Their versions do not overlap.</summary>
@@ -35,8 +39,12 @@ internal sealed class Collection(ulong id, PgId pg)
     public static Collection Decode(ulong id, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        var collection = new Collection(id, PgId.FromShardedSeed(reader.ReadVarInt(), reader.ReadVarUInt32()));
-        collection.CloneBytes = reader.ReadVarInt() is >= 0 and var bytes ? bytes : null;
+        long pool = reader.ReadVarInt();
+        uint shardedSeed = reader.ReadVarUInt32();
+        var collection = new Collection(id, PgId.FromShardedSeed(pool, shardedSeed));
+
+        long cloneBytes = reader.ReadVarInt();
+        collection.CloneBytes = cloneBytes >= 0 ? cloneBytes : null;
         collection.Keyspaces.Decode(reader);
         return collection;
     }
@@ -45,7 +53,7 @@ internal sealed class Collection(ulong id, PgId pg)
     {
         writer.WriteVarInt(Pg.Pool);
         writer.WriteVarUInt(Pg.ShardedSeed);
-        writer.WriteVarInt(CloneBytes ?? -1);
+        writer.WriteVarInt(CloneBytes ?? UnknownCloneBytes);
         Keyspaces.Encode(writer);
     }
 }

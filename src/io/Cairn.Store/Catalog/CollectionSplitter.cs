@@ -15,24 +15,65 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
     /// <param name="pgNum">The pool's new number of PGs.</param>
     public void Split(Collection parent, Collection child, uint pgNum)
     {
-        // A seed whose sibling does not exist yet also has the sibling's objects, so its highest bit does not count.
-        uint mask = ObjectHash.GetPgNumMask(pgNum);
-        mask = (child.Pg.Seed | (mask - (mask >> 1))) < pgNum ? mask : mask >> 1;
-        uint first = ObjectId.GetSortHash(child.Pg.Seed);
-        KeyspaceRange moved = new(
-            first,
-            first | (uint)((1UL << BitOperations.LeadingZeroCount(mask)) - 1),
-            Keyspace: 0
-        );
-        KeyspaceRange[] existing = child.Keyspaces.List(moved.First, moved.Last);
-        KeyspaceLister lister = new(catalog, index.ScanBlocking, child.Pg.Pool, existing);
-        List<ObjectId> pending = lister
-            .ListByNamespace(null, int.MaxValue, static id => !id.IsPending)
-            .FindAll(static id => id.IsPending);
-        foreach (ObjectId id in lister.ListHeads(null, int.MaxValue).Select(static o => o.Id).Concat(pending))
+        KeyspaceRange moved = GetHashRange(child.Pg.Seed, pgNum);
+
+        // An OSD splits into an empty child, unless it had received that PG before it split its own copy of the parent.
+        // The child's old keyspaces are discarded, so the objects that only the child has must first join the parent's.
+        KeyspaceRange[] oldChildRanges = child.Keyspaces.List(moved.First, moved.Last);
+        MoveMissingObjectsToParent(parent, child, oldChildRanges);
+        foreach (KeyspaceRange range in oldChildRanges)
         {
-            // An OSD splits into an empty child, unless it had received that PG before it split its own copy of the
-            // parent.
+            catalog.Garbage.AddObjects(child.Pg.Pool, range);
+        }
+
+        // The moved range has no keyspace, so assigning it clears those hashes.
+        child.Keyspaces.Assign(moved);
+        foreach (KeyspaceRange range in parent.Keyspaces.List(moved.First, moved.Last))
+        {
+            child.Keyspaces.Assign(range);
+        }
+
+        parent.Keyspaces.Assign(moved);
+
+        // If the clones own any data, the share of each collection is unknown until it is counted again.
+        bool hasNoCloneData = parent.CloneBytes == 0 && child.CloneBytes == 0;
+        long? cloneBytes = hasNoCloneData ? 0 : null;
+        child.CloneBytes = cloneBytes;
+        parent.CloneBytes = cloneBytes;
+
+        child.IsDirty = true;
+        parent.IsDirty = true;
+    }
+
+    /// <summary>Returns the sort hashes that belong to the PG with this seed, as a range without a keyspace.</summary>
+    private static KeyspaceRange GetHashRange(uint seed, uint pgNum)
+    {
+        uint mask = ObjectHash.GetPgNumMask(pgNum);
+        uint highestBit = mask - (mask >> 1);
+
+        // A seed whose sibling does not exist yet also has the sibling's objects, so its highest bit does not count.
+        if ((seed | highestBit) >= pgNum)
+        {
+            mask >>= 1;
+        }
+
+        // A sort hash is a hash with its bits reversed, so the seed fixes its high bits and leaves the low bits free.
+        uint first = ObjectId.GetSortHash(seed);
+        uint freeBits = (uint)((1UL << BitOperations.LeadingZeroCount(mask)) - 1);
+        return new KeyspaceRange(first, first | freeBits, Keyspace: 0);
+    }
+
+    /// <summary>Moves the child's objects in the given ranges to the parent, unless it has the same object.</summary>
+    private void MoveMissingObjectsToParent(Collection parent, Collection child, KeyspaceRange[] childRanges)
+    {
+        KeyspaceLister lister = new(catalog, index.ScanBlocking, child.Pg.Pool, childRanges);
+        List<ObjectId> pending = lister
+            .ListByNamespace(after: null, int.MaxValue, isSkipped: static id => !id.IsPending)
+            .FindAll(static id => id.IsPending);
+        IEnumerable<ObjectId> heads = lister.ListHeads(after: null, int.MaxValue).Select(static head => head.Id);
+
+        foreach (ObjectId id in heads.Concat(pending))
+        {
             if (catalog.Find(parent, id) is null)
             {
                 MoveWithClones(id, child, parent);
@@ -40,22 +81,18 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
 
             catalog.TrimCache();
         }
-
-        Array.ForEach(existing, range => catalog.Garbage.AddObjects(child.Pg.Pool, range));
-        child.Keyspaces.Assign(moved);
-        Array.ForEach(parent.Keyspaces.List(moved.First, moved.Last), child.Keyspaces.Assign);
-        parent.Keyspaces.Assign(moved);
-        parent.CloneBytes = child.CloneBytes = parent.CloneBytes == 0 && child.CloneBytes == 0 ? 0 : null;
-        parent.IsDirty = child.IsDirty = true;
     }
 
     private void MoveWithClones(ObjectId head, Collection from, Collection to)
     {
-        for (Onode? onode = catalog.Find(from, head); onode is not null; )
+        Onode? onode = catalog.Find(from, head);
+        while (onode is not null)
         {
             Onode? older = onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot);
             catalog.Unlist(onode);
-            catalog.CreateOnode(to, onode.Id, onode.Uid).CopyFrom(onode);
+
+            Onode copy = catalog.CreateOnode(to, onode.Id, onode.Uid);
+            copy.CopyFrom(onode);
             onode = older;
         }
     }

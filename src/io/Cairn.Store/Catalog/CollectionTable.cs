@@ -17,12 +17,21 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
 
     public Collection? Find(PgId pg) => _byPg.GetValueOrDefault(pg);
 
-    public Collection Create(PgId pg) => Add(new Collection(ids.Allocate(), pg) { IsDirty = true });
+    public Collection Create(PgId pg)
+    {
+        var collection = new Collection(ids.Allocate(), pg) { IsDirty = true };
+        Add(collection);
+        return collection;
+    }
 
     /// <summary>Removes a collection. Its objects are deleted in the background.</summary>
     public void Remove(Collection collection)
     {
-        Array.ForEach(collection.Keyspaces.List(), range => garbage.AddObjects(collection.Pg.Pool, range));
+        foreach (KeyspaceRange range in collection.Keyspaces.List())
+        {
+            garbage.AddObjects(collection.Pg.Pool, range);
+        }
+
         foreach ((string key, _) in collection.MetaKeys.EnumerateAll())
         {
             index.Delete(GetMetaKey(collection, key));
@@ -34,14 +43,31 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         index.Delete(GetKey(collection));
     }
 
-    public byte[]? GetMeta(Collection collection, string key) =>
-        collection.MetaKeys.TryGet(key, out _)
-        && index.TryGet(GetMetaKey(collection, key), out ReadOnlySpan<byte> value, isExpected: true)
-            ? RecordWriter.Unwrap(value)
-            : null;
+    public byte[]? GetMeta(Collection collection, string key)
+    {
+        if (!collection.MetaKeys.TryGet(key, out _))
+        {
+            return null;
+        }
 
-    public List<KeyValuePair<string, byte[]>> ListMeta(Collection collection, string from, string to) =>
-        [.. ListMetaKeys(collection, from, to).Select(key => KeyValuePair.Create(key, GetMeta(collection, key)!))];
+        bool isFound = index.TryGet(GetMetaKey(collection, key), out ReadOnlySpan<byte> value, isExpected: true);
+        return isFound ? RecordWriter.Unwrap(value) : null;
+    }
+
+    /// <summary>
+    /// Lists the entries from <paramref name="from"/> (inclusive) to <paramref name="to"/> (exclusive).
+    /// </summary>
+    public List<KeyValuePair<string, byte[]>> ListMeta(Collection collection, string from, string to)
+    {
+        List<KeyValuePair<string, byte[]>> entries = [];
+        foreach (string key in ListMetaKeys(collection, from, to))
+        {
+            byte[] value = GetMeta(collection, key)!;
+            entries.Add(KeyValuePair.Create(key, value));
+        }
+
+        return entries;
+    }
 
     public void SetMeta(Collection collection, string key, ReadOnlySpan<byte> value)
     {
@@ -60,8 +86,15 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
     /// <summary>
     /// Removes the keys from <paramref name="from"/> (inclusive) to <paramref name="to"/> (exclusive).
     /// </summary>
-    public void RemoveMetaRange(Collection collection, string from, string to) =>
-        ListMetaKeys(collection, from, to).ToList().ForEach(key => RemoveMeta(collection, key));
+    public void RemoveMetaRange(Collection collection, string from, string to)
+    {
+        // The keys are copied because the map must not change while it is enumerated.
+        List<string> keys = [.. ListMetaKeys(collection, from, to)];
+        foreach (string key in keys)
+        {
+            RemoveMeta(collection, key);
+        }
+    }
 
     /// <summary>Writes the collections that have changed, at the start of a checkpoint.</summary>
     public void Flush()
@@ -89,7 +122,9 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
                 Get(id).MetaKeys.Set(fields.ReadText(), true);
                 break;
             default:
-                LogTable.Load(Get(new ByteReader(value).ReadVarUInt()), id, value);
+                // The key of a log block has the block's own ID. The collection's ID is at the start of the value.
+                ulong collectionId = new ByteReader(value).ReadVarUInt();
+                LogTable.Load(Get(collectionId), id, value);
                 break;
         }
     }
@@ -104,11 +139,10 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         _byId.GetValueOrDefault(id)
         ?? throw new MalformedDataException($"it refers to collection {id}, which does not exist");
 
-    private Collection Add(Collection collection)
+    private void Add(Collection collection)
     {
         _byPg.Add(collection.Pg, collection);
         _byId.Add(collection.Id, collection);
-        return collection;
     }
 
     private RecordKey GetKey(Collection collection) => _records.Key.Begin(RecordKind.Collection).Number(collection.Id);

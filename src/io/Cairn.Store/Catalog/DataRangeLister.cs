@@ -10,7 +10,8 @@ internal static class DataRangeLister
 {
     public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
-        ulong end = length < onode.Size - Math.Min(offset, onode.Size) ? offset + length : onode.Size;
+        ulong available = onode.GetBytesAfter(offset);
+        ulong end = length < available ? offset + length : onode.Size;
         List<StoredRange> found = [];
         if (offset >= end)
         {
@@ -19,14 +20,11 @@ internal static class DataRangeLister
 
         uint first = (uint)(offset / ExtentLayout.ChunkBytes);
         uint last = (uint)((end - 1) / ExtentLayout.ChunkBytes);
-        IEnumerable<uint> numbers =
-            onode.NewerSnapshot == 0
-                ? onode.EnumerateChunks(first, last)
-                : Enumerable.Range((int)first, (int)(last - first + 1)).Select(static n => (uint)n);
-        foreach (uint number in numbers)
+        foreach (uint number in EnumerateCandidateChunks(onode, first, last))
         {
             ulong from = Math.Max(offset, (ulong)number * ExtentLayout.ChunkBytes);
-            AddChunkRanges(found, catalog.ResolveChunk(onode, from, end), offset, end);
+            Chunk? chunk = catalog.ResolveChunk(onode, from, end);
+            AddChunkRanges(found, chunk, offset, end);
         }
 
         return found;
@@ -47,6 +45,20 @@ internal static class DataRangeLister
         return found;
     }
 
+    /// <summary>Enumerates the chunks within the inclusive bounds in which the object may have data.</summary>
+    private static IEnumerable<uint> EnumerateCandidateChunks(Onode onode, uint first, uint last)
+    {
+        if (onode.NewerSnapshot == 0)
+        {
+            return onode.EnumerateChunks(first, last);
+        }
+
+        // A clone's onode lists only the chunks that it owns, but it may share any other chunk with a newer version.
+        int count = (int)(last - first + 1);
+        return Enumerable.Range((int)first, count).Select(static number => (uint)number);
+    }
+
+    /// <summary>Appends the ranges of a chunk's extents that are between two offsets of the object.</summary>
     private static void AddChunkRanges(List<StoredRange> found, Chunk? chunk, ulong offset, ulong end)
     {
         if (chunk is null)
@@ -54,18 +66,19 @@ internal static class DataRangeLister
             return;
         }
 
-        ulong start = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
-        foreach (
-            ref readonly Extent extent in chunk.Extents[chunk.SeekExtent((int)(Math.Max(offset, start) - start))..]
-        )
+        ulong chunkStart = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
+        int offsetInChunk = (int)(Math.Max(offset, chunkStart) - chunkStart);
+        int firstExtent = chunk.SeekExtent(offsetInChunk);
+        foreach (ref readonly Extent extent in chunk.Extents[firstExtent..])
         {
-            ulong from = Math.Max(offset, start + (ulong)extent.Offset);
+            ulong from = Math.Max(offset, chunkStart + (ulong)extent.Offset);
             if (from >= end)
             {
                 break;
             }
 
-            StoredRange.Append(found, from, Math.Min(end, start + (ulong)extent.End));
+            ulong to = Math.Min(end, chunkStart + (ulong)extent.End);
+            StoredRange.Append(found, from, to);
         }
     }
 }

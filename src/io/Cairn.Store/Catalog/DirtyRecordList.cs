@@ -14,7 +14,9 @@ internal sealed class DirtyRecordList
     public void Add(CachedRecord record)
     {
         Invariant.Require(record.DirtyList is null);
-        (record.DirtyList, record.NextDirty) = (this, First);
+
+        record.DirtyList = this;
+        record.NextDirty = First;
         First?.PreviousDirty = record;
         First = record;
         Count++;
@@ -23,10 +25,18 @@ internal sealed class DirtyRecordList
     public void Remove(CachedRecord record)
     {
         Invariant.Require(ReferenceEquals(record.DirtyList, this));
-        First = ReferenceEquals(First, record) ? record.NextDirty : First;
+
+        if (ReferenceEquals(First, record))
+        {
+            First = record.NextDirty;
+        }
+
         record.PreviousDirty?.NextDirty = record.NextDirty;
         record.NextDirty?.PreviousDirty = record.PreviousDirty;
-        (record.DirtyList, record.PreviousDirty, record.NextDirty) = (null, null, null);
+
+        record.DirtyList = null;
+        record.PreviousDirty = null;
+        record.NextDirty = null;
         Count--;
     }
 }

@@ -16,21 +16,24 @@ internal enum GarbageKind
     OmapHistory,
 }
 
-/// <param name="Id">The omap, or else the same as the serial number.</param>
-/// <param name="Serial">Changes if the same garbage is queued again while it is being collected.</param>
+/// <summary>An entry of the <see cref="GarbageQueue"/>.</summary>
+/// <param name="Id">The ID of the omap. For a range of objects, it equals the serial number.</param>
+/// <param name="Serial">A number that changes if the same garbage is queued again while it is being collected.</param>
 internal sealed record Garbage(GarbageKind Kind, ulong Id, ulong Serial, long Pool, KeyspaceRange Range)
 {
     public static Garbage Decode(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         var fields = new RecordKeyReader(key);
+        var kind = (GarbageKind)fields.ReadNumber();
+        ulong id = fields.ReadNumber();
+
         var reader = new ByteReader(value);
-        return new Garbage(
-            (GarbageKind)fields.ReadNumber(),
-            fields.ReadNumber(),
-            reader.ReadVarUInt(),
-            reader.ReadVarInt(),
-            new KeyspaceRange(reader.ReadVarUInt32(), reader.ReadVarUInt32(), reader.ReadVarUInt())
-        );
+        ulong serial = reader.ReadVarUInt();
+        long pool = reader.ReadVarInt();
+        uint first = reader.ReadVarUInt32();
+        uint last = reader.ReadVarUInt32();
+        ulong keyspace = reader.ReadVarUInt();
+        return new Garbage(kind, id, serial, pool, new KeyspaceRange(first, last, keyspace));
     }
 
     /// <summary>Returns a collection through which the objects can be found.</summary>
@@ -57,20 +60,30 @@ internal sealed class GarbageQueue(IndexStore index, CatalogIdAllocator ids)
 
     public void Add(GarbageKind kind, ulong id, long pool = 0, KeyspaceRange range = default)
     {
+        ulong serial = ids.Allocate();
         ByteWriter writer = _records.BeginValue();
-        writer.WriteVarUInt(ids.Allocate());
+        writer.WriteVarUInt(serial);
         writer.WriteVarInt(pool);
         writer.WriteVarUInt(range.First);
         writer.WriteVarUInt(range.Last);
         writer.WriteVarUInt(range.Keyspace);
+
+        // Only the history of an omap can be queued more than once, so any other key cannot exist yet.
         _records.Put(GetKey(kind, id), isNew: kind != GarbageKind.OmapHistory);
         HasChanged = true;
     }
 
     /// <summary>Whether the entry is still as it was read.</summary>
-    public bool IsCurrent(Garbage garbage) =>
-        index.TryGet(GetKey(garbage.Kind, garbage.Id), out ReadOnlySpan<byte> value, isExpected: true)
-        && new ByteReader(value).ReadVarUInt() == garbage.Serial;
+    public bool IsCurrent(Garbage garbage)
+    {
+        if (!index.TryGet(GetKey(garbage.Kind, garbage.Id), out ReadOnlySpan<byte> value, isExpected: true))
+        {
+            return false;
+        }
+
+        ulong serial = new ByteReader(value).ReadVarUInt();
+        return serial == garbage.Serial;
+    }
 
     public void Remove(Garbage garbage) => index.Delete(GetKey(garbage.Kind, garbage.Id));
 

@@ -5,7 +5,10 @@ namespace Cairn.Store.Catalog;
 /// <summary>
 /// A range of sort hashes, including both bounds, and the keyspace that has its objects, or 0 if it has none.
 /// </summary>
-internal readonly record struct KeyspaceRange(uint First, uint Last, ulong Keyspace);
+internal readonly record struct KeyspaceRange(uint First, uint Last, ulong Keyspace)
+{
+    public bool Contains(uint sortHash) => sortHash >= First && sortHash <= Last;
+}
 
 /// <summary>
 /// Maps the hashes of a collection to the keyspaces in which its objects are stored. The keys of objects name a
@@ -19,6 +22,7 @@ internal sealed class KeyspaceMap
     /// <summary>A copy of the first range, which saves almost every lookup a CPU cache miss.</summary>
     private KeyspaceRange _first = new(0, uint.MaxValue, 0);
 
+    /// <summary>Returns the range that includes a hash.</summary>
     public KeyspaceRange Find(uint sortHash)
     {
         if (sortHash <= _first.Last)
@@ -39,12 +43,16 @@ internal sealed class KeyspaceMap
     public KeyspaceRange[] List(uint first = 0, uint last = uint.MaxValue) =>
         [.. Clip(first, last).Where(static r => r.Keyspace != 0)];
 
+    /// <summary>
+    /// Maps the hashes of a range to its keyspace, and joins neighboring ranges that have the same keyspace.
+    /// </summary>
     public void Assign(KeyspaceRange range)
     {
+        IEnumerable<KeyspaceRange> before = Clip(0, range.First - 1L);
+        IEnumerable<KeyspaceRange> after = Clip(range.Last + 1L, uint.MaxValue);
+
         List<KeyspaceRange> joined = [];
-        foreach (
-            KeyspaceRange next in Clip(0, range.First - 1L).Append(range).Concat(Clip(range.Last + 1L, uint.MaxValue))
-        )
+        foreach (KeyspaceRange next in before.Append(range).Concat(after))
         {
             if (joined.Count > 0 && joined[^1].Keyspace == next.Keyspace)
             {
@@ -56,7 +64,8 @@ internal sealed class KeyspaceMap
             }
         }
 
-        (_ranges, _first) = ([.. joined], joined[0]);
+        _ranges = [.. joined];
+        _first = joined[0];
     }
 
     public void Encode(ByteWriter writer)
@@ -74,12 +83,28 @@ internal sealed class KeyspaceMap
     {
         while (reader.Remaining > 0)
         {
-            Assign(new KeyspaceRange(reader.ReadUInt32(), reader.ReadUInt32(), reader.ReadVarUInt()));
+            uint first = reader.ReadUInt32();
+            uint last = reader.ReadUInt32();
+            ulong keyspace = reader.ReadVarUInt();
+            Assign(new KeyspaceRange(first, last, keyspace));
         }
     }
 
-    private IEnumerable<KeyspaceRange> Clip(long first, long last) =>
-        _ranges
-            .Where(r => Math.Max(r.First, first) <= Math.Min(r.Last, last))
-            .Select(r => r with { First = (uint)Math.Max(r.First, first), Last = (uint)Math.Min(r.Last, last) });
+    /// <summary>Enumerates the parts of the ranges that are within the inclusive bounds.</summary>
+    private IEnumerable<KeyspaceRange> Clip(long first, long last)
+    {
+        foreach (KeyspaceRange range in _ranges)
+        {
+            long clippedFirst = Math.Max(range.First, first);
+            long clippedLast = Math.Min(range.Last, last);
+            if (clippedFirst <= clippedLast)
+            {
+                yield return range with
+                {
+                    First = (uint)clippedFirst,
+                    Last = (uint)clippedLast,
+                };
+            }
+        }
+    }
 }

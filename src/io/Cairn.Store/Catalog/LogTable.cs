@@ -29,6 +29,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private List<LogTableBlock> _dirty = [];
     private List<LogTableBlock> _frozen = [];
 
+    /// <summary>Adds an entry, or replaces the entry with the same version.</summary>
     public void Set(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
         LogTableBlock? last = collection.LastLogBlock;
@@ -38,21 +39,22 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
             return;
         }
 
-        if (last is not null && last.Length + LogTableBlock.EntryOverhead + value.Length <= BlockBytes)
+        int entryBytes = LogTableBlock.EntryOverhead + value.Length;
+        if (last is not null && last.Length + entryBytes <= BlockBytes)
         {
             MarkDirty(last);
+            last.Append(version, value);
+            return;
         }
-        else
+
+        // The last block is full, so it moves to the index and the entry starts a new block.
+        if (last is not null)
         {
-            if (last is not null)
-            {
-                Unload(last);
-            }
-
-            last = CreateBlock(collection, collection.Log.Count, LogTableBlock.EntryOverhead + value.Length);
+            Unload(last);
         }
 
-        last.Append(version, value);
+        LogTableBlock next = CreateBlock(collection, collection.Log.Count, entryBytes);
+        next.Append(version, value);
     }
 
     public void Remove(Collection collection, Eversion version)
@@ -79,9 +81,10 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     {
         List<LogTableBlock> blocks = collection.Log;
         int covered = 0;
-        for (; covered < blocks.Count && blocks[covered].Last <= version; covered++)
+        while (covered < blocks.Count && blocks[covered].Last <= version)
         {
             DeleteBlock(blocks[covered]);
+            covered++;
         }
 
         if (covered > 0)
@@ -99,7 +102,11 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
     public void RemoveAll(Collection collection)
     {
-        collection.Log.ForEach(DeleteBlock);
+        foreach (LogTableBlock block in collection.Log)
+        {
+            DeleteBlock(block);
+        }
+
         collection.Log.Clear();
         UpdateLastBlock(collection);
     }
@@ -109,7 +116,8 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         var entries = new List<KeyValuePair<Eversion, byte[]>>();
         foreach (LogTableBlock block in collection.Log)
         {
-            if ((block.IsLoaded ? block.Record : ReadRecord(block)) is { IsEmpty: false } record)
+            ReadOnlySpan<byte> record = block.IsLoaded ? block.Record : ReadRecord(block);
+            if (!record.IsEmpty)
             {
                 LogTableBlock.ReadEntries(record, entries);
             }
@@ -121,11 +129,22 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Looks up the block that setting, removing or trimming to a version changes.</summary>
     public void Prefetch(Collection collection, Eversion version)
     {
-        LogTableBlock? block =
-            collection.LastLogBlock is { } last && last.First > version
-                ? collection.Log[Math.Max(FindBlock(collection.Log, version), 0)]
-                : collection.LastLogBlock;
-        _ = block is { IsLoaded: false } ? ReadRecord(block) : default;
+        LogTableBlock? block = collection.LastLogBlock;
+        if (block is null)
+        {
+            return;
+        }
+
+        if (block.First > version)
+        {
+            int at = Math.Max(FindBlock(collection.Log, version), 0);
+            block = collection.Log[at];
+        }
+
+        if (!block.IsLoaded)
+        {
+            ReadRecord(block);
+        }
     }
 
     /// <summary>Freezes the dirty blocks at the start of a checkpoint.</summary>
@@ -138,11 +157,13 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Writes up to <paramref name="max"/> frozen blocks. Returns false if none remain.</summary>
     public bool FlushFrozenBlocks(int max)
     {
-        for (; max > 0 && _frozen.Count > 0; max--)
+        for (int i = 0; i < max && _frozen.Count > 0; i++)
         {
             LogTableBlock block = _frozen[^1];
             _frozen.RemoveAt(_frozen.Count - 1);
-            if (ReferenceEquals(block.DirtyList, _frozen))
+
+            // A block stays in the list even if it has been written since it was frozen.
+            if (IsFrozen(block))
             {
                 Unload(block);
             }
@@ -170,6 +191,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private static void UpdateLastBlock(Collection collection) =>
         collection.LastLogBlock = collection.Log.Count > 0 ? collection.Log[^1] : null;
 
+    /// <summary>Sets an entry that does not come after all others.</summary>
     private void Insert(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
         int at = Math.Max(FindBlock(collection.Log, version), 0);
@@ -181,14 +203,18 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     private void SplitIfOversized(Collection collection, int at)
     {
         LogTableBlock block = collection.Log[at];
-        if (block.Length > BlockBytes && block.Count > 1)
+        if (block.Length <= BlockBytes || block.Count <= 1)
         {
-            block.SplitInto(CreateBlock(collection, at + 1, block.Length));
-            SplitIfOversized(collection, at + 1);
-            SplitIfOversized(collection, at);
+            return;
         }
+
+        LogTableBlock secondHalf = CreateBlock(collection, at + 1, block.Length);
+        block.SplitInto(secondHalf);
+        SplitIfOversized(collection, at + 1);
+        SplitIfOversized(collection, at);
     }
 
+    /// <summary>Inserts an empty block into the log, with room for the given number of bytes.</summary>
     private LogTableBlock CreateBlock(Collection collection, int at, int bytes)
     {
         var block = new LogTableBlock(ids.Allocate(), collection.Id);
@@ -202,7 +228,8 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Returns the index of the last block that starts at or before the version, or -1.</summary>
     private static int FindBlock(List<LogTableBlock> blocks, Eversion version)
     {
-        int at = blocks.Count - 1; // Search from the end: most changes are to recent entries.
+        // The search starts at the end because most changes are to recent entries.
+        int at = blocks.Count - 1;
         while (at >= 0 && blocks[at].First > version)
         {
             at--;
@@ -211,9 +238,13 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         return at;
     }
 
+    /// <summary>Whether the running checkpoint has yet to write the block's current content.</summary>
+    private bool IsFrozen(LogTableBlock block) => ReferenceEquals(block.DirtyList, _frozen);
+
+    /// <summary>Loads a block and marks it dirty. Must be called before it changes.</summary>
     private void MarkDirty(LogTableBlock block)
     {
-        if (ReferenceEquals(block.DirtyList, _frozen))
+        if (IsFrozen(block))
         {
             Write(block);
         }
@@ -233,7 +264,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
     private void DeleteBlock(LogTableBlock block)
     {
-        if (ReferenceEquals(block.DirtyList, _frozen))
+        if (IsFrozen(block))
         {
             Write(block);
         }
@@ -264,16 +295,14 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
     private void Write(LogTableBlock block)
     {
-        index.Put(
-            GetKey(block),
-            block.Record,
-            isNew: !block.IsInIndex,
-            isFrozen: ReferenceEquals(block.DirtyList, _frozen)
-        );
+        index.Put(GetKey(block), block.Record, isNew: !block.IsInIndex, isFrozen: IsFrozen(block));
         block.IsInIndex = true;
         block.DirtyList = null;
     }
 
+    /// <summary>
+    /// Returns a block's record from the index. It is empty if the index is being probed and lacks a page.
+    /// </summary>
     private ReadOnlySpan<byte> ReadRecord(LogTableBlock block)
     {
         Invariant.Require(
@@ -283,10 +312,15 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         return record;
     }
 
-    private byte[] RentBuffer(int bytes) =>
-        bytes > BlockBytes ? new byte[bytes]
-        : _spares.TryPop(out byte[]? spare) ? spare
-        : new byte[BlockBytes];
+    private byte[] RentBuffer(int bytes)
+    {
+        if (bytes > BlockBytes)
+        {
+            return new byte[bytes];
+        }
+
+        return _spares.TryPop(out byte[]? spare) ? spare : new byte[BlockBytes];
+    }
 
     private RecordKey GetKey(LogTableBlock block) => _key.Begin(RecordKind.Log).Number(block.Id);
 }

@@ -90,8 +90,7 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     public void Append(Eversion version, ReadOnlySpan<byte> value)
     {
         Write(version, value);
-        First = Count++ == 0 ? version : First;
-        Last = version;
+        AddToSummary(version);
     }
 
     /// <summary>Inserts an entry in version order, or replaces the entry with the same version.</summary>
@@ -99,6 +98,7 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     {
         (int from, int to) = Find(version);
         byte[] tail = _bytes.AsSpan(to, Length - to).ToArray();
+
         Length = from;
         Write(version, value);
         this.Write(tail);
@@ -115,9 +115,8 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     public void TrimTo(Eversion version)
     {
         (_, int to) = Find(version);
-        var reader = new ByteReader(Record);
-        reader.ReadVarUInt();
-        RemoveBytes(Length - reader.Remaining, to);
+        int entriesStart = Length - SkipToEntries(Record).Remaining;
+        RemoveBytes(entriesStart, to);
     }
 
     /// <summary>
@@ -125,11 +124,12 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     /// </summary>
     public void SplitInto(LogTableBlock other)
     {
-        var reader = new ByteReader(Record);
-        reader.ReadVarUInt();
-        int begin = Length - reader.Remaining;
-        int from = begin;
-        int to = begin;
+        ByteReader reader = SkipToEntries(Record);
+        int entriesStart = Length - reader.Remaining;
+
+        // This finds the byte range of the entry that contains the middle of the record.
+        int from = entriesStart;
+        int to = entriesStart;
         while (to <= Length / 2)
         {
             from = to;
@@ -137,17 +137,18 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
             to = Length - reader.Remaining;
         }
 
-        int at = from > begin ? from : to;
+        // That entry moves too, unless it is the first one, in which case this block would become empty.
+        int at = from > entriesStart ? from : to;
         other.Write(Record[at..]);
         other.RecomputeSummary(other.Record);
         RemoveBytes(at, Length);
     }
 
+    /// <summary>Adds copies of a block's entries to a list.</summary>
     /// <param name="record">A block's record, from memory or from the index.</param>
     public static void ReadEntries(ReadOnlySpan<byte> record, List<KeyValuePair<Eversion, byte[]>> entries)
     {
-        var reader = new ByteReader(record);
-        reader.ReadVarUInt();
+        ByteReader reader = SkipToEntries(record);
         while (reader.Remaining > 0)
         {
             Eversion version = ReadEntry(ref reader, out ReadOnlySpan<byte> value);
@@ -159,19 +160,22 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
 
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
-        _ = GetSpan(sizeHint);
+        GetSpan(sizeHint); // This grows the buffer if necessary.
         return _bytes.AsMemory(Length);
     }
 
     public Span<byte> GetSpan(int sizeHint = 0)
     {
         int needed = Length + Math.Max(sizeHint, 1);
-        return _bytes is { } bytes && needed <= _capacity
-            ? MemoryMarshal.CreateSpan(
-                ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(bytes), Length),
-                _capacity - Length
-            )
-            : Grow(needed);
+        byte[]? bytes = _bytes;
+        if (bytes is null || needed > _capacity)
+        {
+            return Grow(needed);
+        }
+
+        // Unlike AsSpan, this does not read the length from the array's header. See _capacity.
+        ref byte start = ref MemoryMarshal.GetArrayDataReference(bytes);
+        return MemoryMarshal.CreateSpan(ref Unsafe.Add(ref start, Length), _capacity - Length);
     }
 
     private void SetBuffer(byte[] memory)
@@ -188,6 +192,14 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         writer.WriteBytes(value);
     }
 
+    /// <summary>Returns a reader that is at the first entry of a record, after the collection ID.</summary>
+    private static ByteReader SkipToEntries(ReadOnlySpan<byte> record)
+    {
+        var reader = new ByteReader(record);
+        reader.ReadVarUInt();
+        return reader;
+    }
+
     private static Eversion ReadEntry(ref ByteReader reader, out ReadOnlySpan<byte> value)
     {
         var epoch = new Epoch(reader.ReadVarUInt32());
@@ -199,15 +211,15 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     /// <summary>Returns the byte range of an entry, or the empty range at which it would be inserted.</summary>
     private (int From, int To) Find(Eversion version)
     {
-        var reader = new ByteReader(Record);
-        reader.ReadVarUInt();
+        ByteReader reader = SkipToEntries(Record);
         while (reader.Remaining > 0)
         {
             int from = Length - reader.Remaining;
-            Eversion at = ReadEntry(ref reader, out _);
-            if (at >= version)
+            Eversion found = ReadEntry(ref reader, out _);
+            if (found >= version)
             {
-                return (from, at == version ? Length - reader.Remaining : from);
+                int to = found == version ? Length - reader.Remaining : from;
+                return (from, to);
             }
         }
 
@@ -223,8 +235,7 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
 
     private void RecomputeSummary(ReadOnlySpan<byte> record)
     {
-        var reader = new ByteReader(record);
-        reader.ReadVarUInt();
+        ByteReader reader = SkipToEntries(record);
         Count = 0;
         while (reader.Remaining > 0)
         {
@@ -234,9 +245,20 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
                 throw new MalformedDataException($"log entry {version} is out of order: it follows {Last}");
             }
 
-            First = Count++ == 0 ? version : First;
-            Last = version;
+            AddToSummary(version);
         }
+    }
+
+    /// <summary>Updates the count and the version range for an entry that follows all others.</summary>
+    private void AddToSummary(Eversion version)
+    {
+        if (Count == 0)
+        {
+            First = version;
+        }
+
+        Last = version;
+        Count++;
     }
 
     private Span<byte> Grow(int needed)

@@ -5,7 +5,7 @@ namespace Cairn.Store.Catalog;
 /// <summary>The users of an omap that clones share.</summary>
 /// <param name="HasHead">Whether the head still uses it. It gets a new omap when its omap is cleared.</param>
 /// <param name="LastGeneration">
-/// The generation of the newest clone that there has been, even if it has been removed.
+/// The generation of the most recently created clone, even if that clone has been removed.
 /// </param>
 /// <param name="Generations">The generations of the clones, in ascending order.</param>
 internal sealed record OmapSharing(bool HasHead, ulong LastGeneration, List<ulong> Generations)
@@ -13,17 +13,19 @@ internal sealed record OmapSharing(bool HasHead, ulong LastGeneration, List<ulon
     public static OmapSharing Decode(ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
-        OmapSharing sharing = new(
-            LastGeneration: reader.ReadVarUInt(),
-            HasHead: reader.ReadByte() != 0,
-            Generations: []
-        );
-        for (ulong generation = 0; reader.Remaining > 0; )
+        ulong lastGeneration = reader.ReadVarUInt();
+        bool hasHead = reader.ReadByte() != 0;
+
+        // Each generation is stored as its difference from the previous one.
+        List<ulong> generations = [];
+        ulong generation = 0;
+        while (reader.Remaining > 0)
         {
-            sharing.Generations.Add(generation += reader.ReadVarUInt());
+            generation += reader.ReadVarUInt();
+            generations.Add(generation);
         }
 
-        return sharing;
+        return new OmapSharing(hasHead, lastGeneration, generations);
     }
 
     public static ulong DecodeLastGeneration(ReadOnlySpan<byte> value) => new ByteReader(value).ReadVarUInt();
@@ -32,18 +34,22 @@ internal sealed record OmapSharing(bool HasHead, ulong LastGeneration, List<ulon
     {
         writer.WriteVarUInt(LastGeneration);
         writer.WriteByte(HasHead ? (byte)1 : (byte)0);
-        for (int i = 0; i < Generations.Count; i++)
+
+        ulong previous = 0;
+        foreach (ulong generation in Generations)
         {
-            writer.WriteVarUInt(Generations[i] - (i == 0 ? 0 : Generations[i - 1]));
+            writer.WriteVarUInt(generation - previous);
+            previous = generation;
         }
     }
 
     /// <summary>
     /// Whether any clone has a generation above <paramref name="after"/>, up to and including <paramref name="last"/>.
     /// </summary>
-    public bool HasCloneIn(ulong after, ulong last) =>
-        Generations.BinarySearch(after + 1) is var at
-        && (at < 0 ? ~at : at) is var next
-        && next < Generations.Count
-        && Generations[next] <= last;
+    public bool HasCloneIn(ulong after, ulong last)
+    {
+        int found = Generations.BinarySearch(after + 1);
+        int next = found >= 0 ? found : ~found;
+        return next < Generations.Count && Generations[next] <= last;
+    }
 }

@@ -12,18 +12,28 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
 {
     private readonly RecordWriter _records = new(index);
 
-    /// <summary>The newest generation, whose history cannot be on the disk before the next checkpoint begins.</summary>
-    private (ulong Generation, long Freezes) _newest;
+    /// <summary>The generation that was allocated last, in any omap.</summary>
+    private ulong _newestGeneration;
+
+    /// <summary>The value of <see cref="IndexStore.Freezes"/> when that generation was allocated.</summary>
+    private long _freezesAtNewestGeneration;
 
     /// <summary>The value in the history of a key that did not exist.</summary>
     public static ReadOnlySpan<byte> Absent => [0];
 
     /// <summary>Returns a value of an object that does not share its omap with a newer one.</summary>
-    public byte[]? GetCurrent(Onode onode, string key) =>
-        onode.OmapId != 0 && index.TryGet(GetKey(onode.OmapId, key), out ReadOnlySpan<byte> value)
-            ? RecordWriter.Unwrap(value)
-            : null;
+    public byte[]? GetCurrent(Onode onode, string key)
+    {
+        if (onode.OmapId == 0)
+        {
+            return null;
+        }
 
+        bool isFound = index.TryGet(GetKey(onode.OmapId, key), out ReadOnlySpan<byte> value);
+        return isFound ? RecordWriter.Unwrap(value) : null;
+    }
+
+    /// <summary>Returns the users of an omap, or null if no clone uses it.</summary>
     public OmapSharing? FindSharing(ulong omap) =>
         index.TryGet(GetSharingKey(omap), out ReadOnlySpan<byte> value) ? OmapSharing.Decode(value) : null;
 
@@ -48,7 +58,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         }
     }
 
-    /// <summary>Looks up what changing a key needs.</summary>
+    /// <summary>Looks up the records that are needed to change a key.</summary>
     /// <param name="isCloned">Whether the object will be cloned first.</param>
     public void Prefetch(Onode head, string key, bool isCloned)
     {
@@ -61,13 +71,20 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     /// <summary>Gives a new clone the head's current omap.</summary>
     public void Share(Onode head, Onode clone)
     {
-        if (head.OmapId != 0)
+        if (head.OmapId == 0)
         {
-            (clone.OmapId, clone.OmapGeneration) = (head.OmapId, ids.Allocate());
-            _newest = (clone.OmapGeneration, index.Freezes);
-            List<ulong> generations = [.. FindSharing(head.OmapId)?.Generations ?? [], clone.OmapGeneration];
-            Save(head.OmapId, new OmapSharing(HasHead: true, clone.OmapGeneration, generations));
+            return;
         }
+
+        ulong generation = ids.Allocate();
+        clone.OmapId = head.OmapId;
+        clone.OmapGeneration = generation;
+        _newestGeneration = generation;
+        _freezesAtNewestGeneration = index.Freezes;
+
+        List<ulong> earlier = FindSharing(head.OmapId)?.Generations ?? [];
+        var sharing = new OmapSharing(HasHead: true, LastGeneration: generation, Generations: [.. earlier, generation]);
+        Save(head.OmapId, sharing);
     }
 
     /// <summary>
@@ -75,57 +92,91 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     /// </summary>
     public void Release(Onode onode)
     {
-        if (onode.OmapId is not (> 0 and var omap))
+        ulong omap = onode.OmapId;
+        if (omap == 0)
         {
             return;
         }
 
+        bool isClone = false;
+        bool isStillUsed = false;
         OmapSharing? sharing = FindSharing(omap);
-        bool isHead = sharing?.Generations.Remove(onode.OmapGeneration) != true;
-        bool hasHead = !isHead && sharing!.HasHead;
-        if (sharing is { Generations.Count: > 0 })
+        if (sharing is not null)
         {
-            Save(omap, sharing with { HasHead = hasHead });
-        }
-        else if (sharing is not null)
-        {
-            index.Delete(GetSharingKey(omap));
+            isClone = sharing.Generations.Remove(onode.OmapGeneration);
+            bool hasHead = isClone && sharing.HasHead;
+            bool hasClones = sharing.Generations.Count > 0;
+            isStillUsed = hasHead || hasClones;
+            if (hasClones)
+            {
+                Save(omap, sharing with { HasHead = hasHead });
+            }
+            else
+            {
+                index.Delete(GetSharingKey(omap));
+            }
         }
 
-        if (!hasHead && sharing is not { Generations.Count: > 0 })
+        if (!isStillUsed)
         {
             garbage.Add(GarbageKind.Omap, omap);
         }
 
-        if (!isHead)
+        if (isClone)
         {
             garbage.Add(GarbageKind.OmapHistory, omap);
         }
 
         cache.MarkDirty(onode);
-        (onode.OmapId, onode.OmapGeneration) = (0, 0);
+        onode.OmapId = 0;
+        onode.OmapGeneration = 0;
     }
 
+    /// <summary>Copies a key's value to the history if a clone needs it. Must be called before it changes.</summary>
     private void Preserve(Onode head, string key)
     {
-        if (FindUnpreserved(head, key) is { } generation)
+        ulong? generation = FindUnpreserved(head, key);
+        if (generation is null)
         {
-            byte[] old = index.TryGet(GetKey(head.OmapId, key), out ReadOnlySpan<byte> value)
-                ? value.ToArray()
-                : Absent.ToArray();
-            index.Put(GetHistoryKey(head.OmapId, key, generation), old, isNew: true);
+            return;
         }
+
+        bool exists = index.TryGet(GetKey(head.OmapId, key), out ReadOnlySpan<byte> value);
+        byte[] old = exists ? value.ToArray() : Absent.ToArray();
+        index.Put(GetHistoryKey(head.OmapId, key, generation.Value), old, isNew: true);
     }
 
     /// <returns>The generation under which the key's value must be preserved, or null if there is no need.</returns>
-    private ulong? FindUnpreserved(Onode head, string key) =>
-        head is { OlderSnapshot: > 0, OmapId: > 0 }
-        && index.TryGet(GetSharingKey(head.OmapId), out ReadOnlySpan<byte> sharing)
-        && OmapSharing.DecodeLastGeneration(sharing) is var generation
-        && GetHistoryKey(head.OmapId, key, generation) is var old
-        && !(_newest == (generation, index.Freezes) ? index.HasChanged(old) : index.TryGet(old, out _))
-            ? generation
-            : null;
+    private ulong? FindUnpreserved(Onode head, string key)
+    {
+        if (head.OlderSnapshot == 0 || head.OmapId == 0)
+        {
+            return null;
+        }
+
+        if (!index.TryGet(GetSharingKey(head.OmapId), out ReadOnlySpan<byte> sharing))
+        {
+            return null;
+        }
+
+        ulong generation = OmapSharing.DecodeLastGeneration(sharing);
+        return IsPreserved(head.OmapId, key, generation) ? null : generation;
+    }
+
+    /// <summary>Whether the history has a value of the key under this generation.</summary>
+    private bool IsPreserved(ulong omap, string key, ulong generation)
+    {
+        RecordKey historyKey = GetHistoryKey(omap, key, generation);
+
+        // The history of a generation cannot be on the disk before the next checkpoint begins, so until then it is
+        // enough to search the recent changes.
+        if (generation == _newestGeneration && index.Freezes == _freezesAtNewestGeneration)
+        {
+            return index.HasChanged(historyKey);
+        }
+
+        return index.TryGet(historyKey, out _);
+    }
 
     private void Save(ulong omap, OmapSharing sharing)
     {

@@ -11,7 +11,7 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>Most onodes have few xattrs, but 50,000 onodes with the maximum would take 11 GiB.</summary>
     private const int XattrBytesPerWeight = 2 << 10;
 
-    // Allocated lazily: few small objects need these, and the cache holds ten thousand onodes.
+    // The collections are allocated lazily: few small objects need them, and the cache holds ten thousand onodes.
     private List<KeyValuePair<string, byte[]>>? _xattrs;
     private ChunkNumberSet? _extraChunks;
     private bool _hasFirstChunk;
@@ -54,8 +54,18 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     public ulong NewerSnapshot { get; set; }
 
     /// <summary>The object ID of the clone that <see cref="OlderSnapshot"/> refers to.</summary>
-    public ObjectId OlderId =>
-        _olderId is { } known && known.Snapshot == OlderSnapshot ? known : _olderId = Id.AtSnapshot(OlderSnapshot);
+    public ObjectId OlderId
+    {
+        get
+        {
+            if (_olderId is null || _olderId.Snapshot != OlderSnapshot)
+            {
+                _olderId = Id.AtSnapshot(OlderSnapshot);
+            }
+
+            return _olderId;
+        }
+    }
 
     /// <summary>For a clone, the size of the data that it owns.</summary>
     public long OwnedBytes { get; set; }
@@ -121,22 +131,27 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     /// <summary>Takes over the content of the same object in another collection.</summary>
     public void CopyFrom(Onode other)
     {
-        (Size, Version, ModifiedUnixMs, Since, IsWhiteout) = (
-            other.Size,
-            other.Version,
-            other.ModifiedUnixMs,
-            other.Since,
-            other.IsWhiteout
-        );
-        (OlderSnapshot, NewerSnapshot, OwnedBytes) = (other.OlderSnapshot, other.NewerSnapshot, other.OwnedBytes);
-        (OmapId, OmapGeneration, _xattrs, XattrBytes) = (
-            other.OmapId,
-            other.OmapGeneration,
-            other._xattrs,
-            other.XattrBytes
-        );
-        (_hasFirstChunk, _extraChunks) = (other._hasFirstChunk, other._extraChunks);
+        Size = other.Size;
+        Version = other.Version;
+        ModifiedUnixMs = other.ModifiedUnixMs;
+        Since = other.Since;
+        IsWhiteout = other.IsWhiteout;
+
+        OlderSnapshot = other.OlderSnapshot;
+        NewerSnapshot = other.NewerSnapshot;
+        OwnedBytes = other.OwnedBytes;
+
+        OmapId = other.OmapId;
+        OmapGeneration = other.OmapGeneration;
+        _xattrs = other._xattrs;
+        XattrBytes = other.XattrBytes;
+
+        _hasFirstChunk = other._hasFirstChunk;
+        _extraChunks = other._extraChunks;
     }
+
+    /// <summary>Returns the number of bytes from an offset to the end of the object, or 0 if it is beyond it.</summary>
+    public ulong GetBytesAfter(ulong offset) => Size - Math.Min(offset, Size);
 
     public bool HasChunk(uint number) => number == 0 ? _hasFirstChunk : ExtraChunks.Contains(number);
 
@@ -150,23 +165,32 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
 
     public void AddChunk(uint number)
     {
-        _hasFirstChunk |= number == 0;
-        if (number > 0)
+        if (number == 0)
         {
-            (_extraChunks ??= new ChunkNumberSet()).Add(number);
+            _hasFirstChunk = true;
+            return;
         }
+
+        _extraChunks ??= new ChunkNumberSet();
+        _extraChunks.Add(number);
     }
 
-    /// <summary>Appends chunk numbers after the existing ones. Used when decoding.</summary>
-    public void AppendExtraChunks(uint from, uint count) => (_extraChunks ??= new ChunkNumberSet()).Append(from, count);
+    /// <summary>Appends chunk numbers after the existing ones, while the onode is being decoded.</summary>
+    public void AppendExtraChunks(uint from, uint count)
+    {
+        _extraChunks ??= new ChunkNumberSet();
+        _extraChunks.Append(from, count);
+    }
 
     public void RemoveChunk(uint number)
     {
-        _hasFirstChunk &= number > 0;
-        if (number > 0)
+        if (number == 0)
         {
-            _extraChunks!.Remove(number);
+            _hasFirstChunk = false;
+            return;
         }
+
+        _extraChunks!.Remove(number);
     }
 
     public byte[]? GetXattr(string name)
@@ -178,7 +202,10 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
     public void SetXattr(string name, byte[] value)
     {
         RemoveXattr(name);
-        (_xattrs ??= []).Insert(~FindXattrIndex(name), new(name, value));
+
+        _xattrs ??= [];
+        int insertAt = ~FindXattrIndex(name);
+        _xattrs.Insert(insertAt, KeyValuePair.Create(name, value));
         XattrBytes += OnodeCodec.GetXattrSize(name, value.Length);
     }
 
@@ -198,6 +225,7 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
         XattrBytes = 0;
     }
 
+    /// <returns>The index of the xattr, or the bitwise complement of its insertion point.</returns>
     private int FindXattrIndex(string name)
     {
         int low = 0;

@@ -17,7 +17,7 @@ internal static class OnodeCodec
     private const byte HasOmap = 4;
     private const byte HasFirstChunk = 8;
     private const int MaxXattrs = 1 << 20;
-    private const uint MaxChunks = 1 << 24;
+    private const int MaxChunks = 1 << 24;
 
     /// <summary>The maximum size of an encoded length in a record.</summary>
     private const int MaxLengthBytes = 4;
@@ -31,21 +31,14 @@ internal static class OnodeCodec
 
     public static void Encode(Onode onode, ByteWriter writer)
     {
-        bool hasSnapshotFields =
-            (onode.Since | onode.OlderSnapshot | onode.NewerSnapshot | (ulong)onode.OwnedBytes) != 0;
-        writer.WriteByte(
-            (byte)(
-                (onode.IsWhiteout ? Whiteout : 0)
-                | (hasSnapshotFields ? HasSnapshotFields : 0)
-                | (onode.OmapId != 0 ? HasOmap : 0)
-                | (onode.HasChunk(0) ? HasFirstChunk : 0)
-            )
-        );
+        byte flags = GetFlags(onode);
+        writer.WriteByte(flags);
         writer.WriteVarUInt(onode.Size);
         writer.WriteVarUInt(onode.Version.Epoch.Value);
         writer.WriteVarUInt(onode.Version.Version);
         writer.WriteVarInt(onode.ModifiedUnixMs);
-        if (hasSnapshotFields)
+
+        if ((flags & HasSnapshotFields) != 0)
         {
             writer.WriteVarUInt(onode.Since);
             writer.WriteVarUInt(onode.OlderSnapshot);
@@ -53,7 +46,7 @@ internal static class OnodeCodec
             writer.WriteVarUInt(unchecked(onode.NewerSnapshot + 1)); // This encodes the head in one byte.
         }
 
-        if (onode.OmapId != 0)
+        if ((flags & HasOmap) != 0)
         {
             writer.WriteVarUInt(onode.OmapId);
             writer.WriteVarUInt(onode.OmapGeneration);
@@ -85,10 +78,24 @@ internal static class OnodeCodec
     {
         var reader = new ByteReader(value);
         ObjectStat stat = DecodeStat(ref reader, out long ownedBytes);
-        ulong newer = (value[0] & HasSnapshotFields) != 0 ? unchecked(reader.ReadVarUInt() - 1) : 0;
-        (ulong omap, ulong generation) =
-            (value[0] & HasOmap) != 0 ? (reader.ReadVarUInt(), reader.ReadVarUInt()) : default;
-        var onode = new Onode(reader.ReadVarUInt(), keyspace, collection, id)
+        byte flags = value[0];
+
+        ulong newer = 0;
+        if ((flags & HasSnapshotFields) != 0)
+        {
+            newer = unchecked(reader.ReadVarUInt() - 1);
+        }
+
+        ulong omap = 0;
+        ulong generation = 0;
+        if ((flags & HasOmap) != 0)
+        {
+            omap = reader.ReadVarUInt();
+            generation = reader.ReadVarUInt();
+        }
+
+        ulong uid = reader.ReadVarUInt();
+        var onode = new Onode(uid, keyspace, collection, id)
         {
             Size = stat.Size,
             Version = stat.Version,
@@ -102,27 +109,63 @@ internal static class OnodeCodec
             OmapGeneration = generation,
             IsInIndex = true,
         };
-        if ((value[0] & HasFirstChunk) != 0)
+
+        if ((flags & HasFirstChunk) != 0)
         {
             onode.AddChunk(0);
         }
 
-        DecodeXattrsAndChunks(onode, ref reader);
+        DecodeXattrs(onode, ref reader);
+        DecodeExtraChunks(onode, ref reader);
         reader.EnsureFullyConsumed();
         return onode;
     }
 
-    private static void DecodeXattrsAndChunks(Onode onode, ref ByteReader reader)
+    private static byte GetFlags(Onode onode)
     {
-        for (int xattrs = reader.ReadCount(MaxXattrs); xattrs > 0; xattrs--)
+        byte flags = 0;
+        if (onode.IsWhiteout)
         {
-            onode.SetXattr(reader.ReadString(), reader.ReadBytes().ToArray());
+            flags |= Whiteout;
         }
 
-        ulong end = 0;
-        for (int ranges = reader.ReadCount((int)MaxChunks); ranges > 0; ranges--)
+        if (onode.Since != 0 || onode.OlderSnapshot != 0 || onode.NewerSnapshot != 0 || onode.OwnedBytes != 0)
         {
-            (uint from, uint count) = (reader.ReadVarUInt32(), (uint)reader.ReadCount((int)MaxChunks));
+            flags |= HasSnapshotFields;
+        }
+
+        if (onode.OmapId != 0)
+        {
+            flags |= HasOmap;
+        }
+
+        if (onode.HasChunk(0))
+        {
+            flags |= HasFirstChunk;
+        }
+
+        return flags;
+    }
+
+    private static void DecodeXattrs(Onode onode, ref ByteReader reader)
+    {
+        int count = reader.ReadCount(MaxXattrs);
+        for (int i = 0; i < count; i++)
+        {
+            string name = reader.ReadString();
+            byte[] value = reader.ReadBytes().ToArray();
+            onode.SetXattr(name, value);
+        }
+    }
+
+    private static void DecodeExtraChunks(Onode onode, ref ByteReader reader)
+    {
+        int rangeCount = reader.ReadCount(MaxChunks);
+        ulong end = 0;
+        for (int i = 0; i < rangeCount; i++)
+        {
+            uint from = reader.ReadVarUInt32();
+            uint count = (uint)reader.ReadCount(MaxChunks);
             if (from < end || count == 0)
             {
                 throw new MalformedDataException("chunk ranges are out of order");
@@ -133,18 +176,30 @@ internal static class OnodeCodec
         }
     }
 
+    /// <summary>Decodes a record up to the field that precedes <see cref="Onode.NewerSnapshot"/>.</summary>
     private static ObjectStat DecodeStat(ref ByteReader reader, out long ownedBytes)
     {
         byte flags = reader.ReadByte();
-        ObjectStat stat = new(
-            reader.ReadVarUInt(),
-            new Eversion(new Epoch(reader.ReadVarUInt32()), reader.ReadVarUInt()),
-            reader.ReadVarInt()
-        );
-        (ulong since, ulong older, ownedBytes) =
-            (flags & HasSnapshotFields) != 0
-                ? (reader.ReadVarUInt(), reader.ReadVarUInt(), reader.ReadVarInt())
-                : default;
-        return stat with { Since = since, OlderClone = older, IsWhiteout = (flags & Whiteout) != 0 };
+        ulong size = reader.ReadVarUInt();
+        var epoch = new Epoch(reader.ReadVarUInt32());
+        var version = new Eversion(epoch, reader.ReadVarUInt());
+        long modifiedUnixMs = reader.ReadVarInt();
+
+        ulong since = 0;
+        ulong olderClone = 0;
+        ownedBytes = 0;
+        if ((flags & HasSnapshotFields) != 0)
+        {
+            since = reader.ReadVarUInt();
+            olderClone = reader.ReadVarUInt();
+            ownedBytes = reader.ReadVarInt();
+        }
+
+        return new ObjectStat(size, version, modifiedUnixMs)
+        {
+            Since = since,
+            OlderClone = olderClone,
+            IsWhiteout = (flags & Whiteout) != 0,
+        };
     }
 }

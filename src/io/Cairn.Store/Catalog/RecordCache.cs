@@ -22,13 +22,18 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
 {
     private const int MaxChains = 1 << 20;
 
+    /// <summary>One record counts for at most the capacity divided by this.</summary>
+    private const int MaxWeightDivisor = 32;
+
+    // These are the usual multipliers for mixing bits: one from MurmurHash3's finalizer, and the golden ratio.
+    private const uint SnapshotMultiplier = 0x85EBCA6B;
+    private const uint HashMultiplier = 0x9E3779B9;
+
     private readonly Queue<CachedRecord> _clock = [];
     private readonly Dictionary<ChunkId, Chunk> _chunks = [];
 
     /// <summary>The hash chains of onodes. The length is a power of two.</summary>
-    private readonly Onode?[] _chains = new Onode?[
-        BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(maxWeight / 2, 1, MaxChains))
-    ];
+    private readonly Onode?[] _chains = new Onode?[GetChainCount(maxWeight)];
 
     private readonly RecordKey _key = new();
     private readonly ArrayBufferWriter<byte> _encoded = new(4096);
@@ -41,16 +46,24 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// </summary>
     public int DirtyCount => _dirty.Count;
 
+    /// <summary>
+    /// Whether records must be evicted. Removed records stay in the queue until the clock hand reaches them, so they
+    /// count toward the limit too.
+    /// </summary>
+    private bool IsOverLimit => _clock.Count + _extraWeight > maxWeight;
+
     /// <returns>Null if the onode is not cached. It may still be in the index.</returns>
     public Onode? Find(ulong keyspace, ObjectId id)
     {
-        Onode? onode = GetChain(id);
-        while (onode is not null && !(onode.Keyspace == keyspace && onode.Id.Equals(id)))
+        for (Onode? onode = GetChain(id); onode is not null; onode = onode.NextInChain)
         {
-            onode = onode.NextInChain;
+            if (onode.Keyspace == keyspace && onode.Id.Equals(id))
+            {
+                return onode;
+            }
         }
 
-        return onode;
+        return null;
     }
 
     /// <returns>Null if the chunk is not cached. It may still be in the index.</returns>
@@ -61,11 +74,13 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
         if (record is Onode onode)
         {
             ref Onode? chain = ref GetChain(onode.Id);
-            (onode.NextInChain, chain) = (chain, onode);
+            onode.NextInChain = chain;
+            chain = onode;
         }
         else
         {
-            _chunks.Add(((Chunk)record).Id, (Chunk)record);
+            var chunk = (Chunk)record;
+            _chunks.Add(chunk.Id, chunk);
         }
 
         _clock.Enqueue(record);
@@ -76,9 +91,9 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// <summary>Updates the weight of a record after it has grown or shrunk.</summary>
     public void UpdateWeight(CachedRecord record)
     {
-        // Cap the weight, so that a large record does not evict itself. It would be written to the index and read back
-        // on every use.
-        int weight = record.IsCached ? Math.Min(record.ExtraWeight, maxWeight / 32) : 0;
+        // The weight is capped so that a large record does not evict itself. It would then be written to the index and
+        // read back on every use.
+        int weight = record.IsCached ? Math.Min(record.ExtraWeight, maxWeight / MaxWeightDivisor) : 0;
         _extraWeight += weight - record.CountedWeight;
         record.CountedWeight = weight;
     }
@@ -88,7 +103,7 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     {
         if (ReferenceEquals(record.DirtyList, _frozen))
         {
-            Write(record);
+            WriteIfDirty(record);
         }
 
         if (record.DirtyList is null)
@@ -113,18 +128,24 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// </summary>
     public void Trim()
     {
-        // Removed records stay in the queue until the clock hand reaches them, so they count toward the bound too.
-        for (int steps = 2 * _clock.Count; _clock.Count + _extraWeight > maxWeight && steps > 0; steps--)
+        // Two rounds of the clock hand are enough: the first clears all reference bits, and the second evicts.
+        int maxSteps = 2 * _clock.Count;
+        for (int step = 0; step < maxSteps && IsOverLimit; step++)
         {
             CachedRecord record = _clock.Dequeue();
-            if (record is { IsCached: true, IsReferenced: true })
+            if (!record.IsCached)
+            {
+                continue;
+            }
+
+            if (record.IsReferenced)
             {
                 record.IsReferenced = false;
                 _clock.Enqueue(record);
             }
-            else if (record.IsCached)
+            else
             {
-                Write(record);
+                WriteIfDirty(record);
                 Evict(record);
             }
         }
@@ -140,54 +161,73 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// <summary>Writes up to <paramref name="max"/> frozen records. Returns false if none remain.</summary>
     public bool FlushFrozen(int max)
     {
-        for (; max > 0 && _frozen.First is { } record; max--)
+        for (int i = 0; i < max && _frozen.First is not null; i++)
         {
-            Write(record);
+            WriteIfDirty(_frozen.First);
         }
 
         return _frozen.First is not null;
     }
 
-    private void Write(CachedRecord record)
+    private static uint GetChainCount(int capacity)
     {
-        if (record.DirtyList is { } list)
+        int wanted = Math.Clamp(capacity / 2, 1, MaxChains);
+        return BitOperations.RoundUpToPowerOf2((uint)wanted);
+    }
+
+    /// <summary>Writes a dirty record to the index, and removes it from its dirty list.</summary>
+    private void WriteIfDirty(CachedRecord record)
+    {
+        DirtyRecordList? list = record.DirtyList;
+        if (list is null)
         {
-            _encoded.ResetWrittenCount();
-            record.Encode(new ByteWriter(_encoded));
-            index.Put(
-                record.GetKey(_key),
-                _encoded.WrittenSpan,
-                isNew: !record.IsInIndex,
-                isFrozen: ReferenceEquals(list, _frozen)
-            );
-            record.IsInIndex = true;
-            list.Remove(record);
+            return;
         }
+
+        _encoded.ResetWrittenCount();
+        record.Encode(new ByteWriter(_encoded));
+
+        bool isFrozen = ReferenceEquals(list, _frozen);
+        index.Put(record.GetKey(_key), _encoded.WrittenSpan, isNew: !record.IsInIndex, isFrozen);
+        record.IsInIndex = true;
+        list.Remove(record);
     }
 
     private void Evict(CachedRecord record)
     {
         record.IsCached = false;
         UpdateWeight(record);
-        if (record is not Onode onode)
+
+        if (record is Onode onode)
+        {
+            RemoveFromChain(onode);
+        }
+        else
         {
             _chunks.Remove(((Chunk)record).Id);
-            return;
         }
+    }
 
+    private void RemoveFromChain(Onode onode)
+    {
         ref Onode? link = ref GetChain(onode.Id);
         while (!ReferenceEquals(link, onode))
         {
             link = ref link!.NextInChain;
         }
 
-        (link, onode.NextInChain) = (onode.NextInChain, null);
+        link = onode.NextInChain;
+        onode.NextInChain = null;
     }
 
-    // A PG's objects share the low bits of their hashes, so all bits are mixed in. Each clone of an object hashes
-    // separately.
-    private ref Onode? GetChain(ObjectId id) =>
-        ref _chains[
-            ((id.Hash ^ unchecked((uint)id.Snapshot * 0x85EBCA6B)) * 0x9E3779B9u) >> 8 & (uint)(_chains.Length - 1)
-        ];
+    /// <summary>Returns a reference to the start of the hash chain for an object.</summary>
+    private ref Onode? GetChain(ObjectId id)
+    {
+        // The snapshot ID is included so that each clone of an object hashes separately.
+        uint hash = id.Hash ^ unchecked((uint)id.Snapshot * SnapshotMultiplier);
+
+        // A PG's objects share the low bits of their hashes, so all bits are mixed in.
+        uint mixed = (hash * HashMultiplier) >> 8;
+        return ref _chains[mixed & (uint)(_chains.Length - 1)];
+    }
 }

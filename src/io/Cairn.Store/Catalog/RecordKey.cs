@@ -12,7 +12,13 @@ namespace Cairn.Store.Catalog;
 /// </summary>
 internal sealed class RecordKey
 {
+    /// <summary>The lowest byte value that takes two bytes in a text. See <see cref="Text"/>.</summary>
     public const byte Escaped = 0xfe;
+
+    /// <summary>The first of those two bytes.</summary>
+    public const byte EscapePrefix = 0xff;
+
+    private const int MaxBytesPerChar = 3;
 
     private byte[] _bytes = new byte[128];
     private int _length;
@@ -23,7 +29,8 @@ internal sealed class RecordKey
 
     public RecordKey Begin(RecordKind kind)
     {
-        (_bytes[0], _length) = ((byte)kind, 1);
+        _bytes[0] = (byte)kind;
+        _length = 1;
         return this;
     }
 
@@ -46,11 +53,14 @@ internal sealed class RecordKey
     /// <summary>Appends the count of significant bytes, and those bytes in big-endian order.</summary>
     public RecordKey Number(ulong value)
     {
-        int bytes = sizeof(ulong) - (BitOperations.LeadingZeroCount(value) / 8);
+        int significantBytes = sizeof(ulong) - (BitOperations.LeadingZeroCount(value) / 8);
+        ulong leftAligned = value << (8 * (sizeof(ulong) - significantBytes));
+
+        // All eight bytes are written, but only the significant ones become part of the key.
         Span<byte> target = Reserve(1 + sizeof(ulong));
-        target[0] = (byte)bytes;
-        BinaryPrimitives.WriteUInt64BigEndian(target[1..], value << (8 * (sizeof(ulong) - bytes)));
-        _length += 1 + bytes;
+        target[0] = (byte)significantBytes;
+        BinaryPrimitives.WriteUInt64BigEndian(target[1..], leftAligned);
+        _length += 1 + significantBytes;
         return this;
     }
 
@@ -67,18 +77,28 @@ internal sealed class RecordKey
     /// </summary>
     public RecordKey Text(string text)
     {
-        Span<byte> target = Reserve((3 * text.Length) + 1);
+        Span<byte> target = Reserve((MaxBytesPerChar * text.Length) + 1);
         int count = OmapKeyEncoding.GetBytes(text, target);
-        int length =
-            count
-            + (count == text.Length && Ascii.IsValid(text) ? 0 : target[..count].CountAny(Escaped, byte.MaxValue));
-        for (int from = count - 1, to = length - 1; from >= 0; from--)
+
+        bool isAscii = count == text.Length && Ascii.IsValid(text);
+        int escapedCount = isAscii ? 0 : target[..count].CountAny(Escaped, byte.MaxValue);
+        int length = count + escapedCount;
+
+        // The bytes are converted in place and backward, so that none is overwritten before it has been read.
+        int to = length;
+        for (int from = count - 1; from >= 0; from--)
         {
-            byte b = target[from];
-            target[to--] = (byte)(b < Escaped ? b + 1 : b - Escaped + 1);
-            if (b >= Escaped)
+            byte original = target[from];
+            if (original < Escaped)
             {
-                target[to--] = byte.MaxValue;
+                to--;
+                target[to] = (byte)(original + 1);
+            }
+            else
+            {
+                to -= 2;
+                target[to] = EscapePrefix;
+                target[to + 1] = (byte)(original - Escaped + 1);
             }
         }
 
@@ -89,12 +109,16 @@ internal sealed class RecordKey
 
     public byte[] ToArray() => Bytes.ToArray();
 
+    /// <summary>Returns the lowest key after this one.</summary>
+    public byte[] ToSuccessor() => [.. Bytes, 0];
+
     /// <summary>Returns the first key after all keys that start with this one.</summary>
     public byte[] ToPrefixEnd() => IndexScan.GetPrefixEnd(Bytes);
 
     /// <summary>Creates a scan of all keys that start with this one.</summary>
     public IndexScan ToScan(RecordVisitor visitor) => new(ToArray(), ToPrefixEnd(), visitor);
 
+    /// <summary>Returns the space after the key, which is at least this long.</summary>
     private Span<byte> Reserve(int bytes)
     {
         if (_length + bytes > _bytes.Length)
@@ -109,6 +133,8 @@ internal sealed class RecordKey
 /// <summary>Reads the fields of a <see cref="RecordKey"/>.</summary>
 internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
 {
+    private const int MaxStackBytes = 256;
+
     private ReadOnlySpan<byte> _rest = key[1..];
 
     /// <summary>
@@ -117,30 +143,41 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
     public static ObjectId ReadObjectId(ReadOnlySpan<byte> key, long pool)
     {
         var reader = new RecordKeyReader(key);
-        reader.ReadNumber();
-        (uint sortHash, string nspace, ulong snapshot) = (0, "", ObjectId.Head);
+        reader.ReadNumber(); // The keyspace is not part of the ID.
+
+        uint sortHash;
+        string nspace;
+        ulong snapshot;
         if ((RecordKind)key[0] == RecordKind.Head)
         {
-            (sortHash, nspace) = (reader.ReadHash(), reader.ReadText());
+            sortHash = reader.ReadHash();
+            nspace = reader.ReadText();
+            snapshot = ObjectId.Head;
         }
         else
         {
-            (nspace, snapshot, sortHash) = (reader.ReadText(), reader.ReadNumber(), reader.ReadHash());
+            nspace = reader.ReadText();
+            snapshot = reader.ReadNumber();
+            sortHash = reader.ReadHash();
         }
 
-        // Reversing twice gives the hash.
-        return new ObjectId(pool, nspace, reader.ReadText(), snapshot, ObjectId.GetSortHash(sortHash));
+        string name = reader.ReadText();
+
+        // A sort hash is the hash with its bits reversed, so reversing them again gives the hash.
+        uint hash = ObjectId.GetSortHash(sortHash);
+        return new ObjectId(pool, nspace, name, snapshot, hash);
     }
 
     public ulong ReadNumber()
     {
+        int length = _rest[0];
         ulong value = 0;
-        foreach (byte b in _rest.Slice(1, _rest[0]))
+        foreach (byte next in _rest.Slice(1, length))
         {
-            value = (value << 8) | b;
+            value = (value << 8) | next;
         }
 
-        _rest = _rest[(1 + _rest[0])..];
+        _rest = _rest[(1 + length)..];
         return value;
     }
 
@@ -154,15 +191,42 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
     /// <summary>Reads a text, which may be cut off, as in a separator of the index.</summary>
     public string ReadText()
     {
-        int end = _rest.IndexOf((byte)0) is >= 0 and var zero ? zero : _rest.Length;
-        Span<byte> bytes = end <= 256 ? stackalloc byte[end] : new byte[end];
-        int length = 0;
-        for (int i = 0; i < end && (_rest[i] != byte.MaxValue || i + 1 < end); i++)
-        {
-            bytes[length++] = (byte)(_rest[i] == byte.MaxValue ? RecordKey.Escaped + _rest[++i] - 1 : _rest[i] - 1);
-        }
+        int terminator = _rest.IndexOf((byte)0);
+        int end = terminator >= 0 ? terminator : _rest.Length;
+
+        Span<byte> bytes = end <= MaxStackBytes ? stackalloc byte[end] : new byte[end];
+        int length = DecodeText(_rest[..end], bytes);
 
         _rest = _rest[Math.Min(end + 1, _rest.Length)..];
         return OmapKeyEncoding.GetString(bytes[..length]);
+    }
+
+    /// <summary>Reverses the encoding of <see cref="RecordKey.Text"/>.</summary>
+    /// <returns>The number of bytes written.</returns>
+    private static int DecodeText(ReadOnlySpan<byte> encoded, Span<byte> decoded)
+    {
+        int length = 0;
+        int at = 0;
+        while (at < encoded.Length)
+        {
+            if (encoded[at] != RecordKey.EscapePrefix)
+            {
+                decoded[length] = (byte)(encoded[at] - 1);
+                at++;
+            }
+            else if (at + 1 < encoded.Length)
+            {
+                decoded[length] = (byte)(RecordKey.Escaped + encoded[at + 1] - 1);
+                at += 2;
+            }
+            else
+            {
+                break; // The text is cut off in the middle of an escaped byte.
+            }
+
+            length++;
+        }
+
+        return length;
     }
 }

@@ -1,50 +1,53 @@
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// The first byte of a record's key. The comments list the rest of the key. Startup reads the kinds before
-/// <see cref="Garbage"/>, whose size depends on the number of PGs and segments, but not on the number of objects.
+/// The first byte of a record's key. The comment on each kind lists the fields that make up the rest of the key.
+/// Startup reads the kinds before <see cref="Garbage"/>, whose size depends on the number of PGs and segments, but not
+/// on the number of objects.
 /// </summary>
 internal enum RecordKind : byte
 {
-    /// <summary>Nothing. See <see cref="CatalogSummary"/>.</summary>
+    /// <summary>The key has no fields. See <see cref="CatalogSummary"/>.</summary>
     Summary,
 
-    /// <summary>Collection.</summary>
+    /// <summary>The collection ID.</summary>
     Collection,
 
-    /// <summary>Collection, name.</summary>
+    /// <summary>The collection ID and the metadata key.</summary>
     Meta,
 
-    /// <summary>Block. See <see cref="LogTableBlock"/>.</summary>
+    /// <summary>The block ID. See <see cref="LogTableBlock"/>.</summary>
     Log,
 
-    /// <summary>Group of slots. See <see cref="Segments.SegmentRecords"/>.</summary>
+    /// <summary>The number of a group of slots. See <see cref="Segments.SegmentRecords"/>.</summary>
     SegmentUsage,
 
-    /// <summary>Kind of garbage, its ID. See <see cref="GarbageQueue"/>.</summary>
+    /// <summary>The kind of garbage and its ID. See <see cref="GarbageQueue"/>.</summary>
     Garbage,
 
-    /// <summary>Keyspace, hash, namespace, name: the onodes of heads, in listing order.</summary>
+    /// <summary>
+    /// The keyspace, hash, namespace and name. The records are the onodes of heads, in listing order.
+    /// </summary>
     Head,
 
     /// <summary>
-    /// Keyspace, namespace, snapshot, hash, name: the onodes of clones, and an empty record for each head outside the
-    /// default namespace. Removing a snapshot or a namespace therefore visits only what it holds.
+    /// The keyspace, namespace, snapshot, hash and name. The records are the onodes of clones, and an empty record for
+    /// each head outside the default namespace. Removing a snapshot or a namespace therefore visits only what it holds.
     /// </summary>
     Namespace,
 
-    /// <summary>Object, chunk number.</summary>
+    /// <summary>The <see cref="Onode.Uid"/> of the object and the chunk number.</summary>
     Chunk,
 
-    /// <summary>Slot, ordinal. See <see cref="Segments.SegmentRecords"/>.</summary>
+    /// <summary>The slot and the record's ordinal. See <see cref="Segments.SegmentRecords"/>.</summary>
     SegmentOwners,
 
-    /// <summary>Omap, key.</summary>
+    /// <summary>The omap ID and the omap key.</summary>
     Omap,
 
-    /// <summary>Omap, key, generation. See <see cref="OmapTable"/>.</summary>
+    /// <summary>The omap ID, the omap key and the generation. See <see cref="OmapTable"/>.</summary>
     OmapHistory,
 
-    /// <summary>Omap. See <see cref="OmapSharing"/>.</summary>
+    /// <summary>The omap ID. See <see cref="OmapSharing"/>.</summary>
     OmapSharing,
 }

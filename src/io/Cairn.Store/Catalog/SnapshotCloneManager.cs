@@ -13,16 +13,18 @@ namespace Cairn.Store.Catalog;
 /// <remarks>The trade-off is that reading an old clone must search all newer clones.</remarks>
 internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 {
-    private List<(int From, int To)> _gaps = [];
-    private List<(int From, int To)> _remainingGaps = [];
+    // ResolveChunk reuses these lists. The gaps are the ranges for which it has not found an owner yet.
     private readonly List<Extent> _found = [];
+    private List<Gap> _gaps = [];
+    private List<Gap> _remainingGaps = [];
 
     /// <summary>Clones the head under the target's snapshot ID, replacing any existing clone with that ID.</summary>
     public void CreateClone(Onode head, ObjectId target)
     {
-        if (catalog.Find(head.Collection, target) is { } old)
+        Onode? existing = catalog.Find(head.Collection, target);
+        if (existing is not null)
         {
-            Remove(old);
+            Remove(existing);
         }
 
         Onode clone = catalog.CreateOnode(head.Collection, target);
@@ -38,12 +40,15 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
         catalog.OnXattrsChanged(clone);
         catalog.Omap.Share(head, clone);
-        (clone.OlderSnapshot, clone.NewerSnapshot) = (head.OlderSnapshot, ObjectId.Head);
+
+        // The new clone goes into the chain between the head and the clone that was the newest until now.
+        clone.OlderSnapshot = head.OlderSnapshot;
+        clone.NewerSnapshot = ObjectId.Head;
         if (head.OlderSnapshot != 0)
         {
-            Onode before = GetAdjacentClone(head, head.OlderSnapshot);
-            catalog.MarkDirty(before);
-            before.NewerSnapshot = target.Snapshot;
+            Onode older = GetAdjacentClone(head, head.OlderSnapshot);
+            catalog.MarkDirty(older);
+            older.NewerSnapshot = target.Snapshot;
         }
 
         catalog.MarkDirty(head);
@@ -56,18 +61,19 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         if (onode.NewerSnapshot != 0)
         {
             UnlinkClone(onode);
-        }
-        else
-        {
-            while (onode.OlderSnapshot != 0)
-            {
-                Onode next = GetAdjacentClone(onode, onode.OlderSnapshot);
-                catalog.RemoveOnode(onode);
-                onode = next;
-            }
+            catalog.RemoveOnode(onode);
+            return;
         }
 
-        catalog.RemoveOnode(onode);
+        Onode current = onode;
+        while (current.OlderSnapshot != 0)
+        {
+            Onode older = GetAdjacentClone(current, current.OlderSnapshot);
+            catalog.RemoveOnode(current);
+            current = older;
+        }
+
+        catalog.RemoveOnode(current);
     }
 
     /// <summary>
@@ -80,17 +86,13 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     public void PreserveRangeForClone(Onode head, uint number, int from, int to, bool isWritten)
     {
         Onode older = GetAdjacentClone(head, head.OlderSnapshot);
-        int at = from;
         Chunk? chunk = catalog.FindChunk(head, number);
-        for (
-            int i = chunk?.SeekExtent(from) ?? 0;
-            chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to;
-            i++
-        )
+
+        // The clone must record the head's holes explicitly, or it would see the data that is written into them.
+        int at = from;
+        foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
         {
-            Extent extent = chunk
-                .Extents[i]
-                .Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
+            Extent extent = ChunkSlicer.Clip(overlapping, from, to);
             if (isWritten && extent.Offset > at)
             {
                 InheritExtent(older, number, Extent.CreateHole(at, extent.Offset - at));
@@ -109,22 +111,28 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// <summary>
     /// Assembles a clone's view of a range of a chunk from all the clones (and the head) that own its data.
     /// </summary>
-    /// <param name="range">Offsets within the chunk.</param>
-    public Chunk? ResolveChunk(Onode clone, uint number, (int From, int To) range)
+    /// <param name="from">The start of the range, relative to the chunk.</param>
+    /// <param name="to">The end of the range, relative to the chunk.</param>
+    /// <returns>Null if the clone has no data in the range.</returns>
+    public Chunk? ResolveChunk(Onode clone, uint number, int from, int to)
     {
-        ulong start = (ulong)number * ExtentLayout.ChunkBytes;
+        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
         _found.Clear();
         _gaps.Clear();
-        _gaps.Add(range);
-        for (Onode? from = clone; from is not null; from = catalog.FindAdjacent(from, from.NewerSnapshot))
+        _gaps.Add(new Gap(from, to));
+
+        Onode? owner = clone;
+        while (owner is not null)
         {
             // There was no data beyond the end of any clone along the chain, even if newer ones have data there.
-            int end = (int)Math.Min(ExtentLayout.ChunkBytes, from.Size - Math.Min(from.Size, start));
-            FillGaps(catalog.FindChunk(from, number), end);
-            if (_gaps.Count == 0 || from.NewerSnapshot == 0)
+            int end = (int)Math.Min(ExtentLayout.ChunkBytes, owner.GetBytesAfter(chunkStart));
+            FillGaps(catalog.FindChunk(owner, number), end);
+            if (_gaps.Count == 0 || owner.NewerSnapshot == 0)
             {
                 break;
             }
+
+            owner = catalog.FindAdjacent(owner, owner.NewerSnapshot);
         }
 
         if (_found.Count == 0)
@@ -134,7 +142,11 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
         var resolved = new Chunk(new ChunkId(clone.Uid, number));
         _found.Sort(static (a, b) => a.Offset.CompareTo(b.Offset));
-        _found.ForEach(extent => resolved.Append(extent));
+        foreach (Extent extent in _found)
+        {
+            resolved.Append(extent);
+        }
+
         return resolved;
     }
 
@@ -148,15 +160,12 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         {
             int to = Math.Min(gapEnd, end);
             int at = from;
-            int i = chunk?.SeekExtent(from) ?? 0;
-            for (; chunk is not null && i < chunk.Extents.Length && chunk.Extents[i].Offset < to; i++)
+            foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
             {
-                Extent extent = chunk
-                    .Extents[i]
-                    .Slice(Math.Max(chunk.Extents[i].Offset, from), Math.Min(chunk.Extents[i].End, to));
+                Extent extent = ChunkSlicer.Clip(overlapping, from, to);
                 if (extent.Offset > at)
                 {
-                    _remainingGaps.Add((at, extent.Offset));
+                    _remainingGaps.Add(new Gap(at, extent.Offset));
                 }
 
                 if (!extent.IsHole)
@@ -169,7 +178,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
             if (at < to)
             {
-                _remainingGaps.Add((at, to));
+                _remainingGaps.Add(new Gap(at, to));
             }
         }
 
@@ -195,24 +204,31 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             TransferExtents(older, clone, number);
         }
 
-        for (ulong at = clone.Size; at < older.Size; )
-        {
-            int inChunk = (int)(at % ExtentLayout.ChunkBytes);
-            InheritExtent(
-                older,
-                (uint)(at / ExtentLayout.ChunkBytes),
-                Extent.CreateHole(inChunk, ExtentLayout.ChunkBytes - inChunk)
-            );
-            at += (ulong)(ExtentLayout.ChunkBytes - inChunk);
-        }
+        // The older clone has holes beyond the end of the removed one, where the newer neighbor may have data.
+        InheritHolesFrom(older, clone.Size);
 
         catalog.MarkDirty(older);
         older.NewerSnapshot = clone.NewerSnapshot;
     }
 
+    /// <summary>Records holes from an offset to the end of a clone, wherever it has no extent of its own.</summary>
+    private void InheritHolesFrom(Onode clone, ulong offset)
+    {
+        ulong at = offset;
+        while (at < clone.Size)
+        {
+            uint number = (uint)(at / ExtentLayout.ChunkBytes);
+            int inChunk = (int)(at % ExtentLayout.ChunkBytes);
+            int length = ExtentLayout.ChunkBytes - inChunk;
+            InheritExtent(clone, number, Extent.CreateHole(inChunk, length));
+            at += (ulong)length;
+        }
+    }
+
     private void TransferExtents(Onode older, Onode clone, uint number)
     {
-        foreach (ref readonly Extent extent in catalog.FindChunk(clone, number)!.Extents)
+        Chunk chunk = catalog.FindChunk(clone, number)!;
+        foreach (ref readonly Extent extent in chunk.Extents)
         {
             InheritExtent(older, number, extent);
         }
@@ -223,28 +239,34 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// </summary>
     private void InheritExtent(Onode clone, uint number, in Extent extent)
     {
-        ulong start = (ulong)number * ExtentLayout.ChunkBytes;
-        int end = (int)Math.Min((ulong)extent.End, clone.Size - Math.Min(clone.Size, start));
-        for (int at = extent.Offset; at < end; )
+        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
+        int end = (int)Math.Min((ulong)extent.End, clone.GetBytesAfter(chunkStart));
+
+        // Each iteration fills the gap before the clone's next own extent, and then skips that extent.
+        int at = extent.Offset;
+        while (at < end)
         {
-            (int from, int to) = (end, end); // The range of the clone's next extent.
-            if (
-                catalog.FindChunk(clone, number) is { } chunk
-                && chunk.SeekExtent(at) is var next
-                && next < chunk.Extents.Length
-            )
+            int gapEnd = end;
+            int resumeAt = end;
+            Chunk? chunk = catalog.FindChunk(clone, number);
+            ReadOnlySpan<Extent> following = chunk is null ? [] : chunk.Extents[chunk.SeekExtent(at)..];
+            if (!following.IsEmpty)
             {
-                (from, to) = (Math.Min(end, chunk.Extents[next].Offset), chunk.Extents[next].End);
+                gapEnd = Math.Min(end, following[0].Offset);
+                resumeAt = following[0].End;
             }
 
-            if (from > at)
+            if (gapEnd > at)
             {
-                catalog.PutExtent(clone, number, extent.Slice(at, from));
+                catalog.PutExtent(clone, number, extent.Slice(at, gapEnd));
             }
 
-            at = to;
+            at = resumeAt;
         }
     }
 
     private Onode GetAdjacentClone(Onode onode, ulong snapshot) => catalog.FindAdjacent(onode, snapshot)!;
+
+    /// <summary>A range of offsets within a chunk.</summary>
+    private readonly record struct Gap(int From, int To);
 }

@@ -24,10 +24,13 @@ internal sealed class StoreCatalog
     private readonly RecordCache _cache;
     private readonly RecordWriter _records;
 
-    /// <summary>Most operations are on the same object as the previous one, whether it exists or not.</summary>
-    private (ulong Keyspace, ObjectId? Id, Onode? Onode) _last;
+    /// <summary>
+    /// The last lookup. Most operations are on the same object as the previous one, whether it exists or not.
+    /// </summary>
+    private Lookup _lastLookup;
 
-    private (ulong, long, long, long, int) _savedSummary = (1, 0, 0, 0, 0);
+    /// <summary>The summary that is in the index. It starts as that of an empty store, which needs no record.</summary>
+    private SummaryCounts _savedSummary = new() { NextId = 1 };
 
     public StoreCatalog(
         IndexStore index,
@@ -37,7 +40,9 @@ internal sealed class StoreCatalog
         int onodesCached
     )
     {
-        (_index, _staging, _records) = (index, staging, new RecordWriter(index));
+        _index = index;
+        _staging = staging;
+        _records = new RecordWriter(index);
         _cache = new RecordCache(index, 2 * onodesCached); // A small object also has a chunk.
         SegmentRecords = new SegmentRecords(index, segments);
         _accounting = new ExtentAccounting(segments, SegmentRecords, staging, cache);
@@ -77,20 +82,31 @@ internal sealed class StoreCatalog
 
     public Collection? Find(PgId pg) => Collections.Find(pg);
 
+    /// <returns>Null if the collection or the object does not exist, or if the index has missed.</returns>
+    public Onode? Find(PgId pg, ObjectId id)
+    {
+        Collection? collection = Find(pg);
+        return collection is null ? null : Find(collection, id);
+    }
+
+    /// <returns>Null if the object does not exist, or if the index has missed.</returns>
     public Onode? Find(Collection collection, ObjectId id)
     {
         ulong keyspace = collection.Keyspaces.Find(id.SortHash).Keyspace;
-        bool isRepeated = _last.Keyspace == keyspace && id.Equals(_last.Id) && _last.Onode?.IsCached != false;
-        Onode? onode =
-            isRepeated ? _last.Onode
-            : keyspace == 0 ? null
-            : _cache.Find(keyspace, id) ?? Load(keyspace, collection, id);
+        bool isRepeated = _lastLookup.IsValidFor(keyspace, id);
+        Onode? onode = isRepeated ? _lastLookup.Onode : FindOrLoad(keyspace, collection, id);
         if (onode is not null)
         {
-            (onode.IsReferenced, onode.Collection) = (true, collection); // A split may have moved it.
+            onode.IsReferenced = true;
+            onode.Collection = collection; // A split may have moved the object to another collection.
         }
 
-        _last = isRepeated || _index.HasMissed ? _last : (keyspace, id, onode);
+        // After a miss, the object may exist although it was not found, so the result must not be remembered.
+        if (!isRepeated && !_index.HasMissed)
+        {
+            _lastLookup = new Lookup(keyspace, id, onode);
+        }
+
         return onode;
     }
 
@@ -100,19 +116,28 @@ internal sealed class StoreCatalog
     /// <summary>Returns a chunk that may be newer than its record. It does not use the index.</summary>
     public Chunk? FindCached(ChunkId id) => _cache.Find(id);
 
+    /// <summary>Creates an empty object, which must not exist.</summary>
     /// <param name="uid">The ID that the object had in another collection, or 0 for a new object.</param>
     public Onode CreateOnode(Collection collection, ObjectId id, ulong uid = 0)
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
+
         KeyspaceRange range = collection.Keyspaces.Find(id.SortHash);
         if (range.Keyspace == 0)
         {
-            collection.Keyspaces.Assign(range = range with { Keyspace = _ids.Allocate() });
+            range = range with { Keyspace = _ids.Allocate() };
+            collection.Keyspaces.Assign(range);
             collection.IsDirty = true;
         }
 
-        // Listings must see the object at once. They take its content from the cache until it has been written.
-        var onode = new Onode(uid == 0 ? _ids.Allocate() : uid, range.Keyspace, collection, id) { IsInIndex = true };
+        if (uid == 0)
+        {
+            uid = _ids.Allocate();
+        }
+
+        // Listings must see the object at once, so it gets an empty record. They take its content from the cache until
+        // the onode has been written.
+        var onode = new Onode(uid, range.Keyspace, collection, id) { IsInIndex = true };
         _index.Put(onode.GetKey(_records.Key), [], isNew: true);
         if (onode.HasNamespaceRecord)
         {
@@ -122,7 +147,7 @@ internal sealed class StoreCatalog
         _cache.Add(onode);
         _cache.MarkDirty(onode);
         ObjectCount++;
-        _last = (range.Keyspace, id, onode);
+        _lastLookup = new Lookup(range.Keyspace, id, onode);
         return onode;
     }
 
@@ -160,25 +185,32 @@ internal sealed class StoreCatalog
             return first;
         }
 
-        Chunk? chunk = !onode.HasChunk(number)
-            ? null
-            : FindChunk(new ChunkId(onode.Uid, number))
-                ?? (
-                    _index.HasMissed
-                        ? null
-                        : throw new StoreFailedException($"chunk {number} of {onode} is missing from the index")
-                );
-        onode.FirstChunk = number == 0 ? chunk : onode.FirstChunk;
+        Chunk? chunk = null;
+        if (onode.HasChunk(number))
+        {
+            chunk = FindChunk(new ChunkId(onode.Uid, number));
+            if (chunk is null && !_index.HasMissed)
+            {
+                throw new StoreFailedException($"chunk {number} of {onode} is missing from the index");
+            }
+        }
+
+        if (number == 0)
+        {
+            onode.FirstChunk = chunk;
+        }
+
         return chunk;
     }
 
-    /// <summary>Finds a chunk without its onode, which those that only move data do not need.</summary>
+    /// <summary>Finds a chunk without its onode, which code that only moves data does not need.</summary>
     public Chunk? FindChunk(ChunkId id)
     {
         Chunk? chunk = _cache.Find(id);
         if (chunk is null && _index.TryGet(_records.Key.Chunk(id), out ReadOnlySpan<byte> value, isExpected: true))
         {
-            _cache.Add(chunk = ChunkCodec.Decode(id, value));
+            chunk = ChunkCodec.Decode(id, value);
+            _cache.Add(chunk);
         }
 
         chunk?.IsReferenced = true;
@@ -192,25 +224,30 @@ internal sealed class StoreCatalog
     /// </summary>
     public Chunk? ResolveChunk(Onode onode, ulong from, ulong to)
     {
-        (ulong number, ulong first) = Math.DivRem(from, ExtentLayout.ChunkBytes);
-        return onode.NewerSnapshot == 0
-            ? FindChunk(onode, (uint)number)
-            : Clones.ResolveChunk(
-                onode,
-                (uint)number,
-                ((int)first, (int)Math.Min(ExtentLayout.ChunkBytes, first + (to - from)))
-            );
+        uint number = (uint)(from / ExtentLayout.ChunkBytes);
+        if (onode.NewerSnapshot == 0)
+        {
+            return FindChunk(onode, number);
+        }
+
+        ulong fromInChunk = from % ExtentLayout.ChunkBytes;
+        ulong toInChunk = Math.Min(ExtentLayout.ChunkBytes, fromInChunk + (to - from));
+        return Clones.ResolveChunk(onode, number, (int)fromInChunk, (int)toInChunk);
     }
 
     /// <summary>Returns a clone or the head that an onode refers to.</summary>
     /// <returns>Null only if the index has missed.</returns>
-    public Onode? FindAdjacent(Onode onode, ulong snapshot) =>
-        Find(onode.Collection, snapshot == onode.OlderSnapshot ? onode.OlderId : onode.Id.AtSnapshot(snapshot))
-        ?? (
-            _index.HasMissed
-                ? null
-                : throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist")
-        );
+    public Onode? FindAdjacent(Onode onode, ulong snapshot)
+    {
+        ObjectId id = snapshot == onode.OlderSnapshot ? onode.OlderId : onode.Id.AtSnapshot(snapshot);
+        Onode? adjacent = Find(onode.Collection, id);
+        if (adjacent is null && !_index.HasMissed)
+        {
+            throw new StoreFailedException($"{onode} refers to clone {snapshot:x}, which does not exist");
+        }
+
+        return adjacent;
+    }
 
     /// <summary>Marks the onode dirty. Must be called before it changes.</summary>
     public void MarkDirty(Onode onode) => _cache.MarkDirty(onode);
@@ -226,7 +263,8 @@ internal sealed class StoreCatalog
         {
             _cache.MarkDirty(onode);
             onode.AddChunk(number);
-            _cache.Add(chunk = new Chunk(new ChunkId(onode.Uid, number)));
+            chunk = new Chunk(new ChunkId(onode.Uid, number));
+            _cache.Add(chunk);
         }
 
         long before = DataBytes;
@@ -252,9 +290,11 @@ internal sealed class StoreCatalog
     {
         Chunk chunk = FindChunk(onode, number)!;
         _cache.MarkDirty(chunk);
+
         long before = DataBytes;
         chunk.PunchHole(from, to, _accounting);
         UpdateOwnedBytes(onode, before);
+
         if (chunk.IsEmpty)
         {
             _cache.MarkDirty(onode);
@@ -266,15 +306,7 @@ internal sealed class StoreCatalog
     /// <summary>Freezes all changes at the start of a checkpoint.</summary>
     public void FreezeForCheckpoint()
     {
-        CatalogSummary summary = new(_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, _staging.ListChunks());
-        var current = (summary.NextId, ObjectCount, DataBytes, DefragmentationCredit, summary.StagedChunks.Count);
-        if (current != _savedSummary || summary.StagedChunks.Count > 0)
-        {
-            summary.Encode(_records.BeginValue());
-            _records.Put(CatalogSummary.Key);
-            _savedSummary = current;
-        }
-
+        SaveSummaryIfChanged();
         Collections.Flush();
         SegmentRecords.Flush();
         _cache.Freeze();
@@ -284,7 +316,16 @@ internal sealed class StoreCatalog
 
     /// <summary>Writes up to <paramref name="max"/> frozen onodes, chunks or log blocks to the index.</summary>
     /// <returns>False if none remain.</returns>
-    public bool FlushFrozenEntries(int max) => _cache.FlushFrozen(max) || Log.FlushFrozenBlocks(max);
+    public bool FlushFrozenEntries(int max)
+    {
+        bool hasMoreRecords = _cache.FlushFrozen(max);
+        if (hasMoreRecords)
+        {
+            return true;
+        }
+
+        return Log.FlushFrozenBlocks(max);
+    }
 
     public void TrimCache() => _cache.Trim();
 
@@ -294,62 +335,105 @@ internal sealed class StoreCatalog
     /// <exception cref="StoreFailedException">A record is invalid, or refers to one that does not exist.</exception>
     public void Load()
     {
-        List<ChunkId> staged = [];
-        _index.ScanBlocking(new IndexScan([(byte)RecordKind.Summary], [(byte)RecordKind.Garbage], (key, value) =>
-            {
-                try
-                {
-                    Load(key, value, staged);
-                    return true;
-                }
-                catch (MalformedDataException e)
-                {
-                    throw new StoreFailedException(
-                        $"index record {Convert.ToHexStringLower(key)} is corrupt: {e.Message}",
-                        e
-                    );
-                }
-            }));
+        List<ChunkId> stagedChunks = [];
+        var scan = new IndexScan(from: [(byte)RecordKind.Summary], to: [(byte)RecordKind.Garbage], (key, value) =>
+        {
+            LoadRecord(key, value, stagedChunks);
+            return true;
+        });
+        _index.ScanBlocking(scan);
+
         foreach (Collection collection in Collections.All)
         {
             LogTable.EndLoad(collection);
         }
 
-        foreach (ChunkId id in staged)
+        foreach (ChunkId id in stagedChunks)
         {
-            foreach (Extent extent in (FindChunk(id)?.Extents.ToArray() ?? []).Where(static e => e.IsStaged))
+            AddStagingReferences(id);
+        }
+    }
+
+    private void LoadRecord(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, List<ChunkId> stagedChunks)
+    {
+        try
+        {
+            switch ((RecordKind)key[0])
             {
-                _staging.AddReference(
-                    _staging.Contains(extent.Write)
-                        ? extent.Write
-                        : throw new StoreFailedException($"{extent.Write} is not in the WAL"),
-                    id
-                );
+                case RecordKind.Summary:
+                    LoadSummary(value, stagedChunks);
+                    break;
+                case RecordKind.SegmentUsage:
+                    SegmentRecords.LoadUsage(key, value);
+                    break;
+                default:
+                    Collections.Load(key, value);
+                    break;
             }
         }
-    }
-
-    private void Load(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, List<ChunkId> staged)
-    {
-        switch ((RecordKind)key[0])
+        catch (MalformedDataException e)
         {
-            case RecordKind.Summary:
-                (_ids.Next, ObjectCount, _accounting.DataBytes, DefragmentationCredit, List<ChunkId> chunks) =
-                    CatalogSummary.Decode(value);
-                _savedSummary = (_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, chunks.Count);
-                staged.AddRange(chunks);
-                break;
-            case RecordKind.SegmentUsage:
-                SegmentRecords.LoadUsage(key, value);
-                break;
-            default:
-                Collections.Load(key, value);
-                break;
+            throw new StoreFailedException($"index record {Convert.ToHexStringLower(key)} is corrupt: {e.Message}", e);
         }
     }
 
-    private Onode? Load(ulong keyspace, Collection collection, ObjectId id)
+    private void LoadSummary(ReadOnlySpan<byte> value, List<ChunkId> stagedChunks)
     {
+        CatalogSummary summary = CatalogSummary.Decode(value);
+        _ids.Next = summary.NextId;
+        ObjectCount = summary.ObjectCount;
+        _accounting.DataBytes = summary.DataBytes;
+        DefragmentationCredit = summary.DefragmentationCredit;
+        _savedSummary = SummaryCounts.Of(summary);
+        stagedChunks.AddRange(summary.StagedChunks);
+    }
+
+    private void SaveSummaryIfChanged()
+    {
+        CatalogSummary summary = new(_ids.Next, ObjectCount, DataBytes, DefragmentationCredit, _staging.ListChunks());
+        SummaryCounts counts = SummaryCounts.Of(summary);
+
+        // The staged chunks may have changed although their number has not, so a summary that has any is always saved.
+        if (counts == _savedSummary && summary.StagedChunks.Count == 0)
+        {
+            return;
+        }
+
+        summary.Encode(_records.BeginValue());
+        _records.Put(CatalogSummary.Key);
+        _savedSummary = counts;
+    }
+
+    /// <summary>Registers a chunk of the checkpoint with the staged writes that its extents refer to.</summary>
+    private void AddStagingReferences(ChunkId id)
+    {
+        Extent[] extents = FindChunk(id)?.Extents.ToArray() ?? [];
+        foreach (Extent extent in extents.Where(static e => e.IsStaged))
+        {
+            if (!_staging.Contains(extent.Write))
+            {
+                throw new StoreFailedException($"{extent.Write} is not in the WAL");
+            }
+
+            _staging.AddReference(extent.Write, id);
+        }
+    }
+
+    /// <summary>Returns an onode from the cache, or else loads it from the index into the cache.</summary>
+    private Onode? FindOrLoad(ulong keyspace, Collection collection, ObjectId id)
+    {
+        // A range of hashes that has no keyspace has no objects.
+        if (keyspace == 0)
+        {
+            return null;
+        }
+
+        Onode? cached = _cache.Find(keyspace, id);
+        if (cached is not null)
+        {
+            return cached;
+        }
+
         if (!_index.TryGet(_records.Key.Onode(keyspace, id), out ReadOnlySpan<byte> value))
         {
             return null;
@@ -360,14 +444,47 @@ internal sealed class StoreCatalog
         return onode;
     }
 
+    /// <summary>If an object is a clone, counts the data that a change has added to it or removed from it.</summary>
     private void UpdateOwnedBytes(Onode changed, long dataBytesBefore)
     {
-        if (changed.IsClone && DataBytes != dataBytesBefore)
+        long addedBytes = DataBytes - dataBytesBefore;
+        if (!changed.IsClone || addedBytes == 0)
         {
-            _cache.MarkDirty(changed);
-            changed.OwnedBytes += DataBytes - dataBytesBefore;
-            changed.Collection.CloneBytes += DataBytes - dataBytesBefore;
-            changed.Collection.IsDirty = true;
+            return;
         }
+
+        _cache.MarkDirty(changed);
+        changed.OwnedBytes += addedBytes;
+        changed.Collection.CloneBytes += addedBytes;
+        changed.Collection.IsDirty = true;
+    }
+
+    /// <summary>The result of looking up an object. The onode is null if the object did not exist.</summary>
+    private readonly record struct Lookup(ulong Keyspace, ObjectId? Id, Onode? Onode)
+    {
+        /// <summary>
+        /// Whether this is a lookup of the given object, and any onode that it found is still cached.
+        /// </summary>
+        public bool IsValidFor(ulong keyspace, ObjectId id) =>
+            Keyspace == keyspace && id.Equals(Id) && (Onode is null || Onode.IsCached);
+    }
+
+    /// <summary>The numbers in a <see cref="CatalogSummary"/>, in a form that is compared by value.</summary>
+    private readonly record struct SummaryCounts(
+        ulong NextId,
+        long ObjectCount,
+        long DataBytes,
+        long DefragmentationCredit,
+        int StagedChunks
+    )
+    {
+        public static SummaryCounts Of(CatalogSummary summary) =>
+            new(
+                summary.NextId,
+                summary.ObjectCount,
+                summary.DataBytes,
+                summary.DefragmentationCredit,
+                summary.StagedChunks.Count
+            );
     }
 }

@@ -17,6 +17,11 @@ internal static class BlockFrame
     /// <summary>The payload of a block of one page. Only a block with a large record is longer.</summary>
     public const int PayloadBytes = PageBytes - HeaderBytes;
 
+    // These are the offsets of the header's fields. The checksum comes first, and covers everything after it.
+    private const int LengthOffset = 4;
+    private const int TableOffset = 8;
+    private const int PageOffset = 16;
+
     public static int GetPageCount(int payloadBytes) =>
         (int)(((long)HeaderBytes + payloadBytes + PageBytes - 1) / PageBytes);
 
@@ -24,31 +29,47 @@ internal static class BlockFrame
     /// <returns>The number of its pages.</returns>
     public static int Seal(Span<byte> block, int payloadBytes, ulong table, int page)
     {
-        block = block[..(GetPageCount(payloadBytes) * PageBytes)];
+        int pages = GetPageCount(payloadBytes);
+        block = block[..(pages * PageBytes)];
         block[(HeaderBytes + payloadBytes)..].Clear();
-        BinaryPrimitives.WriteInt32LittleEndian(block[4..], payloadBytes);
-        BinaryPrimitives.WriteUInt64LittleEndian(block[8..], table);
-        BinaryPrimitives.WriteInt32LittleEndian(block[16..], page);
-        BinaryPrimitives.WriteUInt32LittleEndian(block, Crc32C.Compute(block[4..]));
-        return block.Length / PageBytes;
+
+        BinaryPrimitives.WriteInt32LittleEndian(block[LengthOffset..], payloadBytes);
+        BinaryPrimitives.WriteUInt64LittleEndian(block[TableOffset..], table);
+        BinaryPrimitives.WriteInt32LittleEndian(block[PageOffset..], page);
+        BinaryPrimitives.WriteUInt32LittleEndian(block, ComputeChecksum(block));
+        return pages;
     }
 
     /// <returns>The number of the block's pages, or 0 if the header is not that of the expected block.</returns>
     public static int ReadPageCount(ReadOnlySpan<byte> block, IndexTable table, int page)
     {
-        int pages = BinaryPrimitives.ReadInt32LittleEndian(block[4..]) is > 0 and var length ? GetPageCount(length) : 0;
-        return
-            BinaryPrimitives.ReadUInt64LittleEndian(block[8..]) == table.Id
-            && BinaryPrimitives.ReadInt32LittleEndian(block[16..]) == page
-            && pages <= table.Pages - page
-            ? pages
-            : 0;
+        int payloadBytes = BinaryPrimitives.ReadInt32LittleEndian(block[LengthOffset..]);
+        ulong storedTable = BinaryPrimitives.ReadUInt64LittleEndian(block[TableOffset..]);
+        int storedPage = BinaryPrimitives.ReadInt32LittleEndian(block[PageOffset..]);
+        if (payloadBytes <= 0 || storedTable != table.Id || storedPage != page)
+        {
+            return 0;
+        }
+
+        int pages = GetPageCount(payloadBytes);
+        bool fitsInTable = pages <= table.Pages - page;
+        return fitsInTable ? pages : 0;
     }
 
+    /// <summary>Verifies a block.</summary>
     /// <param name="block">All pages of the block.</param>
-    /// <returns>The payload, or nothing if the checksum is wrong.</returns>
-    public static ReadOnlySpan<byte> Open(ReadOnlySpan<byte> block) =>
-        BinaryPrimitives.ReadUInt32LittleEndian(block) == Crc32C.Compute(block[4..])
-            ? block.Slice(HeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(block[4..]))
-            : default;
+    /// <returns>The payload, or an empty span if the checksum is wrong.</returns>
+    public static ReadOnlySpan<byte> Open(ReadOnlySpan<byte> block)
+    {
+        uint storedChecksum = BinaryPrimitives.ReadUInt32LittleEndian(block);
+        if (storedChecksum != ComputeChecksum(block))
+        {
+            return default;
+        }
+
+        int payloadBytes = BinaryPrimitives.ReadInt32LittleEndian(block[LengthOffset..]);
+        return block.Slice(HeaderBytes, payloadBytes);
+    }
+
+    private static uint ComputeChecksum(ReadOnlySpan<byte> block) => Crc32C.Compute(block[LengthOffset..]);
 }

@@ -18,9 +18,12 @@ internal readonly ref struct IndexBlock
     public IndexBlock(ReadOnlySpan<byte> payload)
     {
         Count = BinaryPrimitives.ReadUInt16LittleEndian(payload);
-        Prefix = payload.Slice(HeaderBytes, BinaryPrimitives.ReadUInt16LittleEndian(payload[2..]));
-        _offsets = payload.Slice(HeaderBytes + Prefix.Length, Count * sizeof(ushort));
-        _entries = payload[(HeaderBytes + Prefix.Length + _offsets.Length)..];
+        int prefixLength = BinaryPrimitives.ReadUInt16LittleEndian(payload[sizeof(ushort)..]);
+        Prefix = payload.Slice(HeaderBytes, prefixLength);
+
+        int offsetsStart = HeaderBytes + prefixLength;
+        _offsets = payload.Slice(offsetsStart, Count * sizeof(ushort));
+        _entries = payload[(offsetsStart + _offsets.Length)..];
     }
 
     public int Count { get; }
@@ -38,19 +41,29 @@ internal readonly ref struct IndexBlock
             return key.SequenceCompareTo(Prefix) < 0 ? 0 : Count;
         }
 
-        key = key[Prefix.Length..];
-        (int low, int high) = (0, Count);
+        ReadOnlySpan<byte> wantedSuffix = key[Prefix.Length..];
+        int low = 0;
+        int high = Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            int order = new ByteReader(GetEntry(middle)).ReadBytes().SequenceCompareTo(key);
+            ReadOnlySpan<byte> suffix = new ByteReader(GetEntry(middle)).ReadBytes();
+            int order = suffix.SequenceCompareTo(wantedSuffix);
             isExact |= order == 0;
-            (low, high) = order < 0 ? (middle + 1, high) : (low, middle);
+            if (order < 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;
     }
 
+    /// <summary>Reads the entry at an index.</summary>
     /// <param name="suffix">The key without <see cref="Prefix"/>.</param>
     /// <returns>False if the entry is a tombstone.</returns>
     public bool Read(int index, out ReadOnlySpan<byte> suffix, out ReadOnlySpan<byte> value)
@@ -58,11 +71,23 @@ internal readonly ref struct IndexBlock
         ReadOnlySpan<byte> entry = GetEntry(index);
         var reader = new ByteReader(entry);
         suffix = reader.ReadBytes();
-        int length = reader.ReadCount(int.MaxValue);
-        value = length == 0 ? default : entry.Slice(entry.Length - reader.Remaining, length - 1);
-        return length > 0;
+
+        int lengthPlusOne = reader.ReadCount(int.MaxValue);
+        if (lengthPlusOne == 0)
+        {
+            value = default;
+            return false;
+        }
+
+        int valueStart = entry.Length - reader.Remaining;
+        value = entry.Slice(valueStart, lengthPlusOne - 1);
+        return true;
     }
 
-    private ReadOnlySpan<byte> GetEntry(int index) =>
-        _entries[BinaryPrimitives.ReadUInt16LittleEndian(_offsets[(index * sizeof(ushort))..])..];
+    /// <summary>Returns the bytes from the start of an entry to the end of the block.</summary>
+    private ReadOnlySpan<byte> GetEntry(int index)
+    {
+        int offset = BinaryPrimitives.ReadUInt16LittleEndian(_offsets[(index * sizeof(ushort))..]);
+        return _entries[offset..];
+    }
 }

@@ -6,8 +6,14 @@ namespace Cairn.Store.Index;
 /// <summary>Collects entries, in key order, and encodes them as an <see cref="IndexBlock"/>.</summary>
 internal sealed class IndexBlockBuilder
 {
+    /// <summary>The value length of a tombstone. Lengths are encoded with one added, which turns it into 0.</summary>
+    private const int TombstoneLength = -1;
+
+    /// <summary>The complete key and the value of each entry, one after the other.</summary>
     private readonly ArrayBufferWriter<byte> _bytes = new(2 * BlockFrame.PayloadBytes);
-    private readonly List<(int KeyLength, int ValueLength)> _entries = [];
+    private readonly List<EntryLengths> _entries = [];
+
+    /// <summary>The length of the prefix that all keys share.</summary>
     private int _prefixLength;
     private int _lastKeyAt;
 
@@ -24,18 +30,26 @@ internal sealed class IndexBlockBuilder
     public int MaxBytes => IndexBlock.HeaderBytes + _entryBytes - ((Count - 1) * _prefixLength);
 
     /// <summary>Whether the block would still fit into one page with this entry.</summary>
-    public bool Fits(ReadOnlySpan<byte> key, int valueLength) =>
-        IndexBlock.HeaderBytes + _entryBytes + GetEntryBytes(key.Length, valueLength) - (Count * GetPrefixLength(key))
-        <= BlockFrame.PayloadBytes;
+    public bool Fits(ReadOnlySpan<byte> key, int valueLength)
+    {
+        int uncompressedBytes = IndexBlock.HeaderBytes + _entryBytes + GetEntryBytes(key.Length, valueLength);
+
+        // The prefix is stored once, so it is saved for each entry but one.
+        int savedBytes = Count * GetPrefixLength(key);
+        return uncompressedBytes - savedBytes <= BlockFrame.PayloadBytes;
+    }
 
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isTombstone)
     {
-        (_prefixLength, _lastKeyAt) = (GetPrefixLength(key), _bytes.WrittenCount);
+        _prefixLength = GetPrefixLength(key);
+        _lastKeyAt = _bytes.WrittenCount;
+
         Span<byte> target = _bytes.GetSpan(key.Length + value.Length);
         key.CopyTo(target);
         value.CopyTo(target[key.Length..]);
         _bytes.Advance(key.Length + value.Length);
-        _entries.Add((key.Length, isTombstone ? -1 : value.Length));
+
+        _entries.Add(new EntryLengths(key.Length, isTombstone ? TombstoneLength : value.Length));
         _entryBytes += GetEntryBytes(key.Length, value.Length);
     }
 
@@ -45,18 +59,23 @@ internal sealed class IndexBlockBuilder
     {
         ReadOnlySpan<byte> source = _bytes.WrittenSpan;
         BinaryPrimitives.WriteUInt16LittleEndian(payload, (ushort)Count);
-        BinaryPrimitives.WriteUInt16LittleEndian(payload[2..], (ushort)_prefixLength);
+        BinaryPrimitives.WriteUInt16LittleEndian(payload[sizeof(ushort)..], (ushort)_prefixLength);
         source[.._prefixLength].CopyTo(payload[IndexBlock.HeaderBytes..]);
-        int offsets = IndexBlock.HeaderBytes + _prefixLength;
-        int start = offsets + (Count * sizeof(ushort));
-        int at = start;
+
+        // The table of offsets and the entries that follow it are filled side by side.
+        int offsetAt = IndexBlock.HeaderBytes + _prefixLength;
+        int entriesStart = offsetAt + (Count * sizeof(ushort));
+        int at = entriesStart;
         foreach ((int keyLength, int valueLength) in _entries)
         {
-            BinaryPrimitives.WriteUInt16LittleEndian(payload[offsets..], checked((ushort)(at - start)));
-            offsets += sizeof(ushort);
-            at = Write(payload, at, keyLength - _prefixLength, source[_prefixLength..keyLength]);
-            at = Write(payload, at, valueLength + 1, source.Slice(keyLength, Math.Max(valueLength, 0)));
-            source = source[(keyLength + Math.Max(valueLength, 0))..];
+            BinaryPrimitives.WriteUInt16LittleEndian(payload[offsetAt..], checked((ushort)(at - entriesStart)));
+            offsetAt += sizeof(ushort);
+
+            ReadOnlySpan<byte> suffix = source[_prefixLength..keyLength];
+            ReadOnlySpan<byte> value = source.Slice(keyLength, Math.Max(valueLength, 0));
+            at = WriteField(payload, at, suffix.Length, suffix);
+            at = WriteField(payload, at, valueLength + 1, value);
+            source = source[(keyLength + value.Length)..];
         }
 
         _bytes.ResetWrittenCount();
@@ -70,18 +89,27 @@ internal sealed class IndexBlockBuilder
 
     private static int GetVarintBytes(int value) => (int.Log2(value) / 7) + 1;
 
-    private static int Write(Span<byte> payload, int at, int varint, ReadOnlySpan<byte> bytes)
+    /// <summary>Writes a varint and the bytes that follow it.</summary>
+    /// <returns>The offset after them.</returns>
+    private static int WriteField(Span<byte> payload, int at, int varint, ReadOnlySpan<byte> bytes)
     {
-        for (; varint >= 0x80; varint >>= 7)
+        while (varint >= 0x80)
         {
-            payload[at++] = (byte)(varint | 0x80);
+            payload[at] = (byte)(varint | 0x80);
+            at++;
+            varint >>= 7;
         }
 
-        payload[at++] = (byte)varint;
+        payload[at] = (byte)varint;
+        at++;
+
         bytes.CopyTo(payload[at..]);
         return at + bytes.Length;
     }
 
+    /// <summary>Returns the length of the prefix that all keys would share if this one were added.</summary>
     private int GetPrefixLength(ReadOnlySpan<byte> key) =>
         Count == 0 ? key.Length : key.CommonPrefixLength(_bytes.WrittenSpan[.._prefixLength]);
+
+    private readonly record struct EntryLengths(int KeyLength, int ValueLength);
 }

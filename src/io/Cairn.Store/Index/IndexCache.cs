@@ -15,7 +15,11 @@ internal sealed unsafe class IndexCache : IDisposable
     private const int PageBytes = 256 << 10;
     private const int MaxRecordBytes = PageBytes / 2;
     private const int MinPages = 4;
-    private const int BytesPerBucket = 512;
+
+    /// <summary>The hash table has one bucket for this many bytes of the cache.</summary>
+    private const int CacheBytesPerBucket = 512;
+
+    private const int BucketBytes = 64;
 
     private readonly long _memoryBytes;
     private readonly Hit _hit = new();
@@ -25,12 +29,14 @@ internal sealed unsafe class IndexCache : IDisposable
     public IndexCache(long memoryBytes)
     {
         // FASTER needs a power of two.
-        _memoryBytes = 1L << BitOperations.Log2((ulong)Math.Max(memoryBytes, MinPages * PageBytes));
+        long wantedBytes = Math.Max(memoryBytes, MinPages * PageBytes);
+        _memoryBytes = 1L << BitOperations.Log2((ulong)wantedBytes);
         Start();
     }
 
     /// <summary>
-    /// FASTER's addresses have 47 bits and then wrap around, after which new records cannot be found.
+    /// The address at which the cache is restarted. FASTER's addresses have 47 bits and then wrap around, after which
+    /// new records cannot be found.
     /// </summary>
     public long MaxAddress { get; init; } = 1L << 46;
 
@@ -40,8 +46,10 @@ internal sealed unsafe class IndexCache : IDisposable
         RestartIfExhausted();
         fixed (byte* start = key)
         {
-            (SpanByte wrapped, SpanByte input, Hit hit) = (SpanByte.FromPointer(start, key.Length), default, _hit);
-            Status status = _session.Read(ref wrapped, ref input, ref hit);
+            SpanByte wrappedKey = SpanByte.FromPointer(start, key.Length);
+            SpanByte input = default;
+            Hit hit = _hit;
+            Status status = _session.Read(ref wrappedKey, ref input, ref hit);
             if (status.IsPending)
             {
                 // The record has just been evicted, and the null device returns nothing.
@@ -53,27 +61,29 @@ internal sealed unsafe class IndexCache : IDisposable
         }
     }
 
+    /// <summary>Caches a record. If it is too large, any older value of the key is removed instead.</summary>
     public void Put(scoped ReadOnlySpan<byte> key, scoped ReadOnlySpan<byte> value)
     {
         RestartIfExhausted();
-        fixed (
-            byte* keyStart = key,
-                valueStart = value
-        )
+        fixed (byte* keyStart = key)
+        fixed (byte* valueStart = value)
         {
-            (SpanByte wrapped, SpanByte bytes) = (
-                SpanByte.FromPointer(keyStart, key.Length),
-                SpanByte.FromPointer(valueStart, value.Length)
-            );
-            _ =
-                key.Length + value.Length <= MaxRecordBytes
-                    ? _session.Upsert(ref wrapped, ref bytes)
-                    : _session.Delete(ref wrapped);
+            SpanByte wrappedKey = SpanByte.FromPointer(keyStart, key.Length);
+            SpanByte wrappedValue = SpanByte.FromPointer(valueStart, value.Length);
+            if (key.Length + value.Length <= MaxRecordBytes)
+            {
+                _session.Upsert(ref wrappedKey, ref wrappedValue);
+            }
+            else
+            {
+                _session.Delete(ref wrappedKey);
+            }
         }
     }
 
     /// <summary>
-    /// FASTER treats the records before the start of its log as deleted, and reuses their hash entries.
+    /// Empties the cache. FASTER treats the records before the start of its log as deleted, and reuses their hash
+    /// entries.
     /// </summary>
     public void Clear() => _faster.Log.ShiftBeginAddress(_faster.Log.TailAddress);
 
@@ -97,7 +107,7 @@ internal sealed unsafe class IndexCache : IDisposable
         _faster = new FasterKV<SpanByte, SpanByte>(
             new FasterKVSettings<SpanByte, SpanByte>
             {
-                IndexSize = _memoryBytes / BytesPerBucket * 64,
+                IndexSize = _memoryBytes / CacheBytesPerBucket * BucketBytes,
                 LogDevice = new NullDevice(),
                 PageSize = PageBytes,
                 MemorySize = _memoryBytes,
@@ -116,6 +126,7 @@ internal sealed unsafe class IndexCache : IDisposable
     /// </summary>
     internal sealed class Pool : ConcurrentBag<IndexCache>;
 
+    /// <summary>The location of the value that a lookup has found: in FASTER's log, or in <see cref="Copy"/>.</summary>
     private sealed class Hit
     {
         public byte[] Copy { get; } = GC.AllocateUninitializedArray<byte>(MaxRecordBytes, pinned: true);

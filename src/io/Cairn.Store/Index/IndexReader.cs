@@ -10,7 +10,8 @@ namespace Cairn.Store.Index;
 internal sealed class IndexReader(EngineContext engine)
 {
     /// <summary>
-    /// A query on a long chain of uncached clones finds one more with each attempt. It finally reads them itself.
+    /// A query on a long chain of uncached clones finds only one more with each attempt. After this many attempts, it
+    /// reads the remaining pages while it holds the lock.
     /// </summary>
     private const int MaxAttempts = 64;
 
@@ -36,7 +37,7 @@ internal sealed class IndexReader(EngineContext engine)
         PageSet? pages = null;
         for (int attempt = 1; ; attempt++)
         {
-            TResult result = Probe(ref pages, attempt > MaxAttempts, state, query);
+            TResult result = Probe(ref pages, isBlocking: attempt > MaxAttempts, state, query);
             if (pages is null)
             {
                 return result;
@@ -55,7 +56,12 @@ internal sealed class IndexReader(EngineContext engine)
     public Task? Prefetch<TState>(TState state, Func<TState, bool> query)
     {
         PageSet? pages = null;
-        return TryProbe(ref pages, state, query) ? null : PrefetchMissing(pages!, state, query);
+        if (TryProbe(ref pages, state, query))
+        {
+            return null;
+        }
+
+        return PrefetchMissing(pages!, state, query);
     }
 
     /// <summary>Completes a scan. The caller does not hold the lock, which is released between the steps.</summary>
@@ -66,11 +72,7 @@ internal sealed class IndexReader(EngineContext engine)
         {
             using (engine.StoreLock.Enter())
             {
-                Probe(ref pages, isBlocking: false, scan, keepsPages: true, query: s =>
-                {
-                    engine.Index.Step(s);
-                    return true;
-                });
+                Probe(ref pages, isBlocking: false, scan, StepScan, keepsPages: true);
             }
 
             if (scan.IsDone)
@@ -93,13 +95,27 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
+    /// <returns>True, because a query needs a result.</returns>
+    private bool StepScan(IndexScan scan)
+    {
+        engine.Index.Step(scan);
+        return true;
+    }
+
+    /// <summary>
+    /// Alternates between reading the missing pages and probing, until the query lacks no more pages.
+    /// </summary>
     private Task PrefetchMissing<TState>(PageSet first, TState state, Func<TState, bool> query)
     {
         TaskCompletionSource loaded = new();
-        (PageSet? pages, int attempts) = (first, 0);
+        PageSet? pages = first;
+        int attempts = 0;
+
         void OnRead()
         {
-            if (!TryProbe(ref pages, state, query) && ++attempts < MaxAttempts)
+            bool isComplete = TryProbe(ref pages, state, query);
+            attempts++;
+            if (!isComplete && attempts < MaxAttempts)
             {
                 pages!.ReadMissing(OnRead);
                 return;
@@ -113,7 +129,10 @@ internal sealed class IndexReader(EngineContext engine)
         return loaded.Task;
     }
 
-    /// <returns>False if pages are missing.</returns>
+    /// <summary>Probes once for a prefetch. The caller does not hold the lock.</summary>
+    /// <returns>
+    /// False if pages are missing. If the store has failed, there is nothing left to read, so it is true.
+    /// </returns>
     private bool TryProbe<TState>(ref PageSet? pages, TState state, Func<TState, bool> query)
     {
         using (engine.StoreLock.Enter())
@@ -131,8 +150,16 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
+    /// <summary>Runs a query once. The caller holds the lock.</summary>
     /// <param name="pages">
     /// The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.
+    /// </param>
+    /// <param name="isBlocking">Whether missing pages are read immediately, under the lock.</param>
+    /// <param name="state">The argument of the query.</param>
+    /// <param name="query">The query.</param>
+    /// <param name="keepsPages">
+    /// Whether the caller keeps the pages even if none is missing, as a scan does for its next step. Its misses do not
+    /// count toward <see cref="HasMissedRecently"/>.
     /// </param>
     private TResult Probe<TState, TResult>(
         ref PageSet? pages,
@@ -143,12 +170,16 @@ internal sealed class IndexReader(EngineContext engine)
     )
     {
         engine.ThrowIfFailed();
-        IndexStore index = engine.Index.IsDisposed
-            ? throw new StoreFailedException("the store is closed")
-            : engine.Index;
-        PageSet probe = pages ?? _spare ?? new PageSet(engine.TableFiles, engine.Buffers);
-        (long reads, _spare) = (probe.Reads, pages is null ? null : _spare);
-        (index.Probe, probe.IsBlocking) = (probe, isBlocking);
+        IndexStore index = engine.Index;
+        if (index.IsDisposed)
+        {
+            throw new StoreFailedException("the store is closed");
+        }
+
+        PageSet probe = pages ?? TakeSparePageSet();
+        long readsBefore = probe.Reads;
+        index.Probe = probe;
+        probe.IsBlocking = isBlocking;
         try
         {
             return query(state);
@@ -160,17 +191,37 @@ internal sealed class IndexReader(EngineContext engine)
         finally
         {
             index.Probe = null;
-            Reads += probe.Reads - reads;
-            _recency = probe.HasMissing && !keepsPages ? RecentProbes : Math.Max(_recency - 1, 0);
-            pages = probe.HasMissing || keepsPages ? probe : null;
-            if (pages is null)
+            Reads += probe.Reads - readsBefore;
+
+            bool countsAsMiss = probe.HasMissing && !keepsPages;
+            _recency = countsAsMiss ? RecentProbes : Math.Max(_recency - 1, 0);
+
+            if (probe.HasMissing || keepsPages)
             {
-                _spare = probe;
-                if (!probe.IsEmpty)
-                {
-                    probe.Dispose();
-                }
+                pages = probe;
             }
+            else
+            {
+                pages = null;
+                KeepAsSpare(probe);
+            }
+        }
+    }
+
+    private PageSet TakeSparePageSet()
+    {
+        PageSet pages = _spare ?? new PageSet(engine.TableFiles, engine.Buffers);
+        _spare = null;
+        return pages;
+    }
+
+    /// <summary>Releases the buffers of a page set, and keeps the empty set for the next query.</summary>
+    private void KeepAsSpare(PageSet pages)
+    {
+        _spare = pages;
+        if (!pages.IsEmpty)
+        {
+            pages.Dispose();
         }
     }
 }

@@ -14,21 +14,48 @@ internal sealed class IndexRun(IReadOnlyList<IndexTable> tables)
     /// <summary>Returns the index of the first table that ends at or after the key, or the number of tables.</summary>
     public int Seek(ReadOnlySpan<byte> key)
     {
-        (int low, int high) = (0, tables.Count);
+        int low = 0;
+        int high = tables.Count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = key.SequenceCompareTo(tables[middle].Last) > 0 ? (middle + 1, high) : (low, middle);
+            if (key.SequenceCompareTo(tables[middle].Last) > 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;
     }
 
     /// <summary>Returns the table whose range includes the key, or null.</summary>
-    public IndexTable? Find(ReadOnlySpan<byte> key) =>
-        Seek(key) is var at && at < tables.Count && key.SequenceCompareTo(tables[at].First) >= 0 ? tables[at] : null;
+    public IndexTable? Find(ReadOnlySpan<byte> key)
+    {
+        int at = Seek(key);
+        if (at == tables.Count)
+        {
+            return null;
+        }
+
+        IndexTable table = tables[at];
+        return key.SequenceCompareTo(table.First) >= 0 ? table : null;
+    }
 
     /// <summary>Returns the part of the run that starts at this key.</summary>
-    public IndexRun From(byte[] key) =>
-        new([.. tables.Skip(Seek(key)).Select(t => key.SequenceCompareTo(t.First) > 0 ? t with { First = key } : t)]);
+    public IndexRun From(byte[] key)
+    {
+        List<IndexTable> remaining = [];
+        for (int i = Seek(key); i < tables.Count; i++)
+        {
+            IndexTable table = tables[i];
+            bool startsBeforeKey = key.SequenceCompareTo(table.First) > 0;
+            remaining.Add(startsBeforeKey ? table with { First = key } : table);
+        }
+
+        return new IndexRun(remaining);
+    }
 }

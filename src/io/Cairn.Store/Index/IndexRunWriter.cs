@@ -1,6 +1,9 @@
 namespace Cairn.Store.Index;
 
-/// <summary>Writes a run as tables of bounded size.</summary>
+/// <summary>
+/// Writes a run as tables of bounded size. The tables are new files that belong to the index only once the manifest
+/// lists them, so a crash while they are written leaves the index as it was.
+/// </summary>
 /// <param name="freeSpace">Called when the disk is full. It returns whether it has freed any space.</param>
 internal sealed class IndexRunWriter(TableFiles files, long tableBytes, Func<bool> freeSpace) : IDisposable
 {
@@ -10,16 +13,19 @@ internal sealed class IndexRunWriter(TableFiles files, long tableBytes, Func<boo
     /// <summary>Adds a record, whose key must be higher than all earlier ones.</summary>
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isTombstone = false)
     {
-        (_writer ??= new IndexTableWriter(files, freeSpace)).Add(key, value, isTombstone);
+        _writer ??= new IndexTableWriter(files, freeSpace);
+        _writer.Add(key, value, isTombstone);
         if (_writer.IsFull(tableBytes))
         {
             FinishTable();
         }
     }
 
+    /// <summary>Adds the records of a memtable, except for the tombstones that hide nothing.</summary>
     public void Add(MemTable changes)
     {
-        for (RecordCursor records = changes.Seek([]); records.MoveNext(); )
+        RecordCursor records = changes.Seek([]);
+        while (records.MoveNext())
         {
             if (!records.IsObsolete)
             {
@@ -29,7 +35,7 @@ internal sealed class IndexRunWriter(TableFiles files, long tableBytes, Func<boo
     }
 
     /// <summary>Makes the run durable.</summary>
-    /// <returns>The run, or nothing if it has no records.</returns>
+    /// <returns>An array with the run, or an empty array if it has no records.</returns>
     public IndexRun[] Finish()
     {
         FinishTable();

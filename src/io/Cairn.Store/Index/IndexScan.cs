@@ -19,6 +19,7 @@ internal sealed class IndexScan(byte[] from, byte[] to, RecordVisitor visitor)
     /// <summary>Whether the visitor has stopped the scan, or it <see cref="IsAtEnd"/>.</summary>
     public bool IsDone { get; set; }
 
+    /// <summary>Whether all records in the range have been visited.</summary>
     public bool IsAtEnd { get; set; }
 
     /// <summary>Returns the first key after all keys that start with this one. No key starts with 0xff.</summary>

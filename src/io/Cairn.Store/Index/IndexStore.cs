@@ -67,7 +67,7 @@ internal sealed class IndexStore : IDisposable
 
     private TableReader Reader => new(Probe ?? _blockingPages, _cache);
 
-    /// <summary>Looks up a record. One with an empty value exists only for scans.</summary>
+    /// <summary>Looks up a record. A record with an empty value is not found; only scans see it.</summary>
     /// <param name="value">The value, which is valid until the next call.</param>
     /// <param name="isExpected">
     /// Whether the key probably exists, so that the filter of the oldest run would not save a read.
@@ -76,14 +76,13 @@ internal sealed class IndexStore : IDisposable
     public bool TryGet(ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, bool isExpected = false)
     {
         RecordsTouched++;
-        if (
-            !_cache.TryGet(key, out value)
-            && (
-                _active.TryGet(key, out value)
-                || Frozen?.TryGet(key, out value) == true
-                || TrySearchRuns(key, isExpected, out value)
-            )
-        )
+        if (_cache.TryGet(key, out value))
+        {
+            return !value.IsEmpty;
+        }
+
+        // The absence of a key is cached too, as an empty value.
+        if (TryGetFromMemTables(key, out value) || TrySearchRuns(key, isExpected, out value))
         {
             _cache.Put(key, value);
         }
@@ -102,7 +101,8 @@ internal sealed class IndexStore : IDisposable
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isNew = false, bool isFrozen = false)
     {
         RecordsTouched++;
-        (isFrozen ? Frozen! : _active).Put(key, value, isNew);
+        MemTable target = isFrozen ? Frozen! : _active;
+        target.Put(key, value, isNew);
         _cache.Put(key, value);
     }
 
@@ -116,38 +116,60 @@ internal sealed class IndexStore : IDisposable
     /// <summary>Continues a scan by one step.</summary>
     public void Step(IndexScan scan)
     {
-        using MergeCursor records = new([
-            .. Runs.Select(run => new RunCursor(run, Reader, scan.From, scan.To, ScanReadaheadPages)),
-            .. Frozen is null ? [] : (RecordCursor[])[Frozen.Seek(scan.From)],
-            _active.Seek(scan.From),
-        ]);
+        using MergeCursor records = OpenCursor(scan);
         int count = 0;
-        for (; count < RecordsPerStep && !scan.IsDone; count++)
+        while (count < RecordsPerStep && !scan.IsDone)
         {
-            if (!records.MoveNext() || records.Key.SequenceCompareTo(scan.To) >= 0)
+            bool hasRecord = records.MoveNext();
+            if (!hasRecord || records.Key.SequenceCompareTo(scan.To) >= 0)
             {
-                scan.IsDone = scan.IsAtEnd = !records.IsBlocked;
+                // A blocked cursor has not reached its end. The next step continues once the pages have been read.
+                scan.IsAtEnd = !records.IsBlocked;
+                scan.IsDone = scan.IsAtEnd;
                 break;
             }
 
             _lastKey.ResetWrittenCount();
             _lastKey.Write(records.Key);
-            TombstonesSkipped += records.IsTombstone ? 1 : 0;
-            scan.IsDone = !records.IsTombstone && !scan.Visitor(records.Key, records.Value);
+            if (records.IsTombstone)
+            {
+                TombstonesSkipped++;
+            }
+            else
+            {
+                bool shouldContinue = scan.Visitor(records.Key, records.Value);
+                scan.IsDone = !shouldContinue;
+            }
+
+            count++;
         }
 
         RecordsTouched += count;
-        scan.From = count > 0 ? [.. _lastKey.WrittenSpan, 0] : scan.From;
+        if (count > 0)
+        {
+            // Appending a zero gives the lowest key after the last one that was examined.
+            scan.From = [.. _lastKey.WrittenSpan, 0];
+        }
     }
 
     /// <summary>
     /// Returns a key below the given one, such that no run or memtable has more than this many leaves in between.
     /// </summary>
-    public byte[] FindWindowStart(byte[] end, int leaves) =>
-        Runs.Select(run => FindWindowStart(run, end, leaves))
-            .Append(Frozen?.FindWindowStart(end, leaves) ?? [])
-            .Append(_active.FindWindowStart(end, leaves))
-            .Aggregate(static (a, b) => a.SequenceCompareTo(b) > 0 ? a : b);
+    public byte[] FindWindowStart(byte[] end, int leaves)
+    {
+        byte[] start = _active.FindWindowStart(end, leaves);
+        if (Frozen is not null)
+        {
+            start = GetHigherKey(start, Frozen.FindWindowStart(end, leaves));
+        }
+
+        foreach (IndexRun run in Runs)
+        {
+            start = GetHigherKey(start, FindWindowStart(run, end, leaves));
+        }
+
+        return start;
+    }
 
     /// <summary>Completes a scan without releasing the lock, as startup and the offline tools do.</summary>
     public void ScanBlocking(IndexScan scan)
@@ -162,14 +184,17 @@ internal sealed class IndexStore : IDisposable
     public void Freeze()
     {
         Invariant.Require(Frozen is null);
-        (Frozen, _active, Freezes) = (_active, new MemTable(), Freezes + 1);
+        Frozen = _active;
+        _active = new MemTable();
+        Freezes++;
     }
 
     /// <summary>Ends a checkpoint, whose run must be in <see cref="Runs"/>.</summary>
     /// <returns>The memtable, which the caller must dispose.</returns>
     public MemTable Unfreeze()
     {
-        (MemTable frozen, Frozen) = (Frozen!, null);
+        MemTable frozen = Frozen!;
+        Frozen = null;
         return frozen;
     }
 
@@ -189,49 +214,103 @@ internal sealed class IndexStore : IDisposable
         _pool.Add(_cache);
     }
 
+    private static byte[] GetHigherKey(byte[] a, byte[] b) => a.SequenceCompareTo(b) > 0 ? a : b;
+
+    /// <summary>Opens a cursor over all runs and memtables, at the position that a scan has reached.</summary>
+    private MergeCursor OpenCursor(IndexScan scan)
+    {
+        List<RecordCursor> oldestFirst = [];
+        foreach (IndexRun run in Runs)
+        {
+            oldestFirst.Add(new RunCursor(run, Reader, scan.From, scan.To, ScanReadaheadPages));
+        }
+
+        if (Frozen is not null)
+        {
+            oldestFirst.Add(Frozen.Seek(scan.From));
+        }
+
+        oldestFirst.Add(_active.Seek(scan.From));
+        return new MergeCursor(oldestFirst);
+    }
+
     private byte[] FindWindowStart(IndexRun run, byte[] end, int leaves)
     {
+        // The window is in the last table that starts before the end.
         int at = run.Seek(end);
-        at -= at == run.Tables.Count || run.Tables[at].First.SequenceCompareTo(end) >= 0 ? 1 : 0;
+        bool startsBeforeEnd = at < run.Tables.Count && run.Tables[at].First.SequenceCompareTo(end) < 0;
+        if (!startsBeforeEnd)
+        {
+            at--;
+        }
+
         return at < 0 ? [] : Reader.FindWindowStart(run.Tables[at], end, leaves);
     }
 
-    /// <returns>
-    /// False if a page is missing. The search then continues, so that the pages of all runs are read together.
-    /// </returns>
+    /// <returns>Whether a memtable has the key. The value is empty if it has a tombstone.</returns>
+    private bool TryGetFromMemTables(ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value)
+    {
+        if (_active.TryGet(key, out value))
+        {
+            return true;
+        }
+
+        return Frozen is not null && Frozen.TryGet(key, out value);
+    }
+
+    /// <summary>
+    /// Searches the runs from the newest to the oldest. The value is empty if the key does not exist.
+    /// </summary>
+    /// <returns>False if a page is missing, so that it is unknown whether the key exists.</returns>
     private bool TrySearchRuns(ReadOnlySpan<byte> key, bool isExpected, out ReadOnlySpan<byte> value)
     {
-        (TableReader reader, uint hash, bool isKnown) = (Reader, BloomFilter.Hash(key), true);
+        TableReader reader = Reader;
+        uint hash = BloomFilter.Hash(key);
+        bool isKnown = true;
         value = default;
+
         for (int i = Runs.Count - 1; i >= 0; i--)
         {
-            if (Runs[i].Find(key) is not { } table)
+            IndexTable? table = Runs[i].Find(key);
+            if (table is null)
             {
                 continue;
             }
 
             bool mayContain = true;
-            isKnown &= (isExpected && i == 0) || reader.TryCheckFilter(table, hash, out mayContain);
+            bool skipsFilter = isExpected && i == 0;
+            if (!skipsFilter && !reader.TryCheckFilter(table, hash, out mayContain))
+            {
+                // The search continues without the missing filter, so that the pages of all runs are read together.
+                isKnown = false;
+                continue;
+            }
+
             if (!mayContain)
             {
                 continue;
             }
 
-            if (
-                !reader.TryFindLeaf(table, key, out int page, out int pages)
-                || !reader.Pages.TryGet(table, page, pages, out ReadOnlySpan<byte> payload)
-            )
+            if (!reader.TryReadLeaf(table, key, out ReadOnlySpan<byte> payload))
             {
                 return false;
             }
 
             var leaf = new IndexBlock(payload);
             int at = leaf.Seek(key, out bool isExact);
-            if (isExact)
+            if (!isExact)
             {
-                _ = isKnown && leaf.Read(at, out _, out value);
-                break;
+                continue;
             }
+
+            // If the filter of a newer run is missing, that run may override this record.
+            if (!isKnown)
+            {
+                return false;
+            }
+
+            leaf.Read(at, out _, out value);
+            return true;
         }
 
         return isKnown;

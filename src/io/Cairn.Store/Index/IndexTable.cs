@@ -33,25 +33,25 @@ internal sealed record IndexTable(
 
     public static string GetFileName(ulong id) => $"index/{id:x12}.run";
 
-    public static IndexTable Decode(ref ByteReader reader) =>
-        new(
-            reader.ReadVarUInt(),
-            reader.ReadCount(int.MaxValue),
-            reader.ReadCount(int.MaxValue),
-            reader.ReadCount(int.MaxValue),
-            reader.ReadCount(int.MaxValue),
-            reader.ReadBytes().ToArray(),
-            reader.ReadBytes().ToArray()
-        );
+    public static IndexTable Decode(ref ByteReader reader)
+    {
+        ulong id = reader.ReadVarUInt();
+        int leafPages = reader.ReadCount(int.MaxValue);
+        int rootPage = reader.ReadCount(int.MaxValue);
+        int pages = reader.ReadCount(int.MaxValue);
+        int records = reader.ReadCount(int.MaxValue);
+        byte[] first = reader.ReadBytes().ToArray();
+        byte[] last = reader.ReadBytes().ToArray();
+        return new IndexTable(id, leafPages, rootPage, pages, records, first, last);
+    }
 
     public void Encode(ByteWriter writer)
     {
         writer.WriteVarUInt(Id);
-        foreach (int number in (ReadOnlySpan<int>)[LeafPages, RootPage, Pages, Records])
-        {
-            writer.WriteVarUInt((ulong)number);
-        }
-
+        writer.WriteVarUInt((ulong)LeafPages);
+        writer.WriteVarUInt((ulong)RootPage);
+        writer.WriteVarUInt((ulong)Pages);
+        writer.WriteVarUInt((ulong)Records);
         writer.WriteBytes(First);
         writer.WriteBytes(Last);
     }

@@ -3,12 +3,16 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Index;
 
-/// <summary>Writes one table. Unless it is finished, the table is deleted when the writer is disposed.</summary>
+/// <summary>
+/// Writes one table from front to back. The leaves are written as the records arrive. <see cref="Finish"/> adds the
+/// Bloom filter, and then builds the B+ tree from the bottom up, one level at a time. Unless it is finished, the table
+/// is deleted when the writer is disposed.
+/// </summary>
 internal sealed class IndexTableWriter : IDisposable
 {
     private const int WriteBytes = 256 << 10;
 
-    /// <summary>Bounds the memory for the hashes of a table of tiny records.</summary>
+    /// <summary>This limit bounds the memory for the hashes of a table of tiny records.</summary>
     private const int MaxRecords = 1 << 19;
 
     private readonly TableFiles _files;
@@ -21,12 +25,16 @@ internal sealed class IndexTableWriter : IDisposable
     /// <summary>
     /// The blocks of the level that is being written, each with a key that separates it from the one before.
     /// </summary>
-    private List<(byte[] Key, int Page, int Pages)> _level = [];
+    private List<BlockLink> _level = [];
 
     private AlignedBuffer _buffer = new(2 * WriteBytes);
+
+    /// <summary>The number of bytes in the buffer. They are the last of the pages.</summary>
     private int _buffered;
     private int _pages;
     private byte[] _first = [];
+
+    /// <summary>The key under which the current leaf will be listed in its parent.</summary>
     private byte[] _separator = [];
     private int _tombstones;
     private bool _isFinished;
@@ -34,7 +42,8 @@ internal sealed class IndexTableWriter : IDisposable
     /// <param name="freeSpace">Called when the disk is full. It returns whether it has freed any space.</param>
     public IndexTableWriter(TableFiles files, Func<bool> freeSpace)
     {
-        (_files, _freeSpace) = (files, freeSpace);
+        _files = files;
+        _freeSpace = freeSpace;
         (_id, _file) = files.Create();
     }
 
@@ -49,18 +58,24 @@ internal sealed class IndexTableWriter : IDisposable
     {
         if (IsEmpty)
         {
-            _separator = _first = key.ToArray();
+            _first = key.ToArray();
+            _separator = _first;
         }
         else if (!_block.Fits(key, value.Length))
         {
-            byte[] next = key[..(key.CommonPrefixLength(_block.LastKey) + 1)].ToArray();
+            // The separator of the next leaf is the shortest prefix of its first key that is above all earlier keys.
+            int sharedBytes = key.CommonPrefixLength(_block.LastKey);
+            byte[] nextSeparator = key[..(sharedBytes + 1)].ToArray();
             FinishBlock(_separator);
-            _separator = next;
+            _separator = nextSeparator;
         }
 
         _block.Add(key, value, isTombstone);
         _hashes.Add(BloomFilter.Hash(key));
-        _tombstones += isTombstone ? 1 : 0;
+        if (isTombstone)
+        {
+            _tombstones++;
+        }
     }
 
     /// <summary>Completes the table, which must not be empty, and makes its content durable.</summary>
@@ -69,6 +84,7 @@ internal sealed class IndexTableWriter : IDisposable
         byte[] last = _block.LastKey.ToArray();
         FinishBlock(_separator);
         int leafPages = _pages;
+
         WriteFilter();
         do
         {
@@ -78,7 +94,9 @@ internal sealed class IndexTableWriter : IDisposable
         Flush();
         _file.Sync();
         _isFinished = true;
-        return new IndexTable(_id, leafPages, _level[0].Page, _pages, _hashes.Count, _first, last)
+
+        int rootPage = _level[0].Page;
+        return new IndexTable(_id, leafPages, rootPage, _pages, _hashes.Count, _first, last)
         {
             Tombstones = _tombstones,
         };
@@ -97,12 +115,16 @@ internal sealed class IndexTableWriter : IDisposable
     {
         int pages = BloomFilter.GetPageCount(_hashes.Count);
         byte[] filter = new byte[pages * BloomFilter.PageBytes];
-        _hashes.ForEach(hash =>
-            BloomFilter.Add(filter.AsSpan(BloomFilter.GetPage(hash, pages) * BloomFilter.PageBytes), hash)
-        );
+        foreach (uint hash in _hashes)
+        {
+            int page = BloomFilter.GetPage(hash, pages);
+            BloomFilter.Add(filter.AsSpan(page * BloomFilter.PageBytes), hash);
+        }
+
         for (int page = 0; page < pages; page++)
         {
-            filter.AsSpan(page * BloomFilter.PageBytes, BloomFilter.PageBytes).CopyTo(Reserve(BloomFilter.PageBytes));
+            Span<byte> payload = Reserve(BloomFilter.PageBytes);
+            filter.AsSpan(page * BloomFilter.PageBytes, BloomFilter.PageBytes).CopyTo(payload);
             Seal(BloomFilter.PageBytes);
         }
     }
@@ -112,7 +134,9 @@ internal sealed class IndexTableWriter : IDisposable
     /// </summary>
     private void WriteInnerNodes()
     {
-        (List<(byte[] Key, int Page, int Pages)> children, _level) = (_level, []);
+        List<BlockLink> children = _level;
+        _level = [];
+
         Span<byte> link = stackalloc byte[TableReader.LinkBytes];
         foreach ((byte[] key, int page, int pages) in children)
         {
@@ -122,20 +146,26 @@ internal sealed class IndexTableWriter : IDisposable
             }
 
             BinaryPrimitives.WriteUInt16LittleEndian(link, checked((ushort)page));
-            BinaryPrimitives.WriteUInt16LittleEndian(link[2..], checked((ushort)pages));
+            BinaryPrimitives.WriteUInt16LittleEndian(link[sizeof(ushort)..], checked((ushort)pages));
             _block.Add(key, link, isTombstone: false);
         }
 
         FinishBlock(_block.FirstKey.ToArray());
     }
 
+    /// <summary>
+    /// Appends the current block to the table, and lists it in the current level under the given key.
+    /// </summary>
     private void FinishBlock(byte[] key)
     {
-        int page = _pages;
-        Seal(_block.Finish(Reserve(_block.MaxBytes)));
-        _level.Add((key, page, _pages - page));
+        int firstPage = _pages;
+        Span<byte> payload = Reserve(_block.MaxBytes);
+        int payloadBytes = _block.Finish(payload);
+        Seal(payloadBytes);
+        _level.Add(new BlockLink(key, firstPage, _pages - firstPage));
     }
 
+    /// <summary>Makes room in the buffer for the next block, and returns the place for its payload.</summary>
     private Span<byte> Reserve(int payloadBytes)
     {
         int bytes = BlockFrame.GetPageCount(payloadBytes) * BlockFrame.PageBytes;
@@ -153,6 +183,7 @@ internal sealed class IndexTableWriter : IDisposable
         return _buffer.Span[(_buffered + BlockFrame.HeaderBytes)..];
     }
 
+    /// <summary>Completes the block whose payload has been written to the reserved place.</summary>
     private void Seal(int payloadBytes)
     {
         int pages = BlockFrame.Seal(_buffer.Span[_buffered..], payloadBytes, _id, _pages);
@@ -160,6 +191,9 @@ internal sealed class IndexTableWriter : IDisposable
         _buffered += pages * BlockFrame.PageBytes;
     }
 
+    /// <summary>
+    /// Writes the buffer to the file. If the disk is full, it retries for as long as space can be freed.
+    /// </summary>
     private void Flush()
     {
         while (_buffered > 0)
@@ -171,11 +205,15 @@ internal sealed class IndexTableWriter : IDisposable
             }
             catch (DiskFullException)
             {
-                if (!_freeSpace())
+                bool hasFreedSpace = _freeSpace();
+                if (!hasFreedSpace)
                 {
                     throw;
                 }
             }
         }
     }
+
+    /// <summary>The location of a block, and the key under which its parent lists it.</summary>
+    private readonly record struct BlockLink(byte[] Key, int Page, int Pages);
 }

@@ -4,14 +4,15 @@ using System.Runtime.InteropServices;
 namespace Cairn.Store.Index;
 
 /// <summary>
-/// The records that have changed since a checkpoint began, in key order. Their bytes are in native memory, because they
-/// would all die in the old generation. Any number of threads can read it while none writes.
+/// The records that have changed since a checkpoint began, in key order. Their bytes are in native memory, because as
+/// managed objects they would all live long enough to reach the old GC generation. Any number of threads can read it
+/// while none writes.
 /// </summary>
 internal sealed unsafe class MemTable : IDisposable
 {
     private const int PageBytes = 64 << 10;
     private const int EntryOverhead = 56;
-    private const int Tombstone = -1;
+    private const int TombstoneLength = -1;
 
     private readonly SortedBlockMap<Key, Entry, KeyOrder> _entries = new();
     private readonly List<nint> _pages = [];
@@ -40,7 +41,9 @@ internal sealed unsafe class MemTable : IDisposable
         ref Entry entry = ref GetOrAdd(key, isNew);
         if (value.Length > entry.Capacity)
         {
-            entry.Capacity = entry.Capacity == 0 ? value.Length : value.Length + (value.Length / 4);
+            // A value that has outgrown its space gets a quarter more, so that it can grow further in place.
+            int headroom = entry.Capacity == 0 ? 0 : value.Length / 4;
+            entry.Capacity = value.Length + headroom;
             entry.Start = Reserve(entry.Capacity);
             Commit(entry.Capacity);
         }
@@ -49,13 +52,18 @@ internal sealed unsafe class MemTable : IDisposable
         value.CopyTo(new Span<byte>(entry.Start, value.Length));
     }
 
-    public void Delete(ReadOnlySpan<byte> key) => GetOrAdd(key, isNew: false).Length = Tombstone;
+    public void Delete(ReadOnlySpan<byte> key)
+    {
+        ref Entry entry = ref GetOrAdd(key, isNew: false);
+        entry.Length = TombstoneLength;
+    }
 
     public RecordCursor Seek(ReadOnlySpan<byte> from)
     {
         fixed (byte* start = from)
         {
-            return new Cursor(_entries.EnumerateFrom(new Key(start, from.Length)).GetEnumerator());
+            var key = new Key(start, from.Length);
+            return new Cursor(_entries.EnumerateFrom(key).GetEnumerator());
         }
     }
 
@@ -64,22 +72,27 @@ internal sealed unsafe class MemTable : IDisposable
     {
         fixed (byte* start = end)
         {
-            return _entries.TryGetBlockStart(new Key(start, end.Length), leaves, out Key first)
-                ? first.Bytes.ToArray()
-                : [];
+            bool isFound = _entries.TryGetBlockStart(new Key(start, end.Length), leaves, out Key first);
+            return isFound ? first.Bytes.ToArray() : [];
         }
     }
 
     public void Dispose()
     {
-        _pages.ForEach(static page => NativeMemory.Free((void*)page));
+        foreach (nint page in _pages)
+        {
+            NativeMemory.Free((void*)page);
+        }
+
         _pages.Clear();
     }
 
     private ref Entry GetOrAdd(ReadOnlySpan<byte> key, bool isNew)
     {
+        // The key is copied before the search, because the map keeps it if it is new. Only then is the copy committed.
         byte* copy = Reserve(key.Length);
         key.CopyTo(new Span<byte>(copy, key.Length));
+
         ref Entry entry = ref _entries.GetOrAddRef(new Key(copy, key.Length), out bool isAdded);
         if (isAdded)
         {
@@ -91,6 +104,9 @@ internal sealed unsafe class MemTable : IDisposable
         return ref entry;
     }
 
+    /// <summary>
+    /// Returns free memory of at least this size. It stays free until <see cref="Commit"/> is called.
+    /// </summary>
     private byte* Reserve(int bytes)
     {
         if (bytes > _freeBytes)
@@ -131,8 +147,15 @@ internal sealed unsafe class MemTable : IDisposable
 
     private readonly struct KeyOrder : IComparer<Key>
     {
-        public int Compare(Key x, Key y) =>
-            x.Head != y.Head ? (x.Head < y.Head ? -1 : 1) : x.Bytes.SequenceCompareTo(y.Bytes);
+        public int Compare(Key x, Key y)
+        {
+            if (x.Head != y.Head)
+            {
+                return x.Head < y.Head ? -1 : 1;
+            }
+
+            return x.Bytes.SequenceCompareTo(y.Bytes);
+        }
     }
 
     private struct Entry
@@ -153,7 +176,7 @@ internal sealed unsafe class MemTable : IDisposable
 
         public override ReadOnlySpan<byte> Value => _current.Value.Value;
 
-        public override bool IsTombstone => _current.Value.Length == Tombstone;
+        public override bool IsTombstone => _current.Value.Length == TombstoneLength;
 
         public override bool IsObsolete => IsTombstone && _current.Value.IsNew;
 

@@ -1,6 +1,9 @@
 namespace Cairn.Store.Index;
 
-/// <summary>Merges cursors, which it owns. If several have a key, the newest wins.</summary>
+/// <summary>
+/// Merges cursors, which it owns. Each move advances the cursors that are at the current key, and then selects the
+/// lowest key among all of them. If several have that key, the record of the newest wins.
+/// </summary>
 /// <param name="sources">The cursors, oldest first.</param>
 internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 {
@@ -22,24 +25,55 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 
     public override bool MoveNext()
     {
-        bool isAlone = _consumed.Count == 1 && _runnerUp is not null;
-
-        // All cursors move even if one is blocked, so that their missing pages are read together.
-        foreach (RecordCursor source in _consumed)
-        {
-            if (!source.MoveNext())
-            {
-                (IsBlocked, isAlone) = (IsBlocked || source.IsBlocked, false);
-                sources.Remove(source);
-                source.Dispose();
-            }
-        }
-
-        if (isAlone && _current.Key.SequenceCompareTo(_runnerUp!.Key) < 0)
+        bool hadSingleSource = _consumed.Count == 1;
+        bool haveAllMoved = AdvanceConsumed();
+        if (hadSingleSource && haveAllMoved && IsCurrentBelowRunnerUp())
         {
             return true;
         }
 
+        SelectLowestKey();
+        return _consumed.Count > 0 && !IsBlocked;
+    }
+
+    public override void Dispose()
+    {
+        foreach (RecordCursor source in sources)
+        {
+            source.Dispose();
+        }
+    }
+
+    /// <summary>
+    /// Moves the cursors that are at the current key, and drops those that have ended or are blocked.
+    /// </summary>
+    /// <returns>Whether all of them have another record.</returns>
+    private bool AdvanceConsumed()
+    {
+        bool haveAllMoved = true;
+
+        // All cursors move even if one is blocked, so that their missing pages are read together.
+        foreach (RecordCursor source in _consumed)
+        {
+            if (source.MoveNext())
+            {
+                continue;
+            }
+
+            haveAllMoved = false;
+            IsBlocked |= source.IsBlocked;
+            sources.Remove(source);
+            source.Dispose();
+        }
+
+        return haveAllMoved;
+    }
+
+    private bool IsCurrentBelowRunnerUp() => _runnerUp is not null && _current.Key.SequenceCompareTo(_runnerUp.Key) < 0;
+
+    /// <summary>Compares all cursors to find those with the lowest key, and the runner-up.</summary>
+    private void SelectLowestKey()
+    {
         _consumed.Clear();
         _runnerUp = null;
         foreach (RecordCursor source in sources)
@@ -47,7 +81,11 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
             int order = _consumed.Count == 0 ? 0 : source.Key.SequenceCompareTo(_current.Key);
             if (order > 0)
             {
-                _runnerUp = _runnerUp is null || source.Key.SequenceCompareTo(_runnerUp.Key) < 0 ? source : _runnerUp;
+                if (_runnerUp is null || source.Key.SequenceCompareTo(_runnerUp.Key) < 0)
+                {
+                    _runnerUp = source;
+                }
+
                 continue;
             }
 
@@ -57,11 +95,9 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
                 _consumed.Clear();
             }
 
-            _consumed.Add(_current = source);
+            // The sources are ordered oldest first, so the newest of those with the same key becomes the current one.
+            _current = source;
+            _consumed.Add(source);
         }
-
-        return _consumed.Count > 0 && !IsBlocked;
     }
-
-    public override void Dispose() => sources.ForEach(static source => source.Dispose());
 }

@@ -13,7 +13,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
     private readonly List<PageRange> _ranges = [];
 
-    /// <summary>Whether missing pages are read immediately instead.</summary>
+    /// <summary>Whether missing pages are read immediately instead of being noted.</summary>
     public bool IsBlocking { get; set; }
 
     /// <summary>
@@ -35,36 +35,42 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     public bool TryGet(IndexTable table, int page, int readPages, out ReadOnlySpan<byte> payload)
     {
         payload = default;
-        for (PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect); range.IsRead; )
+
+        // Each iteration examines one read, and adds another if that one does not have the intact block. Unless the set
+        // is blocking, the new range is only noted as missing, which ends the loop.
+        PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect);
+        while (range.IsRead)
         {
             range.IsUsed = true;
+            bool isLastAttempt = range.IsLastAttemptFor(page);
             ReadOnlySpan<byte> bytes = range.Bytes[((page - range.Page) * BlockFrame.PageBytes)..];
-            int pages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
-            bool isLastAttempt = range.IsDirect && range.Page == page && (range.Pages == 1 || range.IsLastAttempt);
-            if (pages * BlockFrame.PageBytes > bytes.Length)
+            int blockPages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
+            int blockBytes = blockPages * BlockFrame.PageBytes;
+
+            // The block continues beyond the pages that were read, so it is read again in full.
+            if (blockBytes > bytes.Length)
             {
-                range = Add(table, page, isLastAttempt ? pages : Math.Max(pages, readPages), range.IsDirect);
+                int pages = isLastAttempt ? blockPages : Math.Max(blockPages, readPages);
+                range = Add(table, page, pages, range.IsDirect);
                 range.IsLastAttempt = isLastAttempt;
+                continue;
             }
-            else if (pages > 0 && !(payload = BlockFrame.Open(bytes[..(pages * BlockFrame.PageBytes)])).IsEmpty)
+
+            payload = blockPages > 0 ? BlockFrame.Open(bytes[..blockBytes]) : default;
+            if (!payload.IsEmpty)
             {
                 return true;
             }
-            else if (isLastAttempt)
+
+            if (isLastAttempt)
             {
-                throw new StoreFailedException(
-                    $"the index is corrupt: {range.Error?.Message ?? "checksum mismatch"} in {IndexTable.GetFileName(table.Id)} "
-                        + $"at offset {(long)page * BlockFrame.PageBytes}; rebuild this OSD from its peers",
-                    range.Error
-                );
+                throw CreateCorruptionException(table, page, range.Error);
             }
-            else
-            {
-                // The cached page may be bad while the disk is intact, and a read error may be that of a neighboring
-                // block.
-                range.File.InvalidateCache((long)page * BlockFrame.PageBytes, BlockFrame.PageBytes);
-                range = Add(table, page, 1, isDirect: true);
-            }
+
+            // The cached page may be bad while the disk is intact, and a read error may be that of a neighboring block.
+            // The page is therefore read again, alone and directly.
+            range.File.InvalidateCache((long)page * BlockFrame.PageBytes, BlockFrame.PageBytes);
+            range = Add(table, page, pages: 1, isDirect: true);
         }
 
         return false;
@@ -77,25 +83,27 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         if (missing.Length > 1 && !IsDirect)
         {
             PageRange[] buffered = Array.FindAll(missing, static r => !r.IsDirect);
-            bool[] isRead = BatchReader.TryRead([.. buffered.Select(static r => r.Request)], usesPageCache: true);
+            BlockRead[] requests = Array.ConvertAll(buffered, static r => r.Request);
+            bool[] isRead = BatchReader.TryRead(requests, usesPageCache: true);
             for (int i = 0; i < buffered.Length; i++)
             {
                 buffered[i].IsRead = isRead[i];
             }
         }
 
-        Array.ForEach(missing, static r => r.Read());
+        // The ranges that the batch has not completed are read one at a time.
+        foreach (PageRange range in missing)
+        {
+            range.Read();
+        }
     }
 
     /// <summary>Reads the missing pages through the calling thread's ring, or else on the thread pool.</summary>
     public void ReadMissing(Action onRead)
     {
         PageRange[] missing = [.. _ranges.Where(static r => !r.IsRead)];
-        if (
-            DiskRing.Current is not { } ring
-            || ring.FreeReadSlots < missing.Length
-            || Array.Exists(missing, static r => r.IsDirect || r.Request.Locate() is null)
-        )
+        DiskRing? ring = DiskRing.Current;
+        if (ring is null || !CanSubmit(ring, missing))
         {
             ThreadPool.UnsafeQueueUserWorkItem(
                 _ =>
@@ -110,72 +118,104 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         // While the ring's own thread is busy, the commit thread polls it too, so the reads can complete concurrently.
         int remaining = TakeMissing().Length;
+        Action onRangeRead = () =>
+        {
+            if (Interlocked.Decrement(ref remaining) == 0)
+            {
+                onRead();
+            }
+        };
+
         foreach (PageRange range in missing)
         {
-            range.Read(ring, () =>
-            {
-                if (Interlocked.Decrement(ref remaining) == 0)
-                {
-                    onRead();
-                }
-            });
+            range.Read(ring, onRangeRead);
         }
     }
 
+    /// <summary>Releases all pages. The set can be used again afterwards.</summary>
     public void Dispose() => Release(static _ => true);
 
-    /// <summary>Also drops the pages that the last attempt did not use, so that a long scan holds only a few.</summary>
+    private static bool CanSubmit(DiskRing ring, PageRange[] ranges) =>
+        ring.FreeReadSlots >= ranges.Length
+        && Array.TrueForAll(ranges, static r => !r.IsDirect && r.Request.Locate() is not null);
+
+    private static StoreFailedException CreateCorruptionException(IndexTable table, int page, Exception? readError)
+    {
+        string reason = readError?.Message ?? "checksum mismatch";
+        return new StoreFailedException(
+            $"the index is corrupt: {reason} in {IndexTable.GetFileName(table.Id)} "
+                + $"at offset {(long)page * BlockFrame.PageBytes}; rebuild this OSD from its peers",
+            readError
+        );
+    }
+
+    /// <summary>
+    /// Returns the ranges to read for the next attempt. It also drops the pages that the last attempt did not use, so
+    /// that a long scan holds only a few.
+    /// </summary>
     private PageRange[] TakeMissing()
     {
         Release(static r => r.IsRead && !r.IsUsed);
-        _ranges.ForEach(static r => r.IsUsed = false);
+        foreach (PageRange range in _ranges)
+        {
+            range.IsUsed = false;
+        }
+
         HasMissing = false;
         return [.. _ranges.Where(static r => !r.IsRead)];
     }
 
+    /// <summary>Returns the most recently added range that includes a page, or null.</summary>
     private PageRange? Find(ulong table, int page)
     {
         for (int i = _ranges.Count - 1; i >= 0; i--)
         {
-            if (_ranges[i].Table == table && (uint)(page - _ranges[i].Page) < _ranges[i].Pages)
+            PageRange range = _ranges[i];
+            if (range.Table == table && page >= range.Page && page < range.Page + range.Pages)
             {
-                return _ranges[i];
+                return range;
             }
         }
 
         return null;
     }
 
+    /// <summary>Adds a range. A blocking set reads it at once, and any other set notes that it is missing.</summary>
     private PageRange Add(IndexTable table, int page, int pages, bool isDirect)
     {
         pages = Math.Min(pages, table.Pages - page);
-        PageRange range = new(
-            files.Get(table.Id),
-            table.Id,
-            page,
-            pages,
-            buffers.Rent(pages * BlockFrame.PageBytes),
-            isDirect
-        );
+        IBlockFile file = files.Get(table.Id);
+        AlignedBuffer buffer = buffers.Rent(pages * BlockFrame.PageBytes);
+        PageRange range = new(file, table.Id, page, pages, buffer, isDirect);
         Reads++;
+
         if (IsBlocking)
         {
+            // A blocking set keeps only the latest range of each table, and is emptied when it has too many ranges.
             bool isFull = _ranges.Count >= MaxBlockingRanges;
             Release(r => isFull || r.Table == table.Id);
             range.Read();
         }
+        else
+        {
+            HasMissing = true;
+        }
 
-        HasMissing |= !IsBlocking;
         _ranges.Add(range);
         return range;
     }
 
     private void Release(Predicate<PageRange> predicate)
     {
-        _ranges.FindAll(predicate).ForEach(r => buffers.Return(r.Buffer));
+        foreach (PageRange range in _ranges.FindAll(predicate))
+        {
+            buffers.Return(range.Buffer);
+        }
+
         _ranges.RemoveAll(predicate);
     }
 
+    /// <summary>Consecutive pages of a table that are read with one request.</summary>
     private sealed class PageRange(
         IBlockFile file,
         ulong table,
@@ -203,8 +243,10 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         public BlockRead Request => new(file, (long)page * BlockFrame.PageBytes, buffer.AsIoBuffer(Bytes.Length));
 
+        /// <summary>Whether the read has ended, with or without an <see cref="Error"/>.</summary>
         public bool IsRead { get; set; }
 
+        /// <summary>Whether the current attempt of the operation has used the range.</summary>
         public bool IsUsed { get; set; }
 
         /// <summary>
@@ -217,15 +259,26 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         /// </summary>
         public Exception? Error { get; private set; }
 
+        /// <summary>
+        /// Whether this is a direct read of nothing but the block at this page, so that another read would not help.
+        /// </summary>
+        public bool IsLastAttemptFor(int blockPage) => isDirect && page == blockPage && (pages == 1 || IsLastAttempt);
+
+        /// <summary>Reads the pages on the calling thread, unless they have been read.</summary>
         public void Read()
         {
+            if (IsRead)
+            {
+                return;
+            }
+
             try
             {
-                if (!IsRead && isDirect)
+                if (isDirect)
                 {
                     file.Read(Request.Offset, Bytes);
                 }
-                else if (!IsRead)
+                else
                 {
                     file.ReadBuffered(Request.Offset, Bytes);
                 }
@@ -253,7 +306,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         public void OnCompleted(int result)
         {
-            (IsRead, Error) = (true, result == Bytes.Length ? null : new IOException("incomplete read"));
+            IsRead = true;
+            Error = result == Bytes.Length ? null : new IOException("incomplete read");
             _onRead!();
         }
     }

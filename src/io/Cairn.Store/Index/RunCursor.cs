@@ -3,7 +3,7 @@ using Cairn.Common;
 
 namespace Cairn.Store.Index;
 
-/// <summary>Iterates over a run.</summary>
+/// <summary>Iterates over a run, table by table and leaf by leaf.</summary>
 /// <param name="from">The lowest key.</param>
 /// <param name="to">A key at which the caller stops. Tables that start there are not read.</param>
 /// <param name="readaheadPages">The size of the reads after the first leaf.</param>
@@ -17,40 +17,70 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     /// <summary>A copy of the leaf, because other cursors share the pages.</summary>
     private byte[] _leaf = [];
 
-    private int _count;
+    private int _leafEntries;
+
+    /// <summary>The index of the current entry in the leaf.</summary>
     private int _at = -1;
+
     private byte[] _key = new byte[64];
     private int _keyLength;
-    private (int Start, int Length) _value;
+    private int _valueStart;
+    private int _valueLength;
+    private bool _isTombstone;
 
     public override ReadOnlySpan<byte> Key => _key.AsSpan(0, _keyLength);
 
-    public override ReadOnlySpan<byte> Value => _leaf.AsSpan(_value.Start, Math.Max(_value.Length, 0));
+    public override ReadOnlySpan<byte> Value => _leaf.AsSpan(_valueStart, _valueLength);
 
-    public override bool IsTombstone => _value.Length < 0;
+    public override bool IsTombstone => _isTombstone;
 
     public override bool MoveNext()
     {
-        for (_at++; _at >= _count; )
+        _at++;
+        while (_at >= _leafEntries)
         {
-            if (!(_nextPage < _table?.LeafPages ? TryLoadLeaf(readaheadPages, []) : TryEnterNextTable()))
+            if (!TryLoadNextLeaf())
             {
                 return false;
             }
         }
 
-        var block = new IndexBlock(_leaf);
-        bool exists = block.Read(_at, out ReadOnlySpan<byte> suffix, out ReadOnlySpan<byte> value);
-        _keyLength = block.Prefix.Length + suffix.Length;
-        _key = _key.Length < _keyLength ? new byte[2 * _keyLength] : _key;
-        block.Prefix.CopyTo(_key);
-        suffix.CopyTo(_key.AsSpan(block.Prefix.Length));
-        _leaf.AsSpan().Overlaps(value, out int start);
-        _value = (start, exists ? value.Length : -1);
+        ReadCurrentEntry();
         return true;
     }
 
     public override void Dispose() => BufferRelease.ReturnToSharedPool(_leaf);
+
+    private void ReadCurrentEntry()
+    {
+        var block = new IndexBlock(_leaf);
+        bool exists = block.Read(_at, out ReadOnlySpan<byte> suffix, out ReadOnlySpan<byte> value);
+
+        _keyLength = block.Prefix.Length + suffix.Length;
+        if (_key.Length < _keyLength)
+        {
+            _key = new byte[2 * _keyLength];
+        }
+
+        block.Prefix.CopyTo(_key);
+        suffix.CopyTo(_key.AsSpan(block.Prefix.Length));
+
+        // The value stays in the leaf. A span cannot be kept in a field, so Overlaps is used to get its offset.
+        _leaf.AsSpan().Overlaps(value, out _valueStart);
+        _valueLength = value.Length;
+        _isTombstone = !exists;
+    }
+
+    /// <returns>False if there are no more leaves, or if the cursor is blocked.</returns>
+    private bool TryLoadNextLeaf()
+    {
+        if (_table is not null && _nextPage < _table.LeafPages)
+        {
+            return TryLoadLeaf(readaheadPages, start: []);
+        }
+
+        return TryEnterNextTable();
+    }
 
     private bool TryEnterNextTable()
     {
@@ -59,20 +89,25 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
             return false;
         }
 
-        _table = run.Tables[_nextTable++];
+        _table = run.Tables[_nextTable];
+        _nextTable++;
+
         byte[] start = from.SequenceCompareTo(_table.First) > 0 ? from : _table.First;
         IsBlocked = !reader.TryFindLeaf(_table, start, out _nextPage, out int pages);
-        return !IsBlocked && TryLoadLeaf(pages, start);
+        if (IsBlocked)
+        {
+            return false;
+        }
+
+        return TryLoadLeaf(pages, start);
     }
 
+    /// <summary>Loads the leaf at the next page, and moves to its first entry at or after the start.</summary>
     private bool TryLoadLeaf(int readPages, ReadOnlySpan<byte> start)
     {
-        IsBlocked = !reader.Pages.TryGet(
-            _table!,
-            _nextPage,
-            Math.Min(readPages, _table!.LeafPages - _nextPage),
-            out ReadOnlySpan<byte> payload
-        );
+        IndexTable table = _table!;
+        int pages = Math.Min(readPages, table.LeafPages - _nextPage);
+        IsBlocked = !reader.Pages.TryGet(table, _nextPage, pages, out ReadOnlySpan<byte> payload);
         if (IsBlocked)
         {
             return false;
@@ -86,7 +121,8 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
 
         payload.CopyTo(_leaf);
         var block = new IndexBlock(payload);
-        (_count, _at) = (block.Count, start.IsEmpty ? 0 : block.Seek(start, out _));
+        _leafEntries = block.Count;
+        _at = start.IsEmpty ? 0 : block.Seek(start, out _);
         _nextPage += BlockFrame.GetPageCount(payload.Length);
         return true;
     }

@@ -32,7 +32,11 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     }
 
     /// <summary>Adds the key or replaces its value.</summary>
-    public void Set(TKey key, TValue value) => GetOrAddRef(key, out _) = value;
+    public void Set(TKey key, TValue value)
+    {
+        ref TValue slot = ref GetOrAddRef(key, out _);
+        slot = value;
+    }
 
     /// <summary>
     /// Returns a reference to the key's value, adding the key if needed. The reference is invalid once the map changes.
@@ -58,10 +62,11 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         {
             // An insert at the end of the full last block means that keys arrive in order, so start a new block instead
             // of halving this one.
-            int keep = index == _blocks.Count - 1 && at == MaxBlockEntries ? MaxBlockEntries : MaxBlockEntries / 2;
+            bool isAppend = index == _blocks.Count - 1 && at == MaxBlockEntries;
+            int keep = isAppend ? MaxBlockEntries : MaxBlockEntries / 2;
             Block right = block.SplitAt(keep);
             _blocks.Insert(index + 1, right);
-            if (at > keep || at == keep && keep == MaxBlockEntries)
+            if (isAppend || at > keep)
             {
                 block = right;
                 at -= keep;
@@ -95,10 +100,8 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     /// </summary>
     public bool TryRemoveFirstInRange(TKey from, TKey to, out TValue value)
     {
-        if (
-            TryFindLowerBoundIndex(from, out int index, out int at)
-            && default(TOrder).Compare(_blocks[index].GetKey(at), to) < 0
-        )
+        bool isFound = TryFindLowerBoundIndex(from, out int index, out int at);
+        if (isFound && default(TOrder).Compare(_blocks[index].GetKey(at), to) < 0)
         {
             value = RemoveAt(index, at);
             return true;
@@ -117,14 +120,31 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     }
 
     /// <summary>
-    /// Gets the first key of the last blocks that start before <paramref name="end"/>, unless there are fewer.
+    /// Takes the last <paramref name="blocks"/> blocks that start before <paramref name="end"/>, and gets their lowest
+    /// key. Returns false if fewer blocks start before it.
     /// </summary>
     public bool TryGetBlockStart(TKey end, int blocks, out TKey first)
     {
-        int index = _blocks.Count == 0 ? -1 : FindBlock(end);
-        index -= blocks - (index >= 0 && default(TOrder).Compare(_blocks[index].GetKey(0), end) < 0 ? 1 : 0);
-        first = index >= 0 ? _blocks[index].GetKey(0) : default!;
-        return index >= 0;
+        first = default!;
+        if (_blocks.Count == 0)
+        {
+            return false;
+        }
+
+        int lastBlock = FindBlock(end);
+        if (default(TOrder).Compare(_blocks[lastBlock].GetKey(0), end) >= 0)
+        {
+            lastBlock--;
+        }
+
+        int firstBlock = lastBlock - blocks + 1;
+        if (firstBlock < 0)
+        {
+            return false;
+        }
+
+        first = _blocks[firstBlock].GetKey(0);
+        return true;
     }
 
     /// <summary>
@@ -135,29 +155,32 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
 
     public IEnumerable<KeyValuePair<TKey, TValue>> EnumerateAll() => EnumerateFrom(0, 0);
 
-    private IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(int index, int at)
+    private IEnumerable<KeyValuePair<TKey, TValue>> EnumerateFrom(int firstBlock, int firstEntry)
     {
-        for (; index < _blocks.Count; index++, at = 0)
+        for (int index = firstBlock; index < _blocks.Count; index++)
         {
             Block block = _blocks[index];
-            for (; at < block.Count; at++)
+            int start = index == firstBlock ? firstEntry : 0;
+            for (int at = start; at < block.Count; at++)
             {
                 yield return new(block.GetKey(at), block.GetValueRef(at));
             }
         }
     }
 
+    /// <summary>Finds the block and the position in it of the first key at or after the given one.</summary>
     private bool TryFindLowerBoundIndex(TKey key, out int index, out int at)
     {
-        index = at = 0;
+        index = 0;
+        at = 0;
         if (_blocks.Count == 0)
         {
             return false;
         }
 
         index = FindBlock(key);
-        at = _blocks[index].Find(key);
-        at = at < 0 ? ~at : at;
+        int found = _blocks[index].Find(key);
+        at = found >= 0 ? found : ~found;
         if (at == _blocks[index].Count)
         {
             index++;
@@ -188,7 +211,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         int high = _blocks.Count - 1;
         if (high > 0 && default(TOrder).Compare(_blocks[high].GetKey(0), key) <= 0)
         {
-            return high; // Fast path for appends.
+            return high; // Appended keys need no search.
         }
 
         while (low < high)
@@ -224,16 +247,23 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         public int Find(TKey key)
         {
             ReadOnlySpan<TKey> keys = _keys.AsSpan(_start, Count);
-            return keys.Length > 0 && default(TOrder).Compare(keys[^1], key) < 0
-                ? ~keys.Length // Fast path for appends.
-                : keys.BinarySearch(key, default(TOrder));
+            if (keys.Length > 0 && default(TOrder).Compare(keys[^1], key) < 0)
+            {
+                return ~keys.Length; // Appended keys need no search.
+            }
+
+            return keys.BinarySearch(key, default(TOrder));
         }
 
         public void Insert(int at, TKey key, TValue value)
         {
             if (_start + Count == _keys.Length)
             {
-                Reallocate(Count < _keys.Length * 3 / 4 ? _keys.Length : Math.Min(Count * 2, MaxBlockEntries));
+                // If removals have left enough room at the front, the entries only move there. Otherwise the arrays
+                // grow.
+                bool hasRoomAtFront = Count < _keys.Length * 3 / 4;
+                int capacity = hasRoomAtFront ? _keys.Length : Math.Min(Count * 2, MaxBlockEntries);
+                Reallocate(capacity);
             }
 
             at += _start;
@@ -264,6 +294,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
             _values[gap] = default!;
         }
 
+        /// <summary>Keeps this many entries, and moves the rest to a new block, which it returns.</summary>
         public Block SplitAt(int keep)
         {
             var right = new Block

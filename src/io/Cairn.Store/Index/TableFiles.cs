@@ -15,22 +15,23 @@ internal sealed class TableFiles(IBlockStorage storage, ulong nextId) : IDisposa
     public (ulong Id, IBlockFile File) Create()
     {
         ulong id = Interlocked.Increment(ref _nextId) - 1;
-        return (id, Register(id, storage.Open(IndexTable.GetFileName(id), create: true)));
+        IBlockFile file = storage.Open(IndexTable.GetFileName(id), create: true);
+        Register(id, file);
+        return (id, file);
     }
 
     /// <exception cref="StoreFailedException">The table is missing.</exception>
     public void Open(IndexTable table)
     {
+        string name = IndexTable.GetFileName(table.Id);
         try
         {
-            Register(table.Id, storage.Open(IndexTable.GetFileName(table.Id), create: false));
+            IBlockFile file = storage.Open(name, create: false);
+            Register(table.Id, file);
         }
         catch (FileNotFoundException e)
         {
-            throw new StoreFailedException(
-                $"the index checkpoint refers to {IndexTable.GetFileName(table.Id)}, which is missing",
-                e
-            );
+            throw new StoreFailedException($"the index checkpoint refers to {name}, which is missing", e);
         }
     }
 
@@ -71,11 +72,11 @@ internal sealed class TableFiles(IBlockStorage storage, ulong nextId) : IDisposa
         }
     }
 
-    private IBlockFile Register(ulong id, IBlockFile file)
+    private void Register(ulong id, IBlockFile file)
     {
         lock (_lock)
         {
-            return _open[id] = file;
+            _open[id] = file;
         }
     }
 }

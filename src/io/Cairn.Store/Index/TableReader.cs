@@ -13,40 +13,50 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
     /// <summary>The value in an inner node: the child's first page (u16) and the number of its pages (u16).</summary>
     public const int LinkBytes = 4;
 
-    /// <summary>No record has a key that starts with this.</summary>
+    /// <summary>The first byte of the cache key of a page. No record has a key that starts with it.</summary>
     private const byte CacheKeyPrefix = 0xff;
 
     public PageSet Pages => pages;
 
+    /// <returns>False if the page of the filter is missing.</returns>
     public bool TryCheckFilter(IndexTable table, uint hash, out bool mayContain)
     {
-        bool isRead = TryGetCached(
-            table,
-            table.LeafPages + BloomFilter.GetPage(hash, table.FilterPages),
-            1,
-            out ReadOnlySpan<byte> filter
-        );
+        int page = table.LeafPages + BloomFilter.GetPage(hash, table.FilterPages);
+        bool isRead = TryGetCached(table, page, count: 1, out ReadOnlySpan<byte> filter);
         mayContain = isRead && BloomFilter.MayContain(filter, hash);
         return isRead;
+    }
+
+    /// <summary>Gets the payload of the only leaf that may contain the key.</summary>
+    public bool TryReadLeaf(IndexTable table, ReadOnlySpan<byte> key, out ReadOnlySpan<byte> payload)
+    {
+        if (!TryFindLeaf(table, key, out int page, out int count))
+        {
+            payload = default;
+            return false;
+        }
+
+        return pages.TryGet(table, page, count, out payload);
     }
 
     /// <summary>Finds the only leaf that may contain the key.</summary>
     public bool TryFindLeaf(IndexTable table, ReadOnlySpan<byte> key, out int page, out int count)
     {
-        for ((page, count) = (table.RootPage, table.Pages - table.RootPage); page >= table.LeafPages; )
+        // The root is the last block of the table, and the leaves are the first.
+        page = table.RootPage;
+        count = table.Pages - table.RootPage;
+        while (page >= table.LeafPages)
         {
             if (!TryGetCached(table, page, count, out ReadOnlySpan<byte> payload))
             {
                 return false;
             }
 
+            // The key belongs to the last child whose separator is not above it.
             var node = new IndexBlock(payload);
             int at = node.Seek(key, out bool isExact);
-            node.Read(isExact ? at : Math.Max(at - 1, 0), out _, out ReadOnlySpan<byte> link);
-            (page, count) = (
-                BinaryPrimitives.ReadUInt16LittleEndian(link),
-                BinaryPrimitives.ReadUInt16LittleEndian(link[2..])
-            );
+            int child = isExact ? at : Math.Max(at - 1, 0);
+            ReadLink(node, child, out page, out count);
         }
 
         return true;
@@ -59,32 +69,40 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
     public byte[] FindWindowStart(IndexTable table, ReadOnlySpan<byte> end, int leaves)
     {
         byte[] start = table.First;
-        for (
-            (int page, int count) = (table.RootPage, table.Pages - table.RootPage);
-            page >= table.LeafPages && TryGetCached(table, page, count, out ReadOnlySpan<byte> payload);
-
-        )
+        int page = table.RootPage;
+        int count = table.Pages - table.RootPage;
+        while (page >= table.LeafPages && TryGetCached(table, page, count, out ReadOnlySpan<byte> payload))
         {
+            // The search descends into the last child that starts before the end.
             var node = new IndexBlock(payload);
-            int at = Math.Max(node.Seek(end, out _) - 1, 0);
-            node.Read(at, out _, out ReadOnlySpan<byte> link);
-            (page, count) = (
-                BinaryPrimitives.ReadUInt16LittleEndian(link),
-                BinaryPrimitives.ReadUInt16LittleEndian(link[2..])
-            );
-            node.Read(Math.Max(at - leaves + 1, 0), out ReadOnlySpan<byte> suffix, out _);
+            int lastChild = Math.Max(node.Seek(end, out _) - 1, 0);
+            ReadLink(node, lastChild, out page, out count);
+
+            // Each level replaces the result, so the one that remains is from the node whose children are leaves.
+            int firstChild = Math.Max(lastChild - leaves + 1, 0);
+            node.Read(firstChild, out ReadOnlySpan<byte> suffix, out _);
             start = [.. node.Prefix, .. suffix];
         }
 
         return start;
     }
 
+    /// <summary>Reads the first page and the number of pages of an inner node's child.</summary>
+    private static void ReadLink(in IndexBlock node, int child, out int page, out int count)
+    {
+        node.Read(child, out _, out ReadOnlySpan<byte> link);
+        page = BinaryPrimitives.ReadUInt16LittleEndian(link);
+        count = BinaryPrimitives.ReadUInt16LittleEndian(link[sizeof(ushort)..]);
+    }
+
+    /// <summary>Gets the payload of a block from the cache, or else from the page set, and then caches it.</summary>
     private bool TryGetCached(IndexTable table, int page, int count, out ReadOnlySpan<byte> payload)
     {
         Span<byte> key = stackalloc byte[1 + sizeof(ulong) + sizeof(ushort)];
         key[0] = CacheKeyPrefix;
         BinaryPrimitives.WriteUInt64LittleEndian(key[1..], table.Id);
         BinaryPrimitives.WriteUInt16LittleEndian(key[(1 + sizeof(ulong))..], (ushort)page);
+
         if (cache is not null && cache.TryGet(key, out payload))
         {
             return true;

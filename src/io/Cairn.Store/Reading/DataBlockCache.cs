@@ -22,7 +22,11 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     /// <summary>The entries that are free for reuse.</summary>
     private readonly List<int> _free = [];
     private int _maxEntries = (int)(maxBytes / UnitBytes);
+
+    /// <summary>The clock hand, which is the next entry that is considered for eviction.</summary>
     private int _hand;
+
+    /// <summary>The entry that was last examined for replacement by a written unit.</summary>
     private int _writeHand;
 
     public long Hits { get; private set; }
@@ -70,10 +74,13 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     /// <summary>Adds a unit that was read.</summary>
     public void Add(DataBlockKey key, ReadOnlySpan<byte> unit)
     {
-        if (_maxEntries > 0 && !_entryByKey.ContainsKey(key))
+        if (_maxEntries <= 0 || _entryByKey.ContainsKey(key))
         {
-            SetEntry(TryAllocateEntry() ?? Evict(), key, unit, isUnread: false);
+            return;
         }
+
+        int at = TryAllocateEntry() ?? Evict();
+        SetEntry(at, key, unit, isUnread: false);
     }
 
     /// <summary>
@@ -83,10 +90,12 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     /// </summary>
     public void Invalidate(in Extent extent, uint generation)
     {
-        int units =
-            _entryByKey.Count == 0
-                ? 0
-                : Math.Min(ExtentLayout.GetChecksumUnitCount(extent.StoredLength), MaxUnitsInvalidated);
+        if (_entryByKey.Count == 0)
+        {
+            return;
+        }
+
+        int units = Math.Min(ExtentLayout.GetChecksumUnitCount(extent.StoredLength), MaxUnitsInvalidated);
         for (int unit = 0; unit < units; unit++)
         {
             Invalidate(new DataBlockKey(extent.Slot, generation, extent.Position + unit * UnitBytes));
@@ -101,9 +110,16 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         for (int at = 0; at < stored.Length; at += UnitBytes)
         {
             var key = new DataBlockKey(extent.Slot, generation, extent.Position + at);
-            if (!_entryByKey.ContainsKey(key) && (TryAllocateEntry() ?? TryEvictUnread()) is { } entry)
+            if (_entryByKey.ContainsKey(key))
             {
-                SetEntry(entry, key, stored[at..Math.Min(at + UnitBytes, stored.Length)], isUnread: true);
+                continue;
+            }
+
+            int? entry = TryAllocateEntry() ?? TryEvictUnread();
+            if (entry is not null)
+            {
+                int end = Math.Min(at + UnitBytes, stored.Length);
+                SetEntry(entry.Value, key, stored[at..end], isUnread: true);
             }
         }
     }
@@ -132,16 +148,20 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         _entries.RemoveRange(from, _entries.Count - from);
         _slabs[^1].Dispose();
         _slabs.RemoveAt(_slabs.Count - 1);
-        _hand = _hand < _entries.Count ? _hand : 0;
+        if (_hand >= _entries.Count)
+        {
+            _hand = 0;
+        }
+
         return IsOverLimit;
     }
 
     public void Dispose()
     {
         _maxEntries = 0;
-        while (ShrinkByOneSlab())
+        while (IsOverLimit)
         {
-            // Free the slabs one by one.
+            ShrinkByOneSlab();
         }
     }
 
@@ -187,11 +207,13 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         return null;
     }
 
+    /// <returns>The entry of a written unit that was never read, or null if the next few entries have none.</returns>
     private int? TryEvictUnread()
     {
         for (int probes = 0; probes < Math.Min(MaxProbes, _entries.Count); probes++)
         {
-            int at = _writeHand = (_writeHand + 1) % _entries.Count;
+            _writeHand = (_writeHand + 1) % _entries.Count;
+            int at = _writeHand;
             if (_entries[at].IsUnread)
             {
                 _entryByKey.Remove(_entries[at].Key);
@@ -202,6 +224,9 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         return null;
     }
 
+    /// <summary>
+    /// Advances the clock hand to an entry that has not been referenced, evicts its unit, and returns it.
+    /// </summary>
     private int Evict()
     {
         while (true)
@@ -220,7 +245,12 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         }
     }
 
-    private Span<byte> GetUnitSpan(int at) => _slabs[at / SlabUnits].Span.Slice(at % SlabUnits * UnitBytes, UnitBytes);
+    private Span<byte> GetUnitSpan(int at)
+    {
+        CacheSlab slab = _slabs[at / SlabUnits];
+        int unitInSlab = at % SlabUnits;
+        return slab.Span.Slice(unitInSlab * UnitBytes, UnitBytes);
+    }
 
     /// <param name="IsReferenced">Whether the unit was read since the clock hand passed it.</param>
     /// <param name="IsUnread">Whether the unit was cached by a write and has not been read.</param>

@@ -15,7 +15,10 @@ namespace Cairn.Store.Reading;
 /// </summary>
 internal sealed class DiskReader(AlignedBufferPool buffers)
 {
+    /// <summary>The maximum size of an I/O into a bounce buffer.</summary>
     private const int MaxRunBytes = 1 << 20;
+
+    /// <summary>The maximum size of an I/O directly into the result.</summary>
     private const int MaxDirectRunBytes = 4 << 20;
 
     /// <summary>Pieces are read together if there are this many, and they are this small on average.</summary>
@@ -42,23 +45,23 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// <exception cref="ObjectCorruptException">A unit does not match its checksum, or could not be read.</exception>
     public unsafe bool Read(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
     {
-        if (
-            pieces.Count >= MinScatteredPieces
-            && context.PageCache != PageCacheMode.CachedOnly
-            && pieces.Sum(static p => (long)p.Extent.StoredLength) <= (long)pieces.Count * MaxScatteredPieceBytes
-        )
+        if (context.PageCache != PageCacheMode.CachedOnly && AreScattered(pieces))
         {
             ReadScattered(pieces, result, context);
             return context.PageCache != PageCacheMode.Bypass;
         }
 
-        // Pin the array. Otherwise the garbage collector could move it off its block boundary before the disk fills it.
+        // The array is pinned, or the garbage collector could move it off its block boundary before the disk fills it.
         fixed (byte* pinned = result)
         {
             return ReadPinned(pieces, new Span<byte>(pinned, result.Length), count, context);
         }
     }
 
+    /// <summary>
+    /// Checks whether the pieces are in the kernel's page cache. It samples only the first block of each piece that
+    /// adds a range, and the last block of all.
+    /// </summary>
     /// <param name="scratch">A scratch buffer of at least one block.</param>
     /// <returns>
     /// The file ranges of the pieces if all of them appear to be in the kernel's page cache; otherwise null.
@@ -69,21 +72,27 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         var ranges = new List<FileRange>(1);
         foreach (ExtentRead piece in pieces)
         {
-            int before = ranges.Count;
-            if (
-                piece.Extent.Position % IBlockFile.BlockSize != 0
-                || !piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges)
-                || (ranges.Count > before && piece.File.ReadIfCached(piece.Extent.Position, scratch) == 0)
-            )
+            if (piece.Extent.Position % IBlockFile.BlockSize != 0)
+            {
+                return null;
+            }
+
+            int rangesBefore = ranges.Count;
+            if (!piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges))
+            {
+                return null;
+            }
+
+            bool addsRange = ranges.Count > rangesBefore;
+            if (addsRange && !IsBlockCached(piece.File, piece.Extent.Position, scratch))
             {
                 return null;
             }
         }
 
         ExtentRead last = pieces[^1];
-        return last.File.ReadIfCached(last.Extent.Position + last.Extent.Length - scratch.Length, scratch) > 0
-            ? ranges
-            : null;
+        int lastBlock = last.Extent.Position + last.Extent.Length - scratch.Length;
+        return IsBlockCached(last.File, lastBlock, scratch) ? ranges : null;
     }
 
     /// <summary>Verifies a piece that the caller has read, and copies it into the result.</summary>
@@ -121,92 +130,84 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
     }
 
-    private bool ReadPinned(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
+    private static bool IsBlockCached(IBlockFile file, int position, Span<byte> scratch) =>
+        file.ReadIfCached(position, scratch) > 0;
+
+    private static bool AreScattered(IReadOnlyList<ExtentRead> pieces)
     {
-        bool isCached = true;
-        for (int first = 0; first < pieces.Count && (isCached || context.PageCache != PageCacheMode.CachedOnly); )
+        if (pieces.Count < MinScatteredPieces)
         {
-            int last = FindLastZeroCopyExtent(pieces, first, result, count);
-            if (last >= first)
-            {
-                isCached &= ReadIntoResult(pieces, first, last, result, context);
-                first = last + 1;
-                continue;
-            }
-
-            (last, long from, long to) = FindRun(pieces, first);
-            AlignedBuffer buffer = buffers.Rent((int)(to - from));
-            try
-            {
-                isCached &= ReadViaBounceBuffer(
-                    pieces,
-                    first,
-                    last,
-                    from,
-                    buffer.Span[..(int)(to - from)],
-                    result,
-                    context
-                );
-            }
-            finally
-            {
-                buffers.Return(buffer);
-            }
-
-            first = last + 1;
+            return false;
         }
 
-        return isCached;
+        long storedBytes = pieces.Sum(static p => (long)p.Extent.StoredLength);
+        return storedBytes <= (long)pieces.Count * MaxScatteredPieceBytes;
+    }
+
+    /// <summary>Reads the pieces into a pinned result, one run after the other.</summary>
+    /// <returns>Whether all of the data is now in the kernel's page cache.</returns>
+    private bool ReadPinned(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
+    {
+        bool isAllCached = true;
+        int next = 0;
+        while (next < pieces.Count)
+        {
+            Run run;
+            bool isCached;
+            if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, count))
+            {
+                run = FindZeroCopyRun(pieces, next, result, count);
+                isCached = ReadIntoResult(pieces, run, result, context);
+            }
+            else
+            {
+                run = FindRun(pieces, next);
+                isCached = ReadViaBounceBuffer(pieces, run, result, context);
+            }
+
+            if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
+            {
+                return false;
+            }
+
+            isAllCached &= isCached;
+            next = run.Last + 1;
+        }
+
+        return isAllCached;
     }
 
     /// <summary>Sends the reads for up to a buffer's worth of pieces to the disk together.</summary>
     private void ReadScattered(IReadOnlyList<ExtentRead> pieces, Span<byte> result, in ReadContext context)
     {
-        AlignedBuffer buffer = buffers.Rent(
-            (int)
-                Math.Min(
-                    MaxRunBytes,
-                    pieces.Sum(static p => GetAlignedEnd(p.Extent) - (p.Extent.Position & -IBlockFile.BlockSize))
-                )
-        );
-        (List<BlockRead> reads, List<(int First, int Last, int At)> runs) = ([], []);
+        long totalBytes = pieces.Sum(static p => GetAlignedEnd(p.Extent) - GetAlignedStart(p.Extent));
+        AlignedBuffer buffer = buffers.Rent((int)Math.Min(MaxRunBytes, totalBytes));
+        List<BlockRead> reads = [];
+        List<Run> runs = [];
         try
         {
-            for (int next = 0; next < pieces.Count; reads.Clear(), runs.Clear())
+            int next = 0;
+            while (next < pieces.Count)
             {
-                for (
-                    int at = 0;
-                    next < pieces.Count
-                        && FindRun(pieces, next) is var run
-                        && at + run.To - run.From <= buffer.Capacity;
-
-                )
+                // A batch takes as many runs as fit into the buffer, one after the other.
+                int usedBytes = 0;
+                while (next < pieces.Count)
                 {
-                    reads.Add(
-                        new BlockRead(pieces[next].File, run.From, buffer.AsIoBuffer((int)(run.To - run.From), at))
-                    );
-                    runs.Add((next, run.Last, at));
-                    (next, at) = (run.Last + 1, at + reads[^1].Buffer.Length);
-                }
-
-                bool[] isRead = BatchReader.TryRead(
-                    CollectionsMarshal.AsSpan(reads),
-                    context.PageCache != PageCacheMode.Bypass
-                );
-                for (int i = 0; i < runs.Count; i++)
-                {
-                    Span<byte> bytes = buffer.Span.Slice(runs[i].At, reads[i].Buffer.Length);
-                    _ = isRead[i] || Read(reads[i].File, reads[i].Offset, bytes, context);
-                    for (int p = runs[i].First; p <= runs[i].Last; p++)
+                    Run run = FindRun(pieces, next);
+                    if (usedBytes + run.Length > buffer.Capacity)
                     {
-                        VerifyAndCopy(
-                            pieces[p],
-                            bytes[(int)(pieces[p].Extent.Position - reads[i].Offset)..],
-                            result,
-                            context
-                        );
+                        break;
                     }
+
+                    reads.Add(new BlockRead(pieces[next].File, run.From, buffer.AsIoBuffer(run.Length, usedBytes)));
+                    runs.Add(run);
+                    usedBytes += run.Length;
+                    next = run.Last + 1;
                 }
+
+                ReadBatch(pieces, runs, reads, buffer, result, context);
+                reads.Clear();
+                runs.Clear();
             }
         }
         finally
@@ -216,127 +217,181 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>
-    /// Returns the last piece that can be read in one I/O with the first, and the blocks of that I/O.
+    /// Submits the reads together, and copies their pieces into the result. There is one read for each run, and they
+    /// fill the buffer in order.
     /// </summary>
-    private static (int Last, long From, long To) FindRun(IReadOnlyList<ExtentRead> pieces, int first)
+    private void ReadBatch(
+        IReadOnlyList<ExtentRead> pieces,
+        List<Run> runs,
+        List<BlockRead> reads,
+        AlignedBuffer buffer,
+        Span<byte> result,
+        in ReadContext context
+    )
     {
+        bool usesPageCache = context.PageCache != PageCacheMode.Bypass;
+        bool[] isRead = BatchReader.TryRead(CollectionsMarshal.AsSpan(reads), usesPageCache);
+
+        int at = 0;
+        for (int i = 0; i < runs.Count; i++)
+        {
+            Run run = runs[i];
+            Span<byte> blocks = buffer.Span.Slice(at, run.Length);
+
+            // A read that the batch has not completed is done alone, which also diagnoses any error.
+            if (!isRead[i])
+            {
+                ReadBlocks(reads[i].File, run.From, blocks, context);
+            }
+
+            VerifyAndCopyRun(pieces, run, blocks, result, context);
+            at += run.Length;
+        }
+    }
+
+    /// <summary>Returns the longest run from a piece that can be read in one I/O into a bounce buffer.</summary>
+    private static Run FindRun(IReadOnlyList<ExtentRead> pieces, int first)
+    {
+        long from = GetAlignedStart(pieces[first].Extent);
+        long to = GetAlignedEnd(pieces[first].Extent);
         int last = first;
-        (long from, long to) = (
-            pieces[first].Extent.Position & -IBlockFile.BlockSize,
-            GetAlignedEnd(pieces[first].Extent)
-        );
-        while (
-            last + 1 < pieces.Count
-            && IsAdjacent(pieces[last], pieces[last + 1])
-            && GetAlignedEnd(pieces[last + 1].Extent) - from <= MaxRunBytes
-        )
+        while (last + 1 < pieces.Count)
         {
-            to = Math.Max(to, GetAlignedEnd(pieces[++last].Extent));
-        }
+            ExtentRead next = pieces[last + 1];
+            long nextEnd = GetAlignedEnd(next.Extent);
+            if (!IsAdjacent(pieces[last], next) || nextEnd - from > MaxRunBytes)
+            {
+                break;
+            }
 
-        return (last, from, to);
-    }
-
-    private bool ReadViaBounceBuffer(
-        IReadOnlyList<ExtentRead> pieces,
-        int first,
-        int last,
-        long from,
-        Span<byte> run,
-        Span<byte> result,
-        in ReadContext context
-    )
-    {
-        bool isCached = Read(pieces[first].File, from, run, context);
-        if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
-        {
-            return false;
-        }
-
-        for (int i = first; i <= last; i++)
-        {
-            VerifyAndCopy(pieces[i], run[(int)(pieces[i].Extent.Position - from)..], result, context);
-        }
-
-        return isCached;
-    }
-
-    private bool ReadIntoResult(
-        IReadOnlyList<ExtentRead> pieces,
-        int first,
-        int last,
-        Span<byte> result,
-        in ReadContext context
-    )
-    {
-        int target = pieces[first].ResultOffset;
-        int from = pieces[first].Extent.Position;
-        bool isCached = Read(
-            pieces[first].File,
-            from,
-            result.Slice(target, (int)(GetAlignedEnd(pieces[last].Extent) - from)),
-            context
-        );
-        if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
-        {
-            return false;
-        }
-
-        for (int i = first; i <= last; i++)
-        {
-            VerifyChecksums(pieces[i], result.Slice(pieces[i].ResultOffset, pieces[i].Extent.StoredLength), context);
-        }
-
-        return isCached;
-    }
-
-    /// <returns>
-    /// The index of the last consecutive piece that can be read directly into the result, because its blocks have the
-    /// same layout there as on disk. If the first piece cannot, its index minus one.
-    /// </returns>
-    private static int FindLastZeroCopyExtent(IReadOnlyList<ExtentRead> pieces, int first, Span<byte> result, int count)
-    {
-        int last = first - 1;
-        while (
-            !result.IsEmpty
-            && last + 1 < pieces.Count
-            && CanReadIntoResult(pieces[last + 1], result, count)
-            && (
-                last < first
-                || (
-                    IsAdjacent(pieces[last], pieces[last + 1])
-                    && HasSameLayout(pieces[first], pieces[last + 1])
-                    && GetAlignedEnd(pieces[last + 1].Extent) - pieces[first].Extent.Position <= MaxDirectRunBytes
-                )
-            )
-        )
-        {
+            to = Math.Max(to, nextEnd);
             last++;
         }
 
-        return last;
+        return new Run(first, last, from, Length: (int)(to - from));
     }
 
+    /// <summary>
+    /// Returns the longest run from a piece that can be read directly into the result, because its blocks have the same
+    /// layout there as on disk. The caller has checked the first piece with <see cref="CanReadIntoResult"/>.
+    /// </summary>
+    private static Run FindZeroCopyRun(IReadOnlyList<ExtentRead> pieces, int first, Span<byte> result, int count)
+    {
+        long from = pieces[first].Extent.Position;
+        int last = first;
+        while (last + 1 < pieces.Count)
+        {
+            ExtentRead next = pieces[last + 1];
+            bool continuesRun =
+                CanReadIntoResult(next, result, count)
+                && IsAdjacent(pieces[last], next)
+                && HasSameLayout(pieces[first], next);
+            if (!continuesRun || GetAlignedEnd(next.Extent) - from > MaxDirectRunBytes)
+            {
+                break;
+            }
+
+            last++;
+        }
+
+        long to = GetAlignedEnd(pieces[last].Extent);
+        return new Run(first, last, from, Length: (int)(to - from));
+    }
+
+    /// <returns>Whether the run is now in the kernel's page cache.</returns>
+    private bool ReadViaBounceBuffer(
+        IReadOnlyList<ExtentRead> pieces,
+        Run run,
+        Span<byte> result,
+        in ReadContext context
+    )
+    {
+        AlignedBuffer buffer = buffers.Rent(run.Length);
+        try
+        {
+            Span<byte> blocks = buffer.Span[..run.Length];
+            bool isCached = ReadBlocks(pieces[run.First].File, run.From, blocks, context);
+            if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
+            {
+                return false;
+            }
+
+            VerifyAndCopyRun(pieces, run, blocks, result, context);
+            return isCached;
+        }
+        finally
+        {
+            buffers.Return(buffer);
+        }
+    }
+
+    /// <returns>Whether the run is now in the kernel's page cache.</returns>
+    private bool ReadIntoResult(IReadOnlyList<ExtentRead> pieces, Run run, Span<byte> result, in ReadContext context)
+    {
+        ExtentRead first = pieces[run.First];
+        Span<byte> blocks = result.Slice(first.ResultOffset, run.Length);
+        bool isCached = ReadBlocks(first.File, run.From, blocks, context);
+        if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
+        {
+            return false;
+        }
+
+        for (int i = run.First; i <= run.Last; i++)
+        {
+            ExtentRead piece = pieces[i];
+            VerifyChecksums(piece, result.Slice(piece.ResultOffset, piece.Extent.StoredLength), context);
+        }
+
+        return isCached;
+    }
+
+    private static void VerifyAndCopyRun(
+        IReadOnlyList<ExtentRead> pieces,
+        Run run,
+        ReadOnlySpan<byte> blocks,
+        Span<byte> result,
+        in ReadContext context
+    )
+    {
+        for (int i = run.First; i <= run.Last; i++)
+        {
+            ExtentRead piece = pieces[i];
+            int pieceStart = (int)(piece.Extent.Position - run.From);
+            VerifyAndCopy(piece, blocks[pieceStart..], result, context);
+        }
+    }
+
+    /// <summary>Whether the disk can fill a piece's place in the result without overwriting any other data.</summary>
     private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int count)
     {
         Extent extent = piece.Extent;
-        return extent.Skip == 0
-            && extent.Length == extent.StoredLength
-            && extent.Position % IBlockFile.BlockSize == 0
-            && BulkData.IsAligned(result.Slice(piece.ResultOffset, 0))
-            && (
-                extent.StoredLength % IBlockFile.BlockSize == 0
-                || (
-                    piece.ResultOffset + extent.Length == count
-                    && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length
-                )
-            );
+        bool usesAllStoredBytes = extent.Skip == 0 && extent.Length == extent.StoredLength;
+        if (!usesAllStoredBytes || extent.Position % IBlockFile.BlockSize != 0)
+        {
+            return false;
+        }
+
+        if (!BulkData.IsAligned(result.Slice(piece.ResultOffset, 0)))
+        {
+            return false;
+        }
+
+        if (extent.StoredLength % IBlockFile.BlockSize == 0)
+        {
+            return true;
+        }
+
+        // The disk delivers whole blocks, so the rest of the last one must fall into the spare space after the result.
+        bool endsResult = piece.ResultOffset + extent.Length == count;
+        return endsResult && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length;
     }
 
+    /// <summary>Whether two pieces are as far apart in the result as they are on disk.</summary>
     private static bool HasSameLayout(ExtentRead a, ExtentRead b) =>
         b.Extent.Position - a.Extent.Position == b.ResultOffset - a.ResultOffset;
 
-    private bool Read(IBlockFile file, long from, Span<byte> buffer, in ReadContext context)
+    /// <returns>Whether all of the blocks are now in the kernel's page cache.</returns>
+    private bool ReadBlocks(IBlockFile file, long from, Span<byte> buffer, in ReadContext context)
     {
         try
         {
@@ -383,13 +438,25 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
     }
 
+    private static int GetAlignedStart(in Extent extent) => extent.Position & -IBlockFile.BlockSize;
+
     private static long GetAlignedEnd(in Extent extent) =>
         AlignedBuffer.RoundUp((long)extent.Position + extent.StoredLength);
 
+    /// <summary>
+    /// Whether the second piece follows the first in the same segment, with no whole block between them.
+    /// </summary>
     private static bool IsAdjacent(ExtentRead a, ExtentRead b) =>
         ReferenceEquals(a.Segment, b.Segment)
         && b.Extent.Position >= a.Extent.Position
-        && (b.Extent.Position & -IBlockFile.BlockSize) <= GetAlignedEnd(a.Extent);
+        && GetAlignedStart(b.Extent) <= GetAlignedEnd(a.Extent);
+
+    /// <summary>Consecutive pieces that are read in one I/O.</summary>
+    /// <param name="First">The index of the first piece.</param>
+    /// <param name="Last">The index of the last piece.</param>
+    /// <param name="From">The offset in the file of the first block.</param>
+    /// <param name="Length">The size of the blocks in bytes.</param>
+    private readonly record struct Run(int First, int Last, long From, int Length);
 }
 
 /// <param name="Source">The object that the data belongs to, for error messages.</param>

@@ -24,9 +24,9 @@ internal readonly record struct ExtentRead(Segment Segment, IBlockFile File, Ext
                 return null;
             }
 
-            extent
-                .Checksums[..(extent.Length / ExtentLayout.UnitBytes)]
-                .CopyTo(checksums.AsSpan(done / ExtentLayout.UnitBytes));
+            int fullUnits = extent.Length / ExtentLayout.UnitBytes;
+            int firstUnit = done / ExtentLayout.UnitBytes;
+            extent.Checksums[..fullUnits].CopyTo(checksums.AsSpan(firstUnit));
             done += extent.Length;
         }
 

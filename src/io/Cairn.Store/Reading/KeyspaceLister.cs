@@ -6,7 +6,7 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Reading;
 
 /// <summary>Lists the objects in ranges of keyspaces.</summary>
-/// <param name="scan">Completes a scan.</param>
+/// <param name="scan">A function that completes a scan.</param>
 internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> scan, long pool, KeyspaceRange[] ranges)
 {
     /// <summary>A seek costs as much as passing this many records.</summary>
@@ -17,33 +17,15 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     /// <summary>Lists heads in <see cref="ObjectId"/> order.</summary>
     public List<(ObjectId Id, ObjectStat Stat)> ListHeads(ObjectId? after, int max)
     {
-        List<(ObjectId, ObjectStat)> found = [];
-        foreach (
-            KeyspaceRange range in ranges.SkipWhile(r => r.Last < after?.SortHash).TakeWhile(_ => found.Count < max)
-        )
+        List<(ObjectId Id, ObjectStat Stat)> found = [];
+        foreach (KeyspaceRange range in GetRemainingRanges(after))
         {
-            byte[] from =
-                after?.SortHash >= range.First
-                    ?
-                    [
-                        .. _key.Head(range.Keyspace, after).Bytes,
-                        .. after.Snapshot == ObjectId.Head ? [0] : Array.Empty<byte>(),
-                    ]
-                    : _key.Begin(RecordKind.Head).Number(range.Keyspace).Hash(range.First).ToArray();
-            scan(
-                new IndexScan(
-                    from,
-                    _key.Begin(RecordKind.Head).Number(range.Keyspace).Hash(range.Last).ToPrefixEnd(),
-                    (key, value) =>
-                    {
-                        ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-                        found.Add(
-                            (id, catalog.FindCached(range.Keyspace, id)?.Stat ?? OnodeCodec.DecodeStat(value, out _))
-                        );
-                        return found.Count < max;
-                    }
-                )
-            );
+            if (found.Count >= max)
+            {
+                break;
+            }
+
+            AddHeads(range, after, max, found);
         }
 
         return found;
@@ -53,48 +35,9 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     public List<ObjectId> ListByNamespace(ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
     {
         List<ObjectId> found = [];
-        foreach (KeyspaceRange range in ranges.SkipWhile(r => r.Last < after?.SortHash))
+        foreach (KeyspaceRange range in GetRemainingRanges(after))
         {
-            byte[] GetGroupEnd(ObjectId id) =>
-                _key.Begin(RecordKind.Namespace)
-                    .Number(range.Keyspace)
-                    .Text(id.Namespace)
-                    .Number(id.Snapshot)
-                    .ToPrefixEnd();
-            (ObjectId? skipped, int passed) = (null, 0);
-            IndexScan records = _key.Begin(RecordKind.Namespace)
-                .Number(range.Keyspace)
-                .ToScan(
-                    (key, _) =>
-                    {
-                        ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-                        if (id.Snapshot == skipped?.Snapshot && id.Namespace == skipped.Namespace)
-                        {
-                            return ++passed < RecordsPerSeek;
-                        }
-
-                        (skipped, passed) = (isSkipped(id) ? id : null, 0);
-                        if (id.SortHash >= range.First && id.SortHash <= range.Last) // The PGs of a split share a keyspace.
-                        {
-                            found.Add(id);
-                        }
-
-                        return found.Count < max;
-                    }
-                );
-            records.From =
-                !(after?.SortHash >= range.First) ? records.From
-                : isSkipped(after) ? GetGroupEnd(after)
-                : [.. _key.InNamespace(range.Keyspace, after).Bytes, 0];
-            while (found.Count < max && !records.IsAtEnd)
-            {
-                (records.From, records.IsDone, skipped) = (
-                    skipped is null ? records.From : GetGroupEnd(skipped),
-                    false,
-                    null
-                );
-                scan(records);
-            }
+            AddByNamespace(range, after, max, isSkipped, found);
         }
 
         return found;
@@ -104,7 +47,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     /// Returns functions that list the next batch of all clones and of all heads, given the last object listed.
     /// </summary>
     public Func<ObjectId?, List<ObjectId>>[] GetCloneAndHeadListings(int max) =>
-        [after => ListClones(after, max), after => ListHeads(after, max).ConvertAll(static o => o.Id)];
+        [after => ListClones(after, max), after => ListHeads(after, max).ConvertAll(static head => head.Id)];
 
     /// <summary>Sums the data that the clones own.</summary>
     public long SumCloneBytes()
@@ -112,46 +55,154 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         long sum = 0;
         foreach (KeyspaceRange range in ranges)
         {
-            scan(
-                _key.Begin(RecordKind.Namespace)
-                    .Number(range.Keyspace)
-                    .ToScan(
-                        (key, value) =>
-                        {
-                            if (
-                                RecordKeyReader.ReadObjectId(key, pool) is { Snapshot: not ObjectId.Head } id
-                                && id.SortHash >= range.First
-                                && id.SortHash <= range.Last
-                            )
-                            {
-                                long stored = 0;
-                                Onode? cached = catalog.FindCached(range.Keyspace, id);
-                                _ = cached is null ? OnodeCodec.DecodeStat(value, out stored) : default;
-                                sum += cached?.OwnedBytes ?? stored;
-                            }
+            bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+            {
+                ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
+                if (id.Snapshot != ObjectId.Head && range.Contains(id.SortHash))
+                {
+                    sum += GetOwnedBytes(range.Keyspace, id, value);
+                }
 
-                            return true;
-                        }
-                    )
-            );
+                return true;
+            }
+
+            scan(_key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit));
         }
 
         return sum;
     }
 
+    /// <summary>Leaves out the ranges that a listing has finished if it has reached the given object.</summary>
+    private IEnumerable<KeyspaceRange> GetRemainingRanges(ObjectId? after) =>
+        ranges.SkipWhile(range => after is not null && range.Last < after.SortHash);
+
+    private void AddHeads(KeyspaceRange range, ObjectId? after, int max, List<(ObjectId Id, ObjectStat Stat)> found)
+    {
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            // A cached onode may be newer than its record.
+            ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
+            Onode? cached = catalog.FindCached(range.Keyspace, id);
+            ObjectStat stat = cached?.Stat ?? OnodeCodec.DecodeStat(value, out _);
+            found.Add((id, stat));
+            return found.Count < max;
+        }
+
+        byte[] from = GetHeadScanStart(range, after);
+        byte[] to = _key.Begin(RecordKind.Head).Number(range.Keyspace).Hash(range.Last).ToPrefixEnd();
+        scan(new IndexScan(from, to, Visit));
+    }
+
+    private byte[] GetHeadScanStart(KeyspaceRange range, ObjectId? after)
+    {
+        if (after is null || after.SortHash < range.First)
+        {
+            return _key.Begin(RecordKind.Head).Number(range.Keyspace).Hash(range.First).ToArray();
+        }
+
+        // A clone sorts before its head, so a listing that continues after a clone includes that head.
+        RecordKey head = _key.Head(range.Keyspace, after);
+        return after.Snapshot == ObjectId.Head ? head.ToSuccessor() : head.ToArray();
+    }
+
+    /// <summary>
+    /// Lists one range by namespace. A group is the objects with the same namespace and snapshot. The scan passes over
+    /// the first records of a skipped group, and if there are more, it stops and is resumed after the group.
+    /// </summary>
+    private void AddByNamespace(
+        KeyspaceRange range,
+        ObjectId? after,
+        int max,
+        Func<ObjectId, bool> isSkipped,
+        List<ObjectId> found
+    )
+    {
+        // While a group is being skipped, these are its first object and the number of records passed since then.
+        ObjectId? skipped = null;
+        int passed = 0;
+
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
+            if (skipped is not null && IsSameGroup(id, skipped))
+            {
+                passed++;
+                return passed < RecordsPerSeek;
+            }
+
+            skipped = isSkipped(id) ? id : null;
+            passed = 0;
+
+            // The PGs of a split share a keyspace, so the scan also finds objects that belong to other PGs.
+            if (range.Contains(id.SortHash))
+            {
+                found.Add(id);
+            }
+
+            return found.Count < max;
+        }
+
+        IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit);
+        if (after is not null && after.SortHash >= range.First)
+        {
+            records.From = isSkipped(after)
+                ? GetGroupEnd(range.Keyspace, after)
+                : _key.InNamespace(range.Keyspace, after).ToSuccessor();
+        }
+
+        while (found.Count < max && !records.IsAtEnd)
+        {
+            if (skipped is not null)
+            {
+                records.From = GetGroupEnd(range.Keyspace, skipped);
+                skipped = null;
+            }
+
+            records.IsDone = false;
+            scan(records);
+        }
+    }
+
+    private static bool IsSameGroup(ObjectId a, ObjectId b) => a.Snapshot == b.Snapshot && a.Namespace == b.Namespace;
+
+    /// <summary>
+    /// Returns the first key after all objects that have the same namespace and snapshot as this one.
+    /// </summary>
+    private byte[] GetGroupEnd(ulong keyspace, ObjectId id) =>
+        _key.Begin(RecordKind.Namespace).Number(keyspace).Text(id.Namespace).Number(id.Snapshot).ToPrefixEnd();
+
+    /// <summary>Returns the data that a clone owns, from its cached onode or else from its record.</summary>
+    private long GetOwnedBytes(ulong keyspace, ObjectId clone, ReadOnlySpan<byte> record)
+    {
+        Onode? cached = catalog.FindCached(keyspace, clone);
+        if (cached is not null)
+        {
+            return cached.OwnedBytes;
+        }
+
+        OnodeCodec.DecodeStat(record, out long ownedBytes);
+        return ownedBytes;
+    }
+
     /// <returns>At least one clone, unless there are no more.</returns>
     private List<ObjectId> ListClones(ObjectId? after, int max)
     {
-        while (ListByNamespace(after, max, static id => id.Snapshot == ObjectId.Head) is [.., var last] batch)
+        while (true)
         {
-            if (batch.FindAll(static id => id.Snapshot != ObjectId.Head) is [_, ..] clones)
+            List<ObjectId> batch = ListByNamespace(after, max, isSkipped: static id => id.Snapshot == ObjectId.Head);
+            if (batch.Count == 0)
+            {
+                return [];
+            }
+
+            // The batch may include an object of each skipped group, so it may consist of nothing but heads.
+            List<ObjectId> clones = batch.FindAll(static id => id.Snapshot != ObjectId.Head);
+            if (clones.Count > 0)
             {
                 return clones;
             }
 
-            after = last;
+            after = batch[^1];
         }
-
-        return [];
     }
 }

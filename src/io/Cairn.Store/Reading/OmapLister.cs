@@ -25,42 +25,70 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     {
         if (!range.IsReverse)
         {
-            return List(range.From, range.To, max);
+            return ListForward(range.From, range.To, max);
         }
 
+        // The windows move from the end of the range toward its start, and double in size up to a limit.
         List<KeyValuePair<string, byte[]>> found = [];
-        for (int leaves = 1; !range.IsEmpty && found.Count < max; leaves = Math.Min(2 * leaves, MaxWindowLeaves))
+        int leaves = 1;
+        while (!range.IsEmpty && found.Count < max)
         {
             string start = FindWindowStart(RecordKind.Omap, range, leaves);
-            start =
-                generation == 0 ? start : FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
-            found.AddRange(Enumerable.Reverse(List(start, range.To, int.MaxValue)).Take(max - found.Count));
+            if (generation != 0)
+            {
+                start = FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
+            }
+
+            List<KeyValuePair<string, byte[]>> window = ListForward(start, range.To, int.MaxValue);
+            window.Reverse();
+            found.AddRange(window.Take(max - found.Count));
+
             range = range with { To = start };
+            leaves = Math.Min(2 * leaves, MaxWindowLeaves);
         }
 
         return found;
     }
 
+    /// <summary>Returns the lowest key after the last of the entries.</summary>
+    private static string GetKeyAfter(List<KeyValuePair<string, byte[]?>> entries) => entries[^1].Key + '\0';
+
+    /// <summary>
+    /// Combines the history with the current entries. If both have a key, the history wins. Entries of the history at
+    /// or after <paramref name="end"/> are left out, and so are the keys that did not exist when the clone was created.
+    /// </summary>
+    private static IEnumerable<KeyValuePair<string, byte[]>> Overlay(
+        List<KeyValuePair<string, byte[]?>> history,
+        List<KeyValuePair<string, byte[]?>> current,
+        string? end
+    )
+    {
+        var historyInRange = history.Where(entry => end is null || Utf8Order.Instance.Compare(entry.Key, end) < 0);
+        var combined = historyInRange.UnionBy(current, static entry => entry.Key);
+        var existing = combined.Where(static entry => entry.Value is not null);
+        return existing.OrderBy(static entry => entry.Key, Utf8Order.Instance)!;
+    }
+
     /// <summary>Returns a key in the range from which a limited number of records follow.</summary>
     private string FindWindowStart(RecordKind kind, OmapRange range, int leaves)
     {
-        // Without its terminator, the end is not above a separator that is read as the same text.
-        byte[] end = range.To is null
-            ? _key.Begin(kind).Number(omap).ToPrefixEnd()
-            : _key.Begin(kind).Number(omap).Text(range.To).Bytes[..^1].ToArray();
+        // The terminator of the end key is cut off, so that the end is not above a separator of the index that is read
+        // as the same text.
+        byte[] end = range.To is null ? GetPrefix(kind).ToPrefixEnd() : GetKey(kind, range.To).Bytes[..^1].ToArray();
         byte[] start = index.FindWindowStart(end, leaves);
-        if (start.SequenceCompareTo(_key.Begin(kind).Number(omap).Text(range.From).Bytes) <= 0)
+        if (start.SequenceCompareTo(GetKey(kind, range.From).Bytes) <= 0)
         {
             return range.From;
         }
 
         var fields = new RecordKeyReader(start);
-        fields.ReadNumber();
-        return fields.ReadText() is var key && range.Contains(key) ? key : range.From;
+        fields.ReadNumber(); // This skips the omap ID.
+        string key = fields.ReadText();
+        return range.Contains(key) ? key : range.From;
     }
 
     /// <summary>Returns the first entries from a key, which is inclusive, up to another, which is exclusive.</summary>
-    private List<KeyValuePair<string, byte[]>> List(string from, string? to, int max)
+    private List<KeyValuePair<string, byte[]>> ListForward(string from, string? to, int max)
     {
         if (generation == 0)
         {
@@ -68,48 +96,66 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         }
 
         List<KeyValuePair<string, byte[]>> found = [];
-        for (string? start = from; start is not null && found.Count < max; )
+        string? start = from;
+        while (start is not null && found.Count < max)
         {
+            // A full batch says nothing about the keys after its last one, so this iteration ends there. The end stays
+            // null if both batches reach the end of the range.
             int batch = Math.Min(max - found.Count, MaxBatch);
-            List<KeyValuePair<string, byte[]?>> old = Read(RecordKind.OmapHistory, start, to, batch);
-            string? end = old.Count == batch ? old[^1].Key + '\0' : null;
+            string? end = null;
+
+            List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, start, to, batch);
+            if (history.Count == batch)
+            {
+                end = GetKeyAfter(history);
+            }
+
             List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, start, end ?? to, batch);
-            end = current.Count == batch ? current[^1].Key + '\0' : end;
-            found.AddRange(
-                old.Where(e => end is null || Utf8Order.Instance.Compare(e.Key, end) < 0)
-                    .UnionBy(current, static e => e.Key)
-                    .Where(static e => e.Value is not null)
-                    .OrderBy(static e => e.Key, Utf8Order.Instance)
-                    .Take(max - found.Count)!
-            );
+            if (current.Count == batch)
+            {
+                end = GetKeyAfter(current);
+            }
+
+            IEnumerable<KeyValuePair<string, byte[]>> visible = Overlay(history, current, end);
+            found.AddRange(visible.Take(max - found.Count));
             start = end;
         }
 
         return found;
     }
 
+    /// <summary>Reads the first entries of a range, either of the current values or of the history.</summary>
     /// <returns>The entries. In the history, a null value means that the key did not exist.</returns>
     private List<KeyValuePair<string, byte[]?>> Read(RecordKind kind, string from, string? to, int max)
     {
         List<KeyValuePair<string, byte[]?>> entries = [];
-        byte[] end = to is null
-            ? _key.Begin(kind).Number(omap).ToPrefixEnd()
-            : _key.Begin(kind).Number(omap).Text(to).ToArray();
-        index.Scan(new IndexScan(_key.Begin(kind).Number(omap).Text(from).ToArray(), end, (key, value) =>
-            {
-                var fields = new RecordKeyReader(key);
-                fields.ReadNumber();
-                string name = fields.ReadText();
-                if (
-                    kind == RecordKind.Omap
-                    || (fields.ReadNumber() >= generation && (entries.Count == 0 || entries[^1].Key != name))
-                )
-                {
-                    entries.Add(new(name, value.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(value)));
-                }
 
-                return entries.Count < max;
-            }));
+        // Of the old values of a key, the clone sees the first one at or after its own generation.
+        bool IsSeenByClone(string name, ulong recordGeneration) =>
+            recordGeneration >= generation && (entries.Count == 0 || entries[^1].Key != name);
+
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> record)
+        {
+            var fields = new RecordKeyReader(key);
+            fields.ReadNumber(); // This skips the omap ID.
+            string name = fields.ReadText();
+            if (kind == RecordKind.Omap || IsSeenByClone(name, recordGeneration: fields.ReadNumber()))
+            {
+                byte[]? value = record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);
+                entries.Add(new(name, value));
+            }
+
+            return entries.Count < max;
+        }
+
+        byte[] start = GetKey(kind, from).ToArray();
+        byte[] end = to is null ? GetPrefix(kind).ToPrefixEnd() : GetKey(kind, to).ToArray();
+        index.Scan(new IndexScan(start, end, Visit));
         return entries;
     }
+
+    /// <summary>Returns the start that the keys of all of the omap's records of this kind share.</summary>
+    private RecordKey GetPrefix(RecordKind kind) => _key.Begin(kind).Number(omap);
+
+    private RecordKey GetKey(RecordKind kind, string key) => GetPrefix(kind).Text(key);
 }

@@ -16,8 +16,15 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
     /// <summary>The minimum read size for this pool. Smaller reads are copied out of full blocks.</summary>
     public const int MinBytes = 16 << 10;
 
+    private const int SizeClasses = 31;
+
     private readonly Lock _lock = new();
-    private readonly Stack<byte[]>[] _free = [.. Enumerable.Range(0, 31).Select(static _ => new Stack<byte[]>())];
+
+    /// <summary>The idle arrays, indexed by the base-2 logarithm of their usable size.</summary>
+    private readonly Stack<byte[]>[] _free =
+    [
+        .. Enumerable.Range(0, SizeClasses).Select(static _ => new Stack<byte[]>()),
+    ];
     private long _bytes;
 
     /// <summary>The total size of the rented and idle arrays.</summary>
@@ -36,16 +43,19 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
     public (byte[] Array, int Start) Rent(int length)
     {
         int log = BitOperations.Log2(BitOperations.RoundUpToPowerOf2((uint)length));
+
+        // The extra block leaves room to move the start to a block boundary.
+        int arrayBytes = (1 << log) + IBlockFile.BlockSize;
         byte[]? array;
         lock (_lock)
         {
             if (!_free[log].TryPop(out array))
             {
-                _bytes += (1 << log) + IBlockFile.BlockSize;
+                _bytes += arrayBytes;
             }
         }
 
-        array ??= GC.AllocateUninitializedArray<byte>((1 << log) + IBlockFile.BlockSize, pinned: true);
+        array ??= GC.AllocateUninitializedArray<byte>(arrayBytes, pinned: true);
         return (array, GetAlignedStart(array));
     }
 
@@ -56,14 +66,23 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
         {
             int log = BitOperations.Log2((uint)(array.Length - IBlockFile.BlockSize));
             _free[log].Push(array);
-            while (_bytes > maxBytes && EvictIdle(log) is { } dropped)
+            while (_bytes > maxBytes)
             {
+                byte[]? dropped = EvictIdle(log);
+                if (dropped is null)
+                {
+                    break;
+                }
+
                 _bytes -= dropped.Length;
             }
         }
     }
 
-    // Evict other sizes first, so that unused sizes do not crowd out those in use.
+    /// <summary>
+    /// Removes an idle array, or returns null if there is none. Sizes other than the preferred one are evicted first,
+    /// so that unused sizes do not crowd out those in use.
+    /// </summary>
     private byte[]? EvictIdle(int preferredSizeLog)
     {
         for (int log = _free.Length - 1; log >= 0; log--)
@@ -77,6 +96,7 @@ internal sealed class ReadBufferPool(long maxBytes) : IReadBufferPool
         return _free[preferredSizeLog].TryPop(out byte[]? own) ? own : null;
     }
 
+    /// <summary>Returns the offset of the first block boundary in a pinned array.</summary>
     private static unsafe int GetAlignedStart(byte[] array)
     {
         nuint address = (nuint)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(array));

@@ -14,6 +14,8 @@ internal sealed class ReadaheadState(int maxWindow)
     public const int MinWindow = 128 << 10;
 
     private int _window = MinWindow;
+
+    // This is the range of the latest readahead.
     private ulong _from;
     private ulong _to;
 
@@ -30,7 +32,14 @@ internal sealed class ReadaheadState(int maxWindow)
     {
         ulong from = Math.Max(_to, readEnd);
         ulong to = Math.Min(size, readEnd + (ulong)_window);
-        return from >= to || from - readEnd > (ulong)_window / 2 ? default : (from, to);
+        if (from >= to)
+        {
+            return default;
+        }
+
+        ulong bytesAhead = from - readEnd;
+        bool isDue = bytesAhead <= (ulong)_window / 2;
+        return isDue ? (from, to) : default;
     }
 
     /// <summary>Records that the reader has reached <paramref name="readEnd"/>.</summary>
@@ -38,13 +47,21 @@ internal sealed class ReadaheadState(int maxWindow)
     public (ulong From, ulong To) Advance(ulong readEnd, ulong size)
     {
         (ulong from, ulong to) = GetDueRange(readEnd, size);
-        // A reader that is past the window has consumed all of it, so the task is about to complete.
-        if (from == to || (!Pending.IsCompleted && readEnd < _to))
+        if (from == to)
+        {
+            return default;
+        }
+
+        // A new readahead waits for the previous one, unless the reader is past that window. It has then consumed all
+        // of it, so the task is about to complete.
+        if (!Pending.IsCompleted && readEnd < _to)
         {
             return default;
         }
 
         _window = Math.Min(2 * _window, maxWindow);
-        return (_from, _to) = (from, to);
+        _from = from;
+        _to = to;
+        return (from, to);
     }
 }

@@ -26,7 +26,14 @@ internal sealed class RingRead
         Memory<byte> result,
         in ReadContext context,
         Action<bool> onCompleted
-    ) => (_buffers, _disk, _result, _context, _onCompleted) = (buffers, disk, result, context, onCompleted);
+    )
+    {
+        _buffers = buffers;
+        _disk = disk;
+        _result = result;
+        _context = context;
+        _onCompleted = onCompleted;
+    }
 
     /// <summary>Whether the ring can accept all of these pieces.</summary>
     public static bool CanSubmit(DiskRing ring, List<ExtentRead> pieces) =>
@@ -41,12 +48,10 @@ internal sealed class RingRead
             AlignedBuffer buffer = _buffers.Rent(length);
             try
             {
-                ring.Read(
-                    FindLocation(piece)!.Value,
-                    buffer.AsIoBuffer(length),
-                    new ExtentReadWaiter(this, piece, buffer),
-                    usesPageCache: _context.PageCache == PageCacheMode.Fill
-                );
+                FileLocation location = FindLocation(piece)!.Value;
+                var waiter = new ExtentReadWaiter(this, piece, buffer);
+                bool usesPageCache = _context.PageCache == PageCacheMode.Fill;
+                ring.Read(location, buffer.AsIoBuffer(length), waiter, usesPageCache);
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException)
             {
@@ -55,6 +60,7 @@ internal sealed class RingRead
         }
     }
 
+    /// <summary>Returns the range of whole blocks in its file that contains a piece.</summary>
     private static (long From, int Length) GetBlockRange(ExtentRead piece)
     {
         int from = piece.Extent.Position & -IBlockFile.BlockSize;
@@ -69,16 +75,8 @@ internal sealed class RingRead
 
     private void OnExtentReadCompleted(ExtentRead piece, AlignedBuffer buffer, int result)
     {
-        (long from, int length) = GetBlockRange(piece);
-        if (
-            result != length
-            || !DiskReader.TryVerifyAndCopy(
-                piece,
-                buffer.Span[(int)(piece.Extent.Position - from)..],
-                _result.Span,
-                _context
-            )
-        )
+        bool isCopied = TryVerifyAndCopy(piece, buffer, result);
+        if (!isCopied)
         {
             _hasFailed = true;
         }
@@ -89,6 +87,19 @@ internal sealed class RingRead
             _disk.Latency.Record(_startedAt);
             _onCompleted(!_hasFailed);
         }
+    }
+
+    /// <returns>False if the read is incomplete, or if the piece does not match its checksums.</returns>
+    private bool TryVerifyAndCopy(ExtentRead piece, AlignedBuffer buffer, int bytesRead)
+    {
+        (long from, int length) = GetBlockRange(piece);
+        if (bytesRead != length)
+        {
+            return false;
+        }
+
+        int pieceStart = (int)(piece.Extent.Position - from);
+        return DiskReader.TryVerifyAndCopy(piece, buffer.Span[pieceStart..], _result.Span, _context);
     }
 
     private sealed class ExtentReadWaiter(RingRead read, ExtentRead piece, AlignedBuffer buffer) : IRingWaiter

@@ -39,9 +39,7 @@ internal sealed class StoreView(EngineContext engine)
         // Every operation calls this, so it is inlined by hand: the shared helper would allocate closures.
         using (engine.StoreLock.Enter())
         {
-            Onode? onode = engine.IndexReader.Query((engine.Catalog, pg, id), static s =>
-                s.Catalog.Find(s.pg) is { } collection ? s.Catalog.Find(collection, s.id) : null
-            );
+            Onode? onode = engine.IndexReader.Query((engine.Catalog, pg, id), static s => s.Catalog.Find(s.pg, s.id));
             stat = onode?.Stat ?? default;
             engine.Catalog.TrimCache();
             return onode is not null;
@@ -54,16 +52,31 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone) =>
         Query(pg, clone, onode => DataRangeLister.ListCloneOwnedRanges(engine.Catalog, onode), []);
 
-    /// <remarks>Only the PG's own thread changes its clones, and only that thread asks.</remarks>
+    /// <summary>
+    /// Returns the size of the data that a PG's clones own. After a split, it first has to be counted.
+    /// </summary>
+    /// <remarks>
+    /// Only the PG's own thread changes its clones, and only that thread calls this, so they cannot change while they
+    /// are counted.
+    /// </remarks>
     public long GetCloneBytes(PgId pg)
     {
-        if (Query(pg, static collection => collection.CloneBytes, 0) is { } known)
+        long? known = Query(pg, static collection => collection.CloneBytes, defaultValue: 0);
+        if (known is not null)
         {
-            return known;
+            return known.Value;
         }
 
         long sum = CreateLister(pg).SumCloneBytes();
-        return Query(pg, collection => (collection.CloneBytes, collection.IsDirty) = (sum, true), default).Item1 ?? 0;
+
+        long SaveSum(Collection collection)
+        {
+            collection.CloneBytes = sum;
+            collection.IsDirty = true;
+            return sum;
+        }
+
+        return Query(pg, SaveSum, defaultValue: 0L);
     }
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Query(pg, id, onode => onode.GetXattr(name), null);
@@ -71,18 +84,29 @@ internal sealed class StoreView(EngineContext engine)
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>
         Query(pg, id, static onode => (IReadOnlyList<KeyValuePair<string, byte[]>>)[.. onode.Xattrs], []);
 
-    public byte[]? GetOmap(PgId pg, ObjectId id, string key) =>
-        id.Snapshot == ObjectId.Head ? Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null)
-        : ListOmap(pg, id, new OmapRange(key, key + '\0'), max: 1) is [var entry] ? entry.Value
-        : null;
+    public byte[]? GetOmap(PgId pg, ObjectId id, string key)
+    {
+        if (id.Snapshot == ObjectId.Head)
+        {
+            return Query(pg, id, onode => engine.Catalog.Omap.GetCurrent(onode, key), null);
+        }
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
-        Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default)
-            is (> 0 and var omap, var generation)
-        && max > 0
-        && !range.IsEmpty
-            ? new OmapLister(engine.IndexReader, omap, generation).List(range, max)
-            : [];
+        // A clone's value may be in the omap's history, which only a listing searches.
+        var onlyThisKey = new OmapRange(key, key + '\0');
+        IReadOnlyList<KeyValuePair<string, byte[]>> entries = ListOmap(pg, id, onlyThisKey, max: 1);
+        return entries.Count == 1 ? entries[0].Value : null;
+    }
+
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max)
+    {
+        (ulong omap, ulong generation) = Query(pg, id, static onode => (onode.OmapId, onode.OmapGeneration), default);
+        if (omap == 0 || max <= 0 || range.IsEmpty)
+        {
+            return [];
+        }
+
+        return new OmapLister(engine.IndexReader, omap, generation).List(range, max);
+    }
 
     public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
         CreateLister(pg).ListHeads(after, max);
@@ -102,30 +126,40 @@ internal sealed class StoreView(EngineContext engine)
     /// <summary>Completes when no read is using the store's memory or files.</summary>
     public Task StopAsync() => _reader.StopAsync();
 
-    private KeyspaceLister CreateLister(PgId pg) =>
-        new(
-            engine.Catalog,
-            engine.IndexReader.Scan,
-            pg.Pool,
-            Query(pg, static collection => collection.Keyspaces.List(), [])
-        );
+    private KeyspaceLister CreateLister(PgId pg)
+    {
+        KeyspaceRange[] ranges = Query(pg, static collection => collection.Keyspaces.List(), []);
+        return new KeyspaceLister(engine.Catalog, engine.IndexReader.Scan, pg.Pool, ranges);
+    }
 
+    /// <summary>
+    /// Runs a query on a collection under the store's lock, or returns the default value if the collection does not
+    /// exist. The query may run several times; see <see cref="Index.IndexReader"/>.
+    /// </summary>
     private T Query<T>(PgId pg, Func<Collection, T> query, T defaultValue)
     {
         using (engine.StoreLock.Enter())
         {
-            T result = engine.IndexReader.Query((engine.Catalog, pg, query, defaultValue), static s =>
-                s.Catalog.Find(s.pg) is { } found ? s.query(found) : s.defaultValue
-            );
+            var state = (engine.Catalog, pg, query, defaultValue);
+            T result = engine.IndexReader.Query(state, static s =>
+            {
+                Collection? collection = s.Catalog.Find(s.pg);
+                return collection is null ? s.defaultValue : s.query(collection);
+            });
             engine.Catalog.TrimCache();
             return result;
         }
     }
 
-    private T Query<T>(PgId pg, ObjectId id, Func<Onode, T> query, T defaultValue) =>
-        Query(
-            pg,
-            collection => engine.Catalog.Find(collection, id) is { } onode ? query(onode) : defaultValue,
-            defaultValue
-        );
+    /// <summary>Runs a query on an object, or returns the default value if the object does not exist.</summary>
+    private T Query<T>(PgId pg, ObjectId id, Func<Onode, T> query, T defaultValue)
+    {
+        T QueryObject(Collection collection)
+        {
+            Onode? onode = engine.Catalog.Find(collection, id);
+            return onode is null ? defaultValue : query(onode);
+        }
+
+        return Query(pg, QueryObject, defaultValue);
+    }
 }
