@@ -1,0 +1,189 @@
+using Cairn.Store.Catalog;
+using Cairn.Store.Engine;
+using Cairn.Store.Extents;
+using Cairn.Store.Segments;
+
+namespace Cairn.Store.Reading;
+
+/// <summary>
+/// Finds the data of an object that is in memory: in a staged write, in an append that is not on disk yet, or in the
+/// store's cache. It describes all other data as pieces to read from disk. The caller holds the store's lock.
+/// </summary>
+internal sealed class InMemoryReader(EngineContext engine)
+{
+    /// <summary>Copies the data that is in memory, and zero-fills holes.</summary>
+    /// <returns>The pieces that must be read from disk, or null if the result is complete.</returns>
+    public List<ExtentRead>? CopyFromMemory(Onode onode, ulong offset, Span<byte> result, CacheMode mode)
+    {
+        List<ExtentRead>? fromDisk = null;
+        int done = 0;
+        while (done < result.Length)
+        {
+            ulong at = offset + (ulong)done;
+            int inChunk = (int)(at % ExtentLayout.ChunkBytes);
+            int length = Math.Min(result.Length - done, ExtentLayout.ChunkBytes - inChunk);
+            Chunk? chunk = engine.Catalog.ResolveChunk(onode, at, at + (ulong)length);
+            CopyChunkFromMemory(chunk, inChunk, result.Slice(done, length), resultOffset: done, mode, ref fromDisk);
+            done += length;
+        }
+
+        return fromDisk;
+    }
+
+    /// <summary>Returns the parts of a range that are only on disk, or null if there are none.</summary>
+    public List<ExtentRead>? FindUncachedExtents(Onode onode, ulong from, ulong to)
+    {
+        List<ExtentRead>? found = null;
+        ulong at = from;
+        while (at < to)
+        {
+            int startInChunk = (int)(at % ExtentLayout.ChunkBytes);
+            int endInChunk = (int)Math.Min(ExtentLayout.ChunkBytes, (ulong)startInChunk + to - at);
+            Chunk? chunk = engine.Catalog.ResolveChunk(onode, at, to);
+            foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, startInChunk, endInChunk))
+            {
+                Extent extent = ChunkSlicer.Clip(overlapping, startInChunk, endInChunk);
+                if (extent.IsStored && !IsInMemory(extent))
+                {
+                    found ??= [];
+                    found.Add(CreateDiskRead(extent, resultOffset: 0));
+                }
+            }
+
+            at += (ulong)(endInChunk - startInChunk);
+        }
+
+        return found;
+    }
+
+    /// <summary>Handles the part of a read that is in one chunk.</summary>
+    /// <param name="chunk">The chunk, or null if the object has no data in it.</param>
+    /// <param name="from">The offset of the part in the chunk.</param>
+    /// <param name="destination">The place of the part in the result.</param>
+    /// <param name="resultOffset">The offset of that place in the result.</param>
+    /// <param name="mode">How the read uses the cache.</param>
+    /// <param name="fromDisk">The pieces that must be read from disk. The list is created for the first one.</param>
+    private void CopyChunkFromMemory(
+        Chunk? chunk,
+        int from,
+        Span<byte> destination,
+        int resultOffset,
+        CacheMode mode,
+        ref List<ExtentRead>? fromDisk
+    )
+    {
+        int to = from + destination.Length;
+        int done = 0;
+        foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
+        {
+            Extent extent = ChunkSlicer.Clip(overlapping, from, to);
+            int start = extent.Offset - from;
+            destination[done..start].Clear(); // The gap before the extent is a hole.
+
+            Span<byte> part = destination.Slice(start, extent.Length);
+            if (extent.IsStaged)
+            {
+                engine.Staging.Get(extent.Write).Data.Slice(extent.Position, extent.Length).CopyTo(part);
+            }
+            else if (!TryCopyStoredExtent(extent, part, mode))
+            {
+                fromDisk ??= [];
+                fromDisk.Add(CreateDiskRead(extent, resultOffset + start));
+            }
+
+            done = start + extent.Length;
+        }
+
+        destination[done..].Clear();
+    }
+
+    private ExtentRead CreateDiskRead(in Extent extent, int resultOffset) =>
+        new(engine.Segments[extent.Slot], engine.Segments.GetFile(extent.Slot), extent, resultOffset);
+
+    /// <summary>Copies a stored extent from an append that is not on disk yet, or else from the cache.</summary>
+    /// <returns>False if it must be read from disk.</returns>
+    private bool TryCopyStoredExtent(in Extent extent, Span<byte> part, CacheMode mode)
+    {
+        Segment segment = engine.Segments[extent.Slot];
+        PendingAppend? pending = FindPendingAppend(segment, extent);
+        if (pending is not null)
+        {
+            int start = extent.Position - pending.Position + extent.Skip;
+            pending.Bytes.Slice(start, extent.Length).CopyTo(part);
+            return true;
+        }
+
+        if (mode == CacheMode.Bypass)
+        {
+            return false;
+        }
+
+        // A large extent is expected in the cache only if it has been read ahead.
+        if (extent.Length > StoredDataReader.MaxCachedReadBytes && mode != CacheMode.Sequential)
+        {
+            return false;
+        }
+
+        return TryCopyFromCache(segment, extent, part, mode);
+    }
+
+    /// <returns>False if any unit of the extent is not cached.</returns>
+    private bool TryCopyFromCache(Segment segment, in Extent extent, Span<byte> part, CacheMode mode)
+    {
+        bool markReferenced = mode != CacheMode.Sequential;
+        int skip = extent.Skip;
+        int position = extent.Position;
+        int done = 0;
+        while (done < part.Length)
+        {
+            var key = new DataBlockKey(extent.Slot, segment.Generation, position);
+            if (!engine.Cache.TryGet(key, markReferenced, out ReadOnlySpan<byte> unit))
+            {
+                return false;
+            }
+
+            int length = Math.Min(unit.Length - skip, part.Length - done);
+            unit.Slice(skip, length).CopyTo(part[done..]);
+            done += length;
+            position += ExtentLayout.UnitBytes;
+            skip = 0; // Only the first unit has bytes that precede the extent.
+        }
+
+        return true;
+    }
+
+    private bool IsInMemory(in Extent extent)
+    {
+        Segment segment = engine.Segments[extent.Slot];
+        if (FindPendingAppend(segment, extent) is not null)
+        {
+            return true;
+        }
+
+        for (int at = 0; at < extent.StoredLength; at += ExtentLayout.UnitBytes)
+        {
+            var key = new DataBlockKey(extent.Slot, segment.Generation, extent.Position + at);
+            if (!engine.Cache.Contains(key))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Returns the append that contains an extent and is not on disk yet, or null.</summary>
+    private static PendingAppend? FindPendingAppend(Segment segment, in Extent extent)
+    {
+        int extentEnd = extent.Position + extent.StoredLength;
+        foreach (PendingAppend pending in segment.Pending)
+        {
+            if (extent.Position >= pending.Position && extentEnd <= pending.Position + pending.Length)
+            {
+                return pending;
+            }
+        }
+
+        return null;
+    }
+}
