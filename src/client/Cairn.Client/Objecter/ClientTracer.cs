@@ -14,9 +14,12 @@ internal static class ClientTracer
     /// <summary>Starts a span. Called on the application's thread, whose current activity becomes the parent.</summary>
     public static Activity? StartSpan(PendingOp op)
     {
-        Activity? span = Source.HasListeners()
-            ? Source.StartSpan(op.IsWrite ? "write" : "read", ActivityKind.Client)
-            : null;
+        if (!Source.HasListeners())
+        {
+            return null;
+        }
+
+        Activity? span = Source.StartSpan(op.IsWrite ? "write" : "read", ActivityKind.Client);
         if (span is { IsAllDataRequested: true })
         {
             span.SetTag("cairn.pool", op.Pool);

@@ -11,6 +11,9 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     /// <summary>The initial and minimum estimate of the reply size for a read of unknown size.</summary>
     private const long MinReplyEstimate = 64 << 10;
 
+    /// <summary>With each reply, the estimate can lose one eighth of its distance from the minimum.</summary>
+    private const long EstimateDecayDivisor = 8;
+
     private readonly Dictionary<ulong, PendingOp> _inFlight = [];
     private readonly LinkedList<PendingOp> _waiting = [];
 
@@ -29,6 +32,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     /// </summary>
     private long _replyEstimate = MinReplyEstimate;
 
+    /// <summary>The number of operations in flight, except lease renewals. It can be read without the lock.</summary>
     public int Count => Volatile.Read(ref _count);
 
     /// <summary>The number of in-flight operations that are small writes.</summary>
@@ -36,8 +40,10 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
 
     public IEnumerable<PendingOp> InFlight => _inFlight.Values;
 
+    /// <summary>The operations in flight, followed by those that are waiting for capacity.</summary>
     public IEnumerable<PendingOp> All => _inFlight.Values.Concat(_waiting);
 
+    /// <summary>The operations in flight, in submission order.</summary>
     public IOrderedEnumerable<PendingOp> InOrder => _inFlight.Values.OrderBy(static op => op.Sequence);
 
     public PendingOp? Find(ulong sequence) => _inFlight.GetValueOrDefault(sequence);
@@ -47,9 +53,10 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     public bool TryAdmit(PendingOp op)
     {
         op.Sequence = _nextSequence++;
-        // Queue behind earlier operations even if there is capacity. Pause and resume bypass the queue, because the
-        // budget may be used up by writes that are waiting for the pause to end.
-        if ((_waiting.Count > 0 || !HasCapacity(op)) && op.Steps is not [PauseOp or ResumeOp] && !op.KeepsAlive)
+
+        // An operation queues behind earlier ones even if there is capacity for it.
+        bool isBudgetBusy = _waiting.Count > 0 || !HasCapacity(op);
+        if (isBudgetBusy && !BypassesQueue(op))
         {
             op.QueueNode = _waiting.AddLast(op);
             return false;
@@ -62,7 +69,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     /// <summary>Admits the next waiting operation. Returns null if there is none or it does not fit.</summary>
     public PendingOp? TryAdmitNext()
     {
-        if (_waiting.First is not { Value: var next } || !HasCapacity(next))
+        PendingOp? next = _waiting.First?.Value;
+        if (next is null || !HasCapacity(next))
         {
             return null;
         }
@@ -77,15 +85,23 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     {
         op.State = OpState.Finished;
         op.Cancellation.Unregister();
-        if (_inFlight.Remove(op.Sequence))
-        {
-            Volatile.Write(ref _count, _count - (op.KeepsAlive ? 0 : 1));
-            _bytes -= op.ReservedBytes;
-            SmallWrites -= op.IsSmallWrite ? 1 : 0;
-        }
-        else
+
+        bool wasInFlight = _inFlight.Remove(op.Sequence);
+        if (!wasInFlight)
         {
             _waiting.Remove(op.QueueNode!);
+            return;
+        }
+
+        if (!op.KeepsAlive)
+        {
+            Volatile.Write(ref _count, _count - 1);
+        }
+
+        _bytes -= op.ReservedBytes;
+        if (op.IsSmallWrite)
+        {
+            SmallWrites--;
         }
     }
 
@@ -108,9 +124,16 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     {
         if (op.ReplyBytes > MinReplyEstimate)
         {
-            _replyEstimate = Math.Max(bytes, _replyEstimate - ((_replyEstimate - MinReplyEstimate) / 8));
+            long decay = (_replyEstimate - MinReplyEstimate) / EstimateDecayDivisor;
+            _replyEstimate = Math.Max(bytes, _replyEstimate - decay);
         }
     }
+
+    /// <summary>
+    /// Lease renewals never wait for capacity. Neither do pause and resume, because the budget may be used up by writes
+    /// that are waiting for the pause to end.
+    /// </summary>
+    private static bool BypassesQueue(PendingOp op) => op.Steps is [PauseOp or ResumeOp] || op.KeepsAlive;
 
     private long GetReservationBytes(PendingOp op) => op.PayloadBytes + Math.Min(op.ReplyBytes, _replyEstimate);
 
@@ -118,14 +141,36 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     {
         op.State = OpState.WaitingForMap;
         op.ReservedBytes = GetReservationBytes(op);
-        Volatile.Write(ref _count, _count + (op.KeepsAlive ? 0 : 1));
+        if (!op.KeepsAlive)
+        {
+            Volatile.Write(ref _count, _count + 1);
+        }
+
         _bytes += op.ReservedBytes;
-        SmallWrites += op.IsSmallWrite ? 1 : 0;
+        if (op.IsSmallWrite)
+        {
+            SmallWrites++;
+        }
+
         _inFlight.Add(op.Sequence, op);
     }
 
-    // An operation larger than the entire budget is admitted alone. Otherwise it would wait forever.
     private bool HasCapacity(PendingOp op)
+    {
+        ReleaseSentAbandonedOps();
+
+        // An operation larger than the entire budget is admitted alone. Otherwise it would wait forever.
+        int count = _count + _abandoned.Count;
+        if (count == 0)
+        {
+            return true;
+        }
+
+        return count < options.MaxInFlightOps && _bytes + GetReservationBytes(op) <= options.MaxInFlightBytes;
+    }
+
+    /// <summary>Stops charging the budget for abandoned operations whose data has been sent.</summary>
+    private void ReleaseSentAbandonedOps()
     {
         for (int i = _abandoned.Count - 1; i >= 0; i--)
         {
@@ -135,9 +180,5 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
                 _abandoned.RemoveAt(i);
             }
         }
-
-        int count = _count + _abandoned.Count;
-        return count == 0
-            || (count < options.MaxInFlightOps && _bytes + GetReservationBytes(op) <= options.MaxInFlightBytes);
     }
 }

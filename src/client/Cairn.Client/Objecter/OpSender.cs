@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -21,7 +22,13 @@ internal sealed class OpSender(
     private Epoch _snapshotEpoch;
 
     /// <summary>Records the latest snapshot epoch seen in a reply. Later requests carry it.</summary>
-    public void RecordSnapshotEpoch(Epoch epoch) => _snapshotEpoch = epoch > _snapshotEpoch ? epoch : _snapshotEpoch;
+    public void RecordSnapshotEpoch(Epoch epoch)
+    {
+        if (epoch > _snapshotEpoch)
+        {
+            _snapshotEpoch = epoch;
+        }
+    }
 
     /// <summary>
     /// Sends an operation to its primary. If this map has no primary that can serve it, the operation waits for the
@@ -30,9 +37,12 @@ internal sealed class OpSender(
     public void Send(OsdMap map, PendingOp op)
     {
         OsdId primary = op.Target!.Mapping.ActingPrimary;
-        if ((map.Flags & OsdMapFlags.Pause) != 0 || map.GetOsd(primary) is not { Up: true } state)
+        OsdState? state = map.GetOsd(primary);
+        bool isClusterPaused = (map.Flags & OsdMapFlags.Pause) != 0;
+        if (isClusterPaused || state is not { Up: true })
         {
-            (op.Session, op.State) = (null, OpState.WaitingForMap);
+            op.Session = null;
+            op.State = OpState.WaitingForMap;
             return;
         }
 
@@ -47,55 +57,87 @@ internal sealed class OpSender(
         }
     }
 
+    /// <summary>
+    /// Sends an operation on its session, regardless of backoffs. If the session is not connected, the objecter calls
+    /// this again once it is.
+    /// </summary>
     public void Transmit(OsdMap map, PendingOp op)
     {
         op.State = OpState.Sent;
         op.SentEpoch = map.Epoch;
-        op.StartEpoch = op.StartEpoch == Epoch.None ? map.Epoch : op.StartEpoch;
-        if (op.Session!.Connection is { } connection)
+        if (op.StartEpoch == Epoch.None)
         {
-            if (batcher.TryDefer(op))
-            {
-                connection.Enqueue(CreateFrame(op), op.BorrowBuffers(time));
-            }
-            else
-            {
-                connection.Send(CreateFrame(op), op.BorrowBuffers(time));
-            }
+            op.StartEpoch = map.Epoch;
+        }
+
+        IDataConnection? connection = op.Session!.Connection;
+        if (connection is null)
+        {
+            return;
+        }
+
+        bool isDeferred = batcher.TryDefer(op);
+
+        // The frame depends on whether the operation was sent before, so it is created before BorrowBuffers marks the
+        // operation as sent.
+        OsdOpFrame frame = CreateFrame(op);
+        IDisposable borrowedBuffers = op.BorrowBuffers(time);
+        if (isDeferred)
+        {
+            connection.Enqueue(frame, borrowedBuffers);
+        }
+        else
+        {
+            connection.Send(frame, borrowedBuffers);
         }
     }
 
-    private OsdOpFrame CreateFrame(PendingOp op) =>
-        new(
-            new OsdOp(new RequestId(clientId, op.Sequence), op.Target!.Pg, op.Object, op.SentEpoch, op.Steps)
-            {
-                Backoff = op.Session!.Backoffs.GetBackoffId(op.Target.Pg),
-                SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
-                StartEpoch = op.StartEpoch,
-                PoolIdentity = op.PoolIdentity,
-                Trace = op.Trace,
-            }
-        )
+    private OsdOpFrame CreateFrame(PendingOp op)
+    {
+        RequestId id = new(clientId, op.Sequence);
+        PgId pg = op.Target!.Pg;
+        OsdOp request = new(id, pg, op.Object, op.SentEpoch, op.Steps)
         {
-            FirstSent = op is { IsSent: true, IsWrite: true } ? op.FirstSent : null,
-            PayloadOwner = op,
+            Backoff = op.Session!.Backoffs.GetBackoffId(pg),
+            SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
+            StartEpoch = op.StartEpoch,
+            PoolIdentity = op.PoolIdentity,
+            Trace = op.Trace,
         };
 
+        bool isResentWrite = op.IsSent && op.IsWrite;
+        return new OsdOpFrame(request) { FirstSent = isResentWrite ? op.FirstSent : null, PayloadOwner = op };
+    }
+
+    /// <summary>Holds back an operation that the OSD has rejected with a backoff for its object or its PG.</summary>
     public void HandleBackoff(OsdMap map, OsdSession session, PendingOp op, OpRejectedFrame rejection)
     {
         op.State = OpState.Held;
-        session.Backoffs.Add(rejection.Backoff, rejection.IsObjectBackoff, op);
         if (rejection.IsObjectBackoff)
         {
+            // The OSD serves the rest of the PG, so operations on other objects need not wait any longer.
+            session.Backoffs.BlockObject(rejection.Backoff, op);
             SendHeldOps(map, session, op.Target!.Pg);
+        }
+        else
+        {
+            session.Backoffs.BlockPg(rejection.Backoff, op);
         }
     }
 
+    /// <summary>Ends the backoffs for the PG and object of a completed operation, and sends what they held.</summary>
     public void ReleaseBackoff(OsdMap map, PendingOp completed)
     {
-        if (completed is { Session: { } session, Target: { } target } && session.Backoffs.Release(completed))
+        OsdSession? session = completed.Session;
+        if (session is null || completed.Target is null)
         {
-            SendHeldOps(map, session, target.Pg);
+            return;
+        }
+
+        bool hasEndedBackoff = session.Backoffs.Release(completed);
+        if (hasEndedBackoff)
+        {
+            SendHeldOps(map, session, completed.Target.Pg);
         }
     }
 
@@ -115,31 +157,40 @@ internal sealed class OpSender(
     /// </summary>
     public void RetryHeldOps(OsdMap map)
     {
-        HashSet<ObjectId> retried = [];
+        HashSet<ObjectId> seenObjects = [];
         HashSet<PgId> retriedPgs = [];
         foreach (PendingOp op in ops.InOrder)
         {
-            bool isFirst = op.Object is null || retried.Add(op.Object);
-            if (
-                op.State == OpState.Held
-                && isFirst
-                && (!op.Session!.Backoffs.IsPgBlocked(op.Target!.Pg) || retriedPgs.Add(op.Target.Pg))
-            )
+            bool isOldestOfObject = op.Object is null || seenObjects.Add(op.Object);
+            if (op.State != OpState.Held || !isOldestOfObject)
             {
-                Transmit(map, op);
+                continue;
             }
+
+            PgId pg = op.Target!.Pg;
+            if (op.Session!.Backoffs.IsPgBlocked(pg))
+            {
+                bool isFirstOfPg = retriedPgs.Add(pg);
+                if (!isFirstOfPg)
+                {
+                    continue;
+                }
+            }
+
+            Transmit(map, op);
         }
     }
 
+    /// <summary>Sends the held operations of a PG that no backoff blocks any longer, in submission order.</summary>
     private void SendHeldOps(OsdMap map, OsdSession session, PgId pg)
     {
-        foreach (
-            PendingOp op in ops.InOrder.Where(o =>
-                o.State == OpState.Held && o.Session == session && o.Target!.Pg == pg && !session.Backoffs.IsBlocked(o)
-            )
-        )
+        foreach (PendingOp op in ops.InOrder)
         {
-            Transmit(map, op);
+            bool isHeldForPg = op.State == OpState.Held && op.Session == session && op.Target!.Pg == pg;
+            if (isHeldForPg && !session.Backoffs.IsBlocked(op))
+            {
+                Transmit(map, op);
+            }
         }
     }
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -44,7 +43,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     public OsdObjecter(ObjecterOptions options, IClientEnvironment environment, ILogger logger)
     {
-        (_options, _environment) = (options, environment);
+        _options = options;
+        _environment = environment;
         _ops = new InFlightOpTable(options);
         _sessions = new SessionTable(this, environment, logger);
         _batcher = new SendBatcher(_lock, environment, _ops);
@@ -54,6 +54,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         ClientId = environment.NextRandom();
         _sender = new OpSender(ClientId, _ops, _sessions, _batcher, environment.Time);
         Time = environment.Time;
+
         TimeSpan tick = TimeSpan.FromMilliseconds(TickMs);
         _timer = Time.CreateTimer(static state => ((OsdObjecter)state!).Tick(), this, tick, tick);
     }
@@ -87,15 +88,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         Func<PendingOp, string> describe,
         CancellationToken cancellationToken,
         Epoch startEpoch = default
-    ) =>
-        SubmitAsync(
-            new PendingOp(pool.Id, target, null, steps, describe)
-            {
-                PoolIdentity = pool.Identity,
-                StartEpoch = startEpoch,
-            },
-            cancellationToken
-        );
+    )
+    {
+        PendingOp op = new(pool.Id, target, pg: null, steps, describe)
+        {
+            PoolIdentity = pool.Identity,
+            StartEpoch = startEpoch,
+        };
+        return SubmitAsync(op, cancellationToken);
+    }
 
     /// <summary>Submits an operation on a PG.</summary>
     public ValueTask<OpResponse> SubmitAsync(
@@ -105,11 +106,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         Func<PendingOp, string> describe,
         CancellationToken cancellationToken,
         Epoch startEpoch = default
-    ) =>
-        SubmitAsync(
-            new PendingOp(pool.Id, null, pg, steps, describe) { PoolIdentity = pool.Identity, StartEpoch = startEpoch },
-            cancellationToken
-        );
+    )
+    {
+        PendingOp op = new(pool.Id, target: null, pg, steps, describe)
+        {
+            PoolIdentity = pool.Identity,
+            StartEpoch = startEpoch,
+        };
+        return SubmitAsync(op, cancellationToken);
+    }
 
     /// <summary>Waits for a map of at least this epoch, and returns it.</summary>
     public async Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken)
@@ -119,9 +124,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             Task next;
             lock (_lock)
             {
-                if (_map is { } map && map.Epoch >= epoch)
+                if (_map is not null && _map.Epoch >= epoch)
                 {
-                    return map;
+                    return _map;
                 }
 
                 ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient)); // No further maps will arrive.
@@ -132,6 +137,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
+    /// <summary>Records that the next map is from another history, so that it is applied whatever its epoch.</summary>
     public void OnMapHistoryReset()
     {
         lock (_lock)
@@ -148,7 +154,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         List<PendingOp> failed = [];
         lock (_lock)
         {
-            if (_isDisposed || (_map is { } have && map.Epoch <= have.Epoch && !_hasDivergentHistory))
+            bool isStale = _map is not null && map.Epoch <= _map.Epoch && !_hasDivergentHistory;
+            if (_isDisposed || isStale)
             {
                 return;
             }
@@ -158,6 +165,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _hasDivergentHistory = false;
             Volatile.Write(ref _map, map);
             _targets = new PgTargetCache(map);
+
             _sessions.CloseStaleSessions(map);
             _sender.ReleaseAllBackoffs();
             foreach (PendingOp op in _ops.InOrder.ToList())
@@ -173,6 +181,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         FailAll(failed, CreatePoolNotFoundError);
     }
 
+    /// <summary>Completes the operation that a reply belongs to, if any. Takes ownership of the payload.</summary>
     internal void OnReply(OsdOpReply reply, PooledBuffer payload)
     {
         PendingOp? op;
@@ -181,7 +190,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _sender.RecordSnapshotEpoch(reply.SnapshotEpoch);
 
             // A reply to an earlier attempt is equally valid, because the request is the same.
-            op = reply.Id.Client == ClientId ? _ops.Find(reply.Id.Sequence) : null;
+            op = FindInFlightOp(reply.Id);
             if (op is not null)
             {
                 _ops.Remove(op);
@@ -202,16 +211,19 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
+    /// <summary>Handles an operation that an OSD has dropped, or for which it requests a backoff.</summary>
     internal void OnRejected(OsdSession session, OpRejectedFrame rejected)
     {
         lock (_lock)
         {
-            if (
-                rejected.Id.Client != ClientId
-                || _ops.Find(rejected.Id.Sequence) is not { } op
-                || op.Session != session
-                || op.SentEpoch != rejected.OpEpoch
-            )
+            PendingOp? op = FindInFlightOp(rejected.Id);
+            if (op is null)
+            {
+                return;
+            }
+
+            bool isAboutLatestAttempt = op.Session == session && op.SentEpoch == rejected.OpEpoch;
+            if (!isAboutLatestAttempt)
             {
                 return;
             }
@@ -222,16 +234,19 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
+            op.State = OpState.Dropped;
+            op.DroppedEpoch = rejected.Epoch;
+
             // If our map is newer than the attempt's, retry with it. Otherwise wait for the OSD's map or, if that is
             // not newer, for the next tick.
-            (op.State, op.DroppedEpoch) = (OpState.Dropped, rejected.Epoch);
-            if (_map is { } map && map.Epoch > op.SentEpoch && map.Epoch >= rejected.Epoch)
+            if (_map is not null && _map.Epoch > op.SentEpoch && _map.Epoch >= rejected.Epoch)
             {
-                _sender.Send(map, op);
+                _sender.Send(_map, op);
             }
         }
     }
 
+    /// <summary>Gives a session its new connection, and sends all of the session's operations on it.</summary>
     internal void OnConnected(OsdSession session, IDataConnection connection)
     {
         lock (_lock)
@@ -259,6 +274,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Handles a lost connection. The session reconnects if it has operations, and is removed if not.
+    /// </summary>
     internal void OnClosed(OsdSession session, IDataConnection connection, Exception? reason)
     {
         lock (_lock)
@@ -275,7 +293,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
 
             ClientLog.ConnectionLost(_logger, session.Osd, session.Address, reason?.Message ?? "closed by the OSD");
-            if (_ops.InFlight.Any(o => o.Session == session))
+            if (HasOpsInFlight(session))
             {
                 _sessions.Connect(session);
             }
@@ -297,13 +315,18 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <returns>Whether any operations are still waiting, in which case the caller keeps trying to connect.</returns>
     internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool volumesWait = false)
     {
-        List<PendingOp> ops;
+        List<PendingOp> failed;
         bool hasWaiters;
         lock (_lock)
         {
-            ops = [.. _ops.InFlight.Where(o => o.Session == session && !(volumesWait && o.IsVolumeOp))];
-            ops.ForEach(_ops.Remove);
-            hasWaiters = _ops.InFlight.Any(o => o.Session == session);
+            failed = [.. _ops.InFlight.Where(o => o.Session == session)];
+            if (volumesWait)
+            {
+                failed.RemoveAll(static o => o.IsVolumeOp);
+            }
+
+            RemoveAll(failed);
+            hasWaiters = HasOpsInFlight(session);
             if (!hasWaiters)
             {
                 _sessions.Remove(session);
@@ -312,11 +335,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             AdmitWaitingOps();
         }
 
-        FailAll(ops, op => new CairnException(
-            op.MayBeApplied ? OpStatus.OutcomeUnknown : status,
-            $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}",
-            reason
-        ));
+        foreach (PendingOp op in failed)
+        {
+            OpStatus opStatus = op.MayBeApplied ? OpStatus.OutcomeUnknown : status;
+            string message = $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}";
+            op.Fail(new CairnException(opStatus, message, reason));
+        }
+
         return hasWaiters;
     }
 
@@ -333,7 +358,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
             _isDisposed = true;
             pending = [.. _ops.All];
-            pending.ForEach(_ops.Remove);
+            RemoveAll(pending);
             connections = [.. _sessions.All.Select(s => s.Connection).OfType<IDataConnection>()];
             _nextMap.SetResult();
         }
@@ -347,10 +372,24 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     private static TaskCompletionSource CreateMapSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    private PendingOp? FindInFlightOp(RequestId id) => id.Client == ClientId ? _ops.Find(id.Sequence) : null;
+
+    private bool HasOpsInFlight(OsdSession session) => _ops.InFlight.Any(o => o.Session == session);
+
+    /// <summary>Removes operations from the table. The caller fails them after releasing the lock.</summary>
+    private void RemoveAll(List<PendingOp> ops)
+    {
+        foreach (PendingOp op in ops)
+        {
+            _ops.Remove(op);
+        }
+    }
+
     private ValueTask<OpResponse> SubmitAsync(PendingOp op, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         bool isPoolMissing = false;
+
         // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop
         // iteration, together with that iteration's other sends.
         LoopIteration.Begin();
@@ -361,8 +400,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
                 op.SubmittedAt = op.IsWrite ? Time.GetTimestamp() : 0;
                 op.SubmittedMs = Time.GetMonotonicMs();
-                op.StartEpoch = op.StartEpoch == Epoch.None && _map is { } map ? map.Epoch : op.StartEpoch;
-                isPoolMissing = _ops.TryAdmit(op) && !TrySend(op);
+                if (op.StartEpoch == Epoch.None && _map is not null)
+                {
+                    op.StartEpoch = _map.Epoch;
+                }
+
+                if (_ops.TryAdmit(op))
+                {
+                    isPoolMissing = !TrySend(op);
+                }
             }
         }
         finally
@@ -382,6 +428,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         return op.Response;
     }
 
+    /// <summary>Abandons the operation when the token is canceled. Must not be called under the lock.</summary>
     private void RegisterCancellation(PendingOp op, CancellationToken cancellationToken)
     {
         CancellationTokenRegistration registration = cancellationToken.UnsafeRegister(
@@ -392,6 +439,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             },
             (this, op)
         );
+
         lock (_lock)
         {
             if (op.State != OpState.Finished)
@@ -401,6 +449,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
         }
 
+        // The operation has already left the table, so nothing else will remove the registration.
         registration.Unregister();
     }
 
@@ -425,7 +474,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <returns>False if its pool does not exist, in which case it has been removed from the table.</returns>
     private bool TrySend(PendingOp op)
     {
-        if (_map is not { } map)
+        OsdMap? map = _map;
+        if (map is null)
         {
             return true;
         }
@@ -441,6 +491,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         return true;
     }
 
+    /// <summary>Sends the queued operations that the budget now has capacity for.</summary>
     private void AdmitWaitingOps()
     {
         while (_ops.TryAdmitNext() is { } next)
@@ -460,6 +511,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     private static PoolNotFoundException CreatePoolNotFoundError(PendingOp op) => new($"pool {op.Pool} does not exist");
 
+    /// <summary>
+    /// Maps an operation with a new map, and resends it if necessary. If its pool no longer exists, the operation moves
+    /// from the table to <paramref name="failed"/>.
+    /// </summary>
     private void RecalculateTarget(OsdMap map, PendingOp op, bool isGap, List<PendingOp> failed)
     {
         PgTarget? target = _targets!.Find(op);
@@ -478,9 +533,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
+    /// <summary>Does the periodic work: timeouts, certificate checks, stall warnings and retries.</summary>
     private void Tick()
     {
-        List<(PendingOp Op, string Silent)> timedOut = [];
+        List<TimedOutOp> timedOut;
         List<PendingOp> revoked;
         lock (_lock)
         {
@@ -490,35 +546,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
 
             long now = Time.GetMonotonicMs();
-            if (_options.OpTimeout > TimeSpan.Zero)
-            {
-                foreach (
-                    PendingOp op in _ops
-                        .All.Where(o => now - o.SubmittedMs >= _options.OpTimeout.TotalMilliseconds && !o.KeepsAlive)
-                        .ToList()
-                )
-                {
-                    timedOut.Add((op, DescribeWaitReason(op)));
-                    _ops.Abandon(op);
-                }
-            }
-
+            timedOut = AbandonTimedOutOps(now);
             _revocation.CloseOutdatedConnections(_sessions.All);
             revoked = _revocation.AbandonExpiredOps(_map, _ops, now);
             _stalls.Check(_ops.All, now, DescribeWaitReason);
             AdmitWaitingOps(); // This comes after the timeouts, so that no expired operation is admitted.
 
-            // Resend operations dropped by an OSD whose map is not newer than ours: it may have finished processing
-            // that map by now.
-            foreach (
-                PendingOp op in _ops
-                    .InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch))
-                    .OrderBy(static o => o.Sequence)
-            )
-            {
-                _sender.Send(_map!, op);
-            }
-
+            ResendDroppedOps();
             if (_sessions.All.Any(static s => s.Backoffs.HasAny))
             {
                 _sender.RetryHeldOps(_map!);
@@ -526,34 +560,86 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
 
         FailAll(revoked, _revocation.CreateError);
-        foreach ((PendingOp op, string blocker) in timedOut)
+        foreach ((PendingOp op, string waitReason) in timedOut)
         {
-            op.Fail(
-                new OperationTimeoutException(
-                    $"{op.Object?.ToString() ?? op.FixedPg.ToString()}: timed out after {_options.OpTimeout.TotalSeconds} s waiting for "
-                        + $"{blocker}",
-                    op.MayBeApplied
-                )
-            );
+            op.Fail(CreateTimeoutError(op, waitReason));
         }
     }
 
-    private string DescribeWaitReason(PendingOp op) =>
-        op switch
+    /// <summary>Removes expired operations from the table. The caller fails them after releasing the lock.</summary>
+    private List<TimedOutOp> AbandonTimedOutOps(long nowMs)
+    {
+        List<TimedOutOp> timedOut = [];
+        if (_options.OpTimeout <= TimeSpan.Zero)
         {
-            { Session.Osd: var osd } => osd.ToString(),
-            { State: OpState.Queued } =>
-                "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)",
-            _ when _map is null => "the initial OSD map from the monitors",
-            _ when (_map.Flags & OsdMapFlags.Pause) != 0 => "the cluster to be unpaused",
-            _ => "the PG to have a primary OSD",
-        };
+            return timedOut;
+        }
 
-    private static void FailAll(List<PendingOp> ops, Func<PendingOp, Exception> error)
+        double timeoutMs = _options.OpTimeout.TotalMilliseconds;
+        List<PendingOp> expired = [.. _ops.All.Where(o => nowMs - o.SubmittedMs >= timeoutMs && !o.KeepsAlive)];
+        foreach (PendingOp op in expired)
+        {
+            timedOut.Add(new TimedOutOp(op, DescribeWaitReason(op)));
+            _ops.Abandon(op);
+        }
+
+        return timedOut;
+    }
+
+    /// <summary>
+    /// Resends the operations that were dropped by an OSD whose map is not newer than ours. The OSD may have finished
+    /// processing that map by now.
+    /// </summary>
+    private void ResendDroppedOps()
+    {
+        IEnumerable<PendingOp> dropped = _ops.InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch));
+        foreach (PendingOp op in dropped.OrderBy(static o => o.Sequence))
+        {
+            _sender.Send(_map!, op);
+        }
+    }
+
+    private OperationTimeoutException CreateTimeoutError(PendingOp op, string waitReason)
+    {
+        string? target = op.Object?.ToString() ?? op.FixedPg.ToString();
+        string message = $"{target}: timed out after {_options.OpTimeout.TotalSeconds} s waiting for {waitReason}";
+        return new OperationTimeoutException(message, op.MayBeApplied);
+    }
+
+    /// <summary>Returns what an operation is waiting for, as a phrase that follows "waiting for".</summary>
+    private string DescribeWaitReason(PendingOp op)
+    {
+        if (op.Session is not null)
+        {
+            return op.Session.Osd.ToString();
+        }
+
+        if (op.State == OpState.Queued)
+        {
+            return "this client's earlier operations (see objecter_inflight_ops and objecter_inflight_op_bytes)";
+        }
+
+        if (_map is null)
+        {
+            return "the initial OSD map from the monitors";
+        }
+
+        if ((_map.Flags & OsdMapFlags.Pause) != 0)
+        {
+            return "the cluster to be unpaused";
+        }
+
+        return "the PG to have a primary OSD";
+    }
+
+    private static void FailAll(List<PendingOp> ops, Func<PendingOp, Exception> createError)
     {
         foreach (PendingOp op in ops)
         {
-            op.Fail(error(op));
+            op.Fail(createError(op));
         }
     }
+
+    /// <summary>An expired operation, and what it was waiting for when it expired.</summary>
+    private readonly record struct TimedOutOp(PendingOp Op, string WaitReason);
 }

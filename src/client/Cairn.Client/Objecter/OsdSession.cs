@@ -2,7 +2,6 @@ using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
 
@@ -12,8 +11,10 @@ namespace Cairn.Client.Objecter;
 /// </summary>
 internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort address, Epoch upFrom) : IFrameHandler
 {
-    private const int MinBackoffMs = 20;
-    private const int MaxBackoffMs = 1000;
+    private const int MinReconnectDelayMs = 20;
+    private const int MaxReconnectDelayMs = 1000;
+
+    private int _reconnectDelayMs = MinReconnectDelayMs;
 
     public OsdId Osd { get; } = osd;
 
@@ -40,17 +41,15 @@ internal sealed class OsdSession(OsdObjecter objecter, OsdId osd, HostPort addre
 
     public SessionBackoffs Backoffs { get; } = new();
 
-    private int _backoffMs = MinBackoffMs;
-
-    /// <summary>Returns the delay before the next connection attempt.</summary>
+    /// <summary>Returns the delay before the next connection attempt, and doubles the delay after that.</summary>
     public int GetNextReconnectDelayMs()
     {
-        int delayMs = _backoffMs;
-        _backoffMs = Math.Min(_backoffMs * 2, MaxBackoffMs);
+        int delayMs = _reconnectDelayMs;
+        _reconnectDelayMs = Math.Min(_reconnectDelayMs * 2, MaxReconnectDelayMs);
         return delayMs;
     }
 
-    public void ResetReconnectDelay() => _backoffMs = MinBackoffMs;
+    public void ResetReconnectDelay() => _reconnectDelayMs = MinReconnectDelayMs;
 
     void IFrameHandler.OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {

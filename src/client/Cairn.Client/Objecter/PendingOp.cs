@@ -17,10 +17,13 @@ namespace Cairn.Client.Objecter;
 /// </summary>
 internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, IThreadPoolWorkItem, IPayloadOwner
 {
+    /// <summary>At this size and above, batched writes measured slower than separate ones.</summary>
+    private const int SmallWriteLimitBytes = 16 << 10;
+
     private readonly Func<PendingOp, string> _describe;
     private readonly Activity? _span;
     private ManualResetValueTaskSourceCore<OpResponse> _source;
-    private (OsdOpReply Reply, PooledBuffer Payload) _response;
+    private OpResponse _response;
     private int _pendingCount = 1; // Counts the reply and each frame that is being sent from the caller's buffers.
     private bool _isResent;
     private volatile bool _hasFailed;
@@ -71,14 +74,10 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     public bool KeepsAlive => (Traits & StepTraits.KeepsAlive) != 0;
 
     /// <summary>Whether the operation accesses a volume's data, or queries which of a volume's objects exist.</summary>
-    public bool IsVolumeOp =>
-        VolumeNamespace.IsVolume(Object?.Namespace ?? (Steps is [FindObjectsOp { Namespace: { } ns }, ..] ? ns : ""));
+    public bool IsVolumeOp => VolumeNamespace.IsVolume(GetNamespace());
 
-    /// <summary>
-    /// Whether this is a write that OSDs commit more cheaply in a batch. At 16 KiB and above, batched writes measured
-    /// slower than separate ones.
-    /// </summary>
-    public bool IsSmallWrite => IsWrite && PayloadBytes + ReplyBytes < 16 << 10;
+    /// <summary>Whether this is a write that OSDs commit more cheaply in a batch.</summary>
+    public bool IsSmallWrite => IsWrite && PayloadBytes + ReplyBytes < SmallWriteLimitBytes;
 
     public long PayloadBytes { get; }
 
@@ -143,7 +142,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     public bool HasUnsentFrames => Volatile.Read(ref _pendingCount) > 1;
 
     /// <summary>
-    /// A failure is reported without waiting for unsent frames, and the caller may then reuse its buffers.
+    /// Whether the caller may be reusing the buffers that hold the data. That is so after a failure, which is reported
+    /// without waiting for unsent frames.
     /// </summary>
     public bool HasWithdrawnPayload => _hasFailed && PayloadBytes > 0;
 
@@ -167,10 +167,10 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// </summary>
     public void Complete(OsdOpReply reply, PooledBuffer payload)
     {
-        _response = (reply, payload);
+        _response = new OpResponse(reply, payload);
         if (_isResent)
         {
-            ((IDisposable)this).Dispose();
+            ReleaseReference();
         }
         else
         {
@@ -178,11 +178,18 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
         }
     }
 
-    void IDisposable.Dispose()
+    /// <summary>
+    /// Reports that a frame no longer needs the buffers that it got from <see cref="BorrowBuffers"/>.
+    /// </summary>
+    void IDisposable.Dispose() => ReleaseReference();
+
+    /// <summary>Counts off the reply or one frame. The last of them schedules the delivery of the reply.</summary>
+    private void ReleaseReference()
     {
         if (Interlocked.Decrement(ref _pendingCount) == 0)
         {
-            this.QueueNoContext(); // The sender may hold locks.
+            // The caller's continuation must not run inline, because the thread that sent the frame may hold locks.
+            this.QueueNoContext();
         }
     }
 
@@ -215,6 +222,22 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
         _hasFailed = true;
         _span?.EndSpan(error.Message);
         _source.SetException(error);
+    }
+
+    /// <summary>Returns the namespace of the target object or of a query for objects, and otherwise "".</summary>
+    private string GetNamespace()
+    {
+        if (Object is not null)
+        {
+            return Object.Namespace;
+        }
+
+        if (Steps is [FindObjectsOp query, ..])
+        {
+            return query.Namespace ?? "";
+        }
+
+        return "";
     }
 
     OpResponse IValueTaskSource<OpResponse>.GetResult(short token) => _source.GetResult(token);

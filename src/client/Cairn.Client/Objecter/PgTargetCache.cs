@@ -13,7 +13,8 @@ internal sealed class PgTargetCache(OsdMap map)
     /// <returns>Null if the pool is not in the map.</returns>
     public PgTarget? Find(PendingOp op)
     {
-        if (map.FindPool(op.Pool, op.PoolIdentity) is not { } pool)
+        Pool? pool = map.FindPool(op.Pool, op.PoolIdentity);
+        if (pool is null)
         {
             return null;
         }

@@ -30,8 +30,8 @@ internal sealed class PoolScanner(
         while (!position.IsAtEnd)
         {
             PgId pg = position.GetPg(GetPool());
-            StepResult page = await ListPageAsync(pg, createStep(position.GetCursor(pool.Id)), cancellationToken)
-                .NoContext();
+            ObjectOp step = createStep(position.GetCursor(pool.Id));
+            StepResult page = await ListPageAsync(pg, step, cancellationToken).NoContext();
             foreach (ObjectId found in page.Objects.TakeWhile(id => id.SortHash < position.To))
             {
                 yield return found;
@@ -49,14 +49,16 @@ internal sealed class PoolScanner(
         for (uint seed = 0; seed < GetPool().PgNum; seed++)
         {
             PgId pg = new(pool.Id, seed);
-            for (StepResult? page = null; page is null or { More: true }; )
+            StepResult? page = null;
+            do
             {
-                page = await ListPageAsync(pg, new ListIntentsOp(page?.ListedTo), cancellationToken).NoContext();
+                ListIntentsOp step = new(page?.ListedTo);
+                page = await ListPageAsync(pg, step, cancellationToken).NoContext();
                 foreach (ObjectId found in page.Objects)
                 {
                     yield return found;
                 }
-            }
+            } while (page.More);
         }
     }
 
@@ -80,14 +82,20 @@ internal sealed class PoolScanner(
             OsdMap map = objecter.Map!;
             PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
             var exists = new BitArray(names.Count, defaultValue: true);
-            ILookup<PgId, int> byPg = Enumerable
-                .Range(0, pgs.Length > 0 ? names.Count : 0)
+
+            // If the pool has been removed, there are no PGs, and the names cannot be mapped.
+            int mappedNames = pgs.Length > 0 ? names.Count : 0;
+            ILookup<PgId, int> indexesByPg = Enumerable
+                .Range(0, mappedNames)
                 .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
+
             bool timedOut = false;
             try
             {
-                await Task.WhenAll(pgs.Select(pg => FindInPgAsync(pg, names, [.. byPg[pg]], exists, limit.Token)))
-                    .NoContext();
+                IEnumerable<Task> queries = pgs.Select(pg =>
+                    FindInPgAsync(pg, names, [.. indexesByPg[pg]], exists, limit.Token)
+                );
+                await Task.WhenAll(queries).NoContext();
             }
             catch (OperationCanceledException) when (limit.IsCancellationRequested)
             {
@@ -104,6 +112,7 @@ internal sealed class PoolScanner(
         }
     }
 
+    /// <summary>Queries one PG in batches, and records its answers in <paramref name="exists"/>.</summary>
     /// <param name="indexes">Indexes into <paramref name="names"/>. The PG is queried even if there are none.</param>
     private async Task FindInPgAsync(
         PgId pg,
@@ -113,47 +122,39 @@ internal sealed class PoolScanner(
         CancellationToken cancellationToken
     )
     {
-        int at = 0;
+        int start = 0;
         do
         {
-            int[] batch = indexes[at..Math.Min(at + FindObjectsOp.MaxObjectNames, indexes.Length)];
-            using OpResponse response = await objecter
-                .SubmitAsync(
-                    pool,
-                    pg,
-                    [new FindObjectsOp(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot }],
-                    op => $"pg {op.FixedPg} of pool '{pool.Name}'",
-                    cancellationToken,
-                    startEpoch
-                )
-                .NoContext();
+            int end = Math.Min(start + FindObjectsOp.MaxObjectNames, indexes.Length);
+            int[] batch = indexes[start..end];
+            FindObjectsOp query = new(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot };
+            using OpResponse response = await SubmitToPgAsync(pg, query, cancellationToken).NoContext();
+
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
             {
                 for (int i = 0; i < batch.Length; i++)
                 {
-                    exists[batch[i]] = (bits.Span[i / 8] & (1 << (i % 8))) != 0;
+                    exists[batch[i]] = IsBitSet(bits.Span, i);
                 }
             }
 
-            at += batch.Length;
-        } while (at < indexes.Length);
+            start = end;
+        } while (start < indexes.Length);
     }
+
+    private static bool IsBitSet(ReadOnlySpan<byte> bits, int index) => (bits[index / 8] & (1 << (index % 8))) != 0;
 
     private async Task<StepResult> ListPageAsync(PgId pg, ObjectOp list, CancellationToken cancellationToken)
     {
-        using OpResponse response = await objecter
-            .SubmitAsync(
-                pool,
-                pg,
-                [list],
-                op => $"pg {op.FixedPg} of pool '{pool.Name}'",
-                cancellationToken,
-                startEpoch
-            )
-            .NoContext();
+        using OpResponse response = await SubmitToPgAsync(pg, list, cancellationToken).NoContext();
         return response.Reply.Results[0];
     }
+
+    private ValueTask<OpResponse> SubmitToPgAsync(PgId pg, ObjectOp step, CancellationToken cancellationToken) =>
+        objecter.SubmitAsync(pool, pg, [step], DescribeTarget, cancellationToken, startEpoch);
+
+    private string DescribeTarget(PendingOp op) => $"pg {op.FixedPg} of pool '{pool.Name}'";
 
     private Pool GetPool() =>
         pool.Find(objecter.Map!) ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");

@@ -16,16 +16,27 @@ internal static class ResendPolicy
     /// Whether maps between the two were skipped, so that the PG may have gone through intervals that neither shows.
     /// </param>
     /// <param name="epoch">The epoch of the new map.</param>
-    public static bool ShouldResend(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch) =>
-        op.State switch
+    public static bool ShouldResend(PendingOp op, PgTarget? before, PgTarget now, bool isGap, Epoch epoch)
+    {
+        // No OSD has queued the operation, and the new map may allow one to serve it.
+        if (op.State is OpState.WaitingForMap or OpState.Held)
         {
-            OpState.WaitingForMap or OpState.Held => true,
-            _ => isGap
-                || before is null
-                || op.Session is not { IsRetired: false }
-                || !now.IsSameIntervalAs(before)
-                || CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch,
-        };
+            return true;
+        }
+
+        if (op.Session is null || op.Session.IsRetired)
+        {
+            return true;
+        }
+
+        bool mayBeNewInterval = isGap || before is null || !now.IsSameIntervalAs(before);
+        if (mayBeNewInterval)
+        {
+            return true;
+        }
+
+        return CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch;
+    }
 
     /// <summary>Whether an OSD dropped the operation, and we have since caught up with that OSD's map.</summary>
     public static bool CanResendDroppedOp(PendingOp op, Epoch epoch) =>

@@ -18,7 +18,9 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
     private const long GracePeriodMs = 2000;
 
     private Credential _credential = getCredential();
-    private long? _sinceMs;
+
+    /// <summary>When the revocation was first noticed, or null if the certificate is not revoked.</summary>
+    private long? _revokedSinceMs;
 
     /// <summary>
     /// Closes the connections that use an earlier certificate. Their operations are resent, as after any lost
@@ -29,30 +31,55 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
         Credential current = getCredential();
         bool hasChanged = current != _credential;
         _credential = current;
-        foreach (OsdSession session in sessions.Where(s => hasChanged || s.HasOldCertificate).ToList())
+
+        List<OsdSession> outdated = [.. sessions.Where(s => hasChanged || s.HasOldCertificate)];
+        foreach (OsdSession session in outdated)
         {
+            // A connection that is still being established may use the old certificate, so a later call closes it.
             session.HasOldCertificate = session.Connection is null;
             session.Connection?.Close();
         }
     }
 
-    /// <summary>Removes such operations from the table. The caller fails them after releasing its lock.</summary>
+    /// <summary>
+    /// If the certificate is revoked, removes the operations whose grace period has ended from the table. The caller
+    /// fails them after releasing its lock.
+    /// </summary>
     public List<PendingOp> AbandonExpiredOps(OsdMap? map, InFlightOpTable ops, long nowMs)
     {
-        _sinceMs = _credential.GetRevocationReason(map) is null ? null : _sinceMs ?? nowMs;
-        List<PendingOp> expired = _sinceMs is { } since
-            ? [.. ops.All.Where(o => !o.IsVolumeOp && nowMs - Math.Max(since, o.SubmittedMs) >= GracePeriodMs)]
-            : [];
-        expired.ForEach(ops.Abandon);
+        if (_credential.GetRevocationReason(map) is null)
+        {
+            _revokedSinceMs = null;
+            return [];
+        }
+
+        _revokedSinceMs ??= nowMs;
+        List<PendingOp> expired = [];
+        foreach (PendingOp op in ops.All)
+        {
+            long graceStartMs = Math.Max(_revokedSinceMs.Value, op.SubmittedMs);
+            if (!op.IsVolumeOp && nowMs - graceStartMs >= GracePeriodMs)
+            {
+                expired.Add(op);
+            }
+        }
+
+        foreach (PendingOp op in expired)
+        {
+            ops.Abandon(op);
+        }
+
         return expired;
     }
 
-    public Exception CreateError(PendingOp op) =>
-        new CairnException(
-            op.MayBeApplied ? OpStatus.OutcomeUnknown : OpStatus.PermissionDenied,
-            $"the certificate for {_credential.Name} has been revoked"
-        )
+    public Exception CreateError(PendingOp op)
+    {
+        string message = $"the certificate for {_credential.Name} has been revoked";
+        if (op.MayBeApplied)
         {
-            ErrorCode = op.MayBeApplied ? ErrorCode.OutcomeUnknown : ErrorCode.CertificateRejected,
-        };
+            return new CairnException(OpStatus.OutcomeUnknown, message) { ErrorCode = ErrorCode.OutcomeUnknown };
+        }
+
+        return new CairnException(OpStatus.PermissionDenied, message) { ErrorCode = ErrorCode.CertificateRejected };
+    }
 }

@@ -17,9 +17,10 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     private readonly AdaptiveBatchPolicy _adaptiveBatchPolicy = new(environment.Time.TimestampFrequency);
     private readonly List<OsdSession> _sessions = [];
     private bool _isDeferring;
-    private bool _canDefer;
+    private bool _hasOnlySmallWrites;
     private int _deferredCount;
 
+    /// <inheritdoc/>
     public bool TrySend(bool isDue)
     {
         LoopIteration.Begin();
@@ -27,13 +28,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
         {
             lock (gate)
             {
-                if (
-                    !isDue
-                    && _canDefer
-                    && _adaptiveBatchPolicy.IsEnabled
-                    && _deferredCount < MaxBatchSize
-                    && _deferredCount < ops.SmallWrites
-                )
+                if (!isDue && ShouldWaitForMoreWrites())
                 {
                     return false;
                 }
@@ -74,10 +69,12 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
                 return false;
             }
 
-            (_isDeferring, _canDefer, _deferredCount) = (true, true, 0);
+            _isDeferring = true;
+            _hasOnlySmallWrites = true;
+            _deferredCount = 0;
         }
 
-        _canDefer &= op.IsSmallWrite;
+        _hasOnlySmallWrites &= op.IsSmallWrite;
         _deferredCount++;
         if (!op.Session!.HoldsOps)
         {
@@ -94,5 +91,17 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
         {
             _adaptiveBatchPolicy.OnReply(op.SubmittedAt, environment.Time.GetTimestamp());
         }
+    }
+
+    /// <summary>Whether the batch should wait beyond this loop iteration, so that more writes can join it.</summary>
+    private bool ShouldWaitForMoreWrites()
+    {
+        if (!_hasOnlySmallWrites || !_adaptiveBatchPolicy.IsEnabled)
+        {
+            return false;
+        }
+
+        bool hasOtherWritesInFlight = _deferredCount < ops.SmallWrites;
+        return _deferredCount < MaxBatchSize && hasOtherWritesInFlight;
     }
 }

@@ -12,7 +12,7 @@ namespace Cairn.Client.Objecter;
 internal sealed class SessionBackoffs
 {
     private readonly Dictionary<PgId, uint> _backoffIds = [];
-    private readonly HashSet<(PgId Pg, ObjectId? Object)> _blocked = [];
+    private readonly HashSet<BackoffScope> _blocked = [];
 
     public bool HasAny => _blocked.Count > 0;
 
@@ -20,36 +20,65 @@ internal sealed class SessionBackoffs
     /// Returns the ID of the latest backoff for the PG or one of its objects. Every request carries it, so that the OSD
     /// can recognize those that were sent before the backoff.
     /// </summary>
-    public uint GetBackoffId(PgId pg) =>
-        _backoffIds.Count > 0 && _backoffIds.TryGetValue(pg, out uint backoffId) ? backoffId : OsdOp.NoBackoff;
-
-    public bool IsBlocked(PendingOp op) =>
-        _blocked.Count > 0 && (IsPgBlocked(op.Target!.Pg) || _blocked.Contains((op.Target.Pg, op.Object)));
-
-    public bool IsPgBlocked(PgId pg) => _blocked.Contains((pg, null));
-
-    /// <param name="isObjectOnly">
-    /// Whether the backoff applies only to the operation's object, while the rest of the PG is served.
-    /// </param>
-    public void Add(uint backoffId, bool isObjectOnly, PendingOp rejected)
+    public uint GetBackoffId(PgId pg)
     {
-        PgId pg = rejected.Target!.Pg;
-        _backoffIds[pg] = Math.Max(backoffId, GetBackoffId(pg));
-        if (isObjectOnly)
+        if (_backoffIds.Count > 0 && _backoffIds.TryGetValue(pg, out uint backoffId))
         {
-            _blocked.Remove((pg, null));
+            return backoffId;
         }
 
-        _blocked.Add((pg, isObjectOnly ? rejected.Object : null));
+        return OsdOp.NoBackoff;
+    }
+
+    public bool IsBlocked(PendingOp op)
+    {
+        if (!HasAny)
+        {
+            return false;
+        }
+
+        PgId pg = op.Target!.Pg;
+        return IsPgBlocked(pg) || _blocked.Contains(new BackoffScope(pg, op.Object));
+    }
+
+    public bool IsPgBlocked(PgId pg) => _blocked.Contains(BackoffScope.EntirePg(pg));
+
+    /// <summary>Records a backoff for the entire PG of the rejected operation.</summary>
+    public void BlockPg(uint backoffId, PendingOp rejected)
+    {
+        PgId pg = rejected.Target!.Pg;
+        RecordBackoffId(pg, backoffId);
+        _blocked.Add(BackoffScope.EntirePg(pg));
+    }
+
+    /// <summary>
+    /// Records a backoff for only the object of the rejected operation. The OSD serves the rest of the PG, so a backoff
+    /// for the entire PG ends.
+    /// </summary>
+    public void BlockObject(uint backoffId, PendingOp rejected)
+    {
+        PgId pg = rejected.Target!.Pg;
+        RecordBackoffId(pg, backoffId);
+        _blocked.Remove(BackoffScope.EntirePg(pg));
+        _blocked.Add(new BackoffScope(pg, rejected.Object));
     }
 
     /// <summary>
     /// Ends the backoff after an operation has completed, which shows that its object is being served.
     /// </summary>
     /// <returns>Whether held operations may now be sent.</returns>
-    public bool Release(PendingOp completed) =>
-        _blocked.Count > 0
-        && (_blocked.Remove((completed.Target!.Pg, null)) | _blocked.Remove((completed.Target.Pg, completed.Object)));
+    public bool Release(PendingOp completed)
+    {
+        if (!HasAny)
+        {
+            return false;
+        }
+
+        PgId pg = completed.Target!.Pg;
+        bool wasPgBlocked = _blocked.Remove(BackoffScope.EntirePg(pg));
+        bool wasObjectBlocked = _blocked.Remove(new BackoffScope(pg, completed.Object));
+        return wasPgBlocked || wasObjectBlocked;
+    }
 
     public void ReleaseAll() => _blocked.Clear();
 
@@ -58,5 +87,13 @@ internal sealed class SessionBackoffs
     {
         _backoffIds.Clear();
         _blocked.Clear();
+    }
+
+    private void RecordBackoffId(PgId pg, uint backoffId) => _backoffIds[pg] = Math.Max(backoffId, GetBackoffId(pg));
+
+    /// <summary>What a backoff applies to: one object, or the entire PG if the object is null.</summary>
+    private readonly record struct BackoffScope(PgId Pg, ObjectId? Object)
+    {
+        public static BackoffScope EntirePg(PgId pg) => new(pg, null);
     }
 }

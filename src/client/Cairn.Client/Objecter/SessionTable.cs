@@ -37,7 +37,9 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
     {
         foreach (OsdSession session in _sessions.Values.ToList())
         {
-            if (map.GetOsd(session.Osd) is not { Up: true } state || state.UpFrom != session.UpFrom)
+            OsdState? state = map.GetOsd(session.Osd);
+            bool isSameIncarnation = state is { Up: true } && state.UpFrom == session.UpFrom;
+            if (!isSameIncarnation)
             {
                 session.IsRetired = true;
                 _sessions.Remove(session.Osd);
@@ -78,20 +80,22 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
 
     private async Task ConnectAsync(OsdSession session)
     {
-        // Callers hold the lock.
+        // The caller holds the objecter's lock, and connecting must happen outside it.
         await YieldNoContext();
         while (!_stopping.IsCancellationRequested && !session.IsRetired)
         {
             try
             {
-                objecter.OnConnected(session, await environment.ConnectAsync(session, _stopping.Token).NoContext());
+                IDataConnection connection = await environment.ConnectAsync(session, _stopping.Token).NoContext();
+                objecter.OnConnected(session, connection);
                 return;
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // This persists until one side is restarted with different settings. Only operations on volumes wait
-                // for that.
-                if (!objecter.OnUnreachable(session, OpStatus.NotSupported, e, volumesWait: true))
+                // The mismatch persists until one side is restarted with different settings. Only operations on volumes
+                // wait for that.
+                bool hasWaiters = objecter.OnUnreachable(session, OpStatus.NotSupported, e, volumesWait: true);
+                if (!hasWaiters)
                 {
                     return;
                 }
@@ -113,8 +117,8 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs()), environment.Time)
-                .NoContext();
+            TimeSpan delay = TimeSpan.FromMilliseconds(session.GetNextReconnectDelayMs());
+            await Task.Delay(delay, environment.Time).NoContext();
         }
     }
 }

@@ -30,33 +30,23 @@ internal sealed class StallDetector(ILogger logger)
         }
 
         _lastCheckMs = nowMs;
-        List<PendingOp> stalled =
-        [
-            .. ops.Where(op =>
-                nowMs - op.SubmittedMs >= StalledAfterMs && !op.Traits.HasFlag(StepTraits.WaitsForClients)
-            ),
-        ];
+        List<PendingOp> stalled = [.. ops.Where(op => IsStalled(op, nowMs))];
         Volatile.Write(ref _stalled, stalled.Count);
 
         // Operations that are only queued behind this client's other operations have no PG yet, and need no warning.
-        foreach (
-            IGrouping<PgId, PendingOp> pg in stalled
-                .Where(static op => op.Target is not null)
-                .GroupBy(static op => op.Target!.Pg)
-        )
+        IEnumerable<PendingOp> withPg = stalled.Where(static op => op.Target is not null);
+        foreach (IGrouping<PgId, PendingOp> opsOfPg in withPg.GroupBy(static op => op.Target!.Pg))
         {
-            if (nowMs - _lastWarnedMs.GetValueOrDefault(pg.Key, long.MinValue / 2) >= RepeatIntervalMs)
+            PgId pg = opsOfPg.Key;
+            if (WasWarnedRecently(pg, nowMs))
             {
-                _lastWarnedMs[pg.Key] = nowMs;
-                PendingOp oldest = pg.MinBy(static op => op.SubmittedMs)!;
-                ClientLog.OperationsStalled(
-                    logger,
-                    pg.Key,
-                    pg.Count(),
-                    describeBlocker(oldest),
-                    (nowMs - oldest.SubmittedMs) / 1000
-                );
+                continue;
             }
+
+            _lastWarnedMs[pg] = nowMs;
+            PendingOp oldest = opsOfPg.MinBy(static op => op.SubmittedMs)!;
+            long waitedSeconds = (nowMs - oldest.SubmittedMs) / 1000;
+            ClientLog.OperationsStalled(logger, pg, opsOfPg.Count(), describeBlocker(oldest), waitedSeconds);
         }
 
         if (stalled.Count == 0)
@@ -64,4 +54,10 @@ internal sealed class StallDetector(ILogger logger)
             _lastWarnedMs.Clear();
         }
     }
+
+    private static bool IsStalled(PendingOp op, long nowMs) =>
+        nowMs - op.SubmittedMs >= StalledAfterMs && !op.Traits.HasFlag(StepTraits.WaitsForClients);
+
+    private bool WasWarnedRecently(PgId pg, long nowMs) =>
+        _lastWarnedMs.TryGetValue(pg, out long warnedMs) && nowMs - warnedMs < RepeatIntervalMs;
 }

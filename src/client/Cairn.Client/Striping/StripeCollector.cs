@@ -5,7 +5,8 @@ using Cairn.Objects;
 namespace Cairn.Client.Striping;
 
 /// <summary>
-/// Finishes the intents of writers that have died. Its cost follows the PGs and namespaces of a pool, not its objects.
+/// Finishes the intents of writers that have died. The cost of a pass depends on the number of PGs and namespaces in
+/// the pool, not on the number of objects.
 /// </summary>
 internal static class StripeCollector
 {
@@ -22,24 +23,29 @@ internal static class StripeCollector
         CancellationToken cancellationToken
     )
     {
-        CairnException? failure = null;
+        CairnException? firstFailure = null;
         await foreach (ObjectId record in pool.Scanner.ListIntentsAsync(cancellationToken).NoContext())
         {
             using TimeoutSource limit = new(IntentTimeout, pool.Time, cancellationToken);
             string name = PrintableText.Sanitize($"{record.Namespace}/{record.Name}");
             try
             {
-                if (await StripeIntent.TryFinishAbandonedAsync(pool, record, limit.Token).NoContext())
+                bool isFinished = await StripeIntent.TryFinishAbandonedAsync(pool, record, limit.Token).NoContext();
+                if (isFinished)
                 {
                     onFinished(name);
                 }
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
-                failure ??= new(CairnStatus.IoError, $"intent '{name}': {PrintableText.Sanitize(e.Message)}", e);
+                string message = $"intent '{name}': {PrintableText.Sanitize(e.Message)}";
+                firstFailure ??= new CairnException(CairnStatus.IoError, message, e);
             }
         }
 
-        _ = failure is null ? 0 : throw failure;
+        if (firstFailure is not null)
+        {
+            throw firstFailure;
+        }
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Client.Leases;
 using Cairn.Maps;
@@ -15,8 +16,10 @@ namespace Cairn.Client.Striping;
 /// monitor.
 /// </summary>
 /// <remarks>
-/// A former holder may only be suspended. It cannot change the layout (<see cref="TryCommitAsync"/>), nor a stripe unit
-/// that a later holder has written (<see cref="Fence"/>).
+/// The record exists before the first stripe unit is written and is removed last, so it leads to whatever a crash has
+/// left behind. A writer that has lost the lock may be suspended rather than dead. When it resumes, it can change
+/// neither the layout (<see cref="TryCommitAsync"/>) nor a stripe unit that a later holder has written
+/// (<see cref="AddFenceCheck"/>).
 /// </remarks>
 internal sealed class StripeIntent
 {
@@ -28,7 +31,7 @@ internal sealed class StripeIntent
     /// </summary>
     private const int ProbeWindow = (2 * StripedObject.MaxUnitsInFlight) + 1;
 
-    private static readonly LockOptions Lock = new();
+    private static readonly LockOptions RecordLockOptions = new();
 
     /// <summary>
     /// A PG that is not serving must not keep a result from the caller, so a cleanup ends after this long without
@@ -39,12 +42,19 @@ internal sealed class StripeIntent
     private readonly PoolContext _pool;
     private readonly PoolContext _stripes;
     private readonly string _name;
+
+    /// <summary>The lock on the record, or null for a removal from a full pool, which has no record.</summary>
     private readonly ObjectLock? _held;
+
+    /// <summary>Whether the outcome of the last commit is unknown, so that an OSD may still apply it.</summary>
     private bool _isCommitInFlight;
 
     private StripeIntent(PoolContext pool, string name, ulong generation, ObjectLock? held)
     {
-        (_pool, _name, Generation, _held) = (pool, name, generation, held);
+        _pool = pool;
+        _name = name;
+        Generation = generation;
+        _held = held;
         _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
     }
 
@@ -61,24 +71,19 @@ internal sealed class StripeIntent
         string name,
         ulong generation,
         CancellationToken cancellationToken
-    ) =>
-        new(
-            pool,
-            name,
-            generation,
-            await ObjectLock
-                .AcquireAsync(
-                    GetIntents(pool),
-                    GetRecordName(name, generation),
-                    Lock,
-                    expiresLocally: false,
-                    cancellationToken
-                )
-                .NoContext()
-        );
+    )
+    {
+        PoolContext records = GetIntents(pool);
+        string recordName = GetRecordName(name, generation);
+        ObjectLock held = await ObjectLock
+            .AcquireAsync(records, recordName, RecordLockOptions, expiresLocally: false, cancellationToken)
+            .NoContext();
+        return new StripeIntent(pool, name, generation, held);
+    }
 
     /// <summary>
-    /// Without a record, this removes the stripe units, so that a repeated removal still finds them through the layout.
+    /// Begins the removal of a striped object. A full pool refuses to create the record. In that case, this method
+    /// removes the stripe units right away, while the layout still exists, so that a repeated removal can find them.
     /// </summary>
     public static async Task<StripeIntent> BeginRemovalAsync(
         PoolContext pool,
@@ -94,13 +99,15 @@ internal sealed class StripeIntent
         }
         catch (NoSpaceException)
         {
-            intent = new(pool, name, layout.Generation, null);
+            intent = new StripeIntent(pool, name, layout.Generation, held: null);
         }
 
         intent.LastUnit = layout.ExtraUnitCount;
         if (intent._held is null)
         {
-            await intent.RemoveUnitsAsync(0, intent.LastUnit, stopAtGap: false, null, cancellationToken).NoContext();
+            await intent
+                .RemoveUnitsAsync(kept: 0, intent.LastUnit, stopAtGap: false, onProgress: null, cancellationToken)
+                .NoContext();
             intent.LastUnit = 0;
         }
 
@@ -108,38 +115,37 @@ internal sealed class StripeIntent
     }
 
     /// <summary>Finishes an intent from a listing, unless its writer is alive.</summary>
-    /// <returns>Whether it did.</returns>
+    /// <returns>False if the record is locked, or if its name is not that of a record.</returns>
     public static async Task<bool> TryFinishAbandonedAsync(
         PoolContext pool,
         ObjectId record,
         CancellationToken cancellationToken
     )
     {
-        pool = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
-        int at = record.Name.Length - GenerationChars;
-        if (
-            at < 2
-            || !ulong.TryParse(
-                record.Name.AsSpan(at),
-                NumberStyles.AllowHexSpecifier,
-                CultureInfo.InvariantCulture,
-                out ulong found
+        PoolContext parent = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
+        if (!TryParseRecordName(record.Name, out string? name, out ulong generation))
+        {
+            return false;
+        }
+
+        ObjectLock? held = await ObjectLock
+            .TryAcquireAsync(
+                GetIntents(parent),
+                record.Name,
+                RecordLockOptions,
+                expiresLocally: false,
+                cancellationToken
             )
-            || GetRecordName(record.Name[..(at - 1)], found) != record.Name
-            || await ObjectLock
-                .TryAcquireAsync(GetIntents(pool), record.Name, Lock, false, cancellationToken)
-                .NoContext()
-                is not { } held
-        )
+            .NoContext();
+        if (held is null)
         {
             return false;
         }
 
         try
         {
-            await new StripeIntent(pool, record.Name[..(at - 1)], found, held)
-                .FinishAsync(null, cancellationToken)
-                .NoContext();
+            StripeIntent intent = new(parent, name, generation, held);
+            await intent.FinishAsync(onProgress: null, cancellationToken).NoContext();
             return true;
         }
         finally
@@ -162,22 +168,18 @@ internal sealed class StripeIntent
     )
     {
         List<ObjectOp> steps = [.. operation.Steps];
-        if (intents.FindAll(static intent => intent._held is not null) is { Count: > 0 } recorded)
+        List<StripeIntent> recorded = intents.FindAll(static intent => intent._held is not null);
+        if (recorded.Count > 0)
         {
-            Eversion now = (await pool.ApplyAsync(name, [new ReadClockOp()], cancellationToken).NoContext())
-                .Results[0]
-                .Stat!
-                .Value
-                .Version;
-            steps.Add(
-                new AssertBeforeOp(now with { Version = now.Version + (ulong)(Lock.Lease.TotalMilliseconds / 2) })
-            );
+            Eversion deadline = await GetCommitDeadlineAsync(pool, name, cancellationToken).NoContext();
+            steps.Add(new AssertBeforeOp(deadline));
             foreach (StripeIntent intent in recorded)
             {
                 await intent.RenewAsync(cancellationToken).NoContext();
             }
         }
 
+        // After a timeout or a cancellation, the OSD may still apply the operation.
         bool isInFlight = true;
         try
         {
@@ -197,26 +199,45 @@ internal sealed class StripeIntent
         }
         finally
         {
-            intents.ForEach(intent => intent._isCommitInFlight = isInFlight);
+            foreach (StripeIntent intent in intents)
+            {
+                intent._isCommitInFlight = isInFlight;
+            }
         }
     }
 
     /// <summary>
     /// Writes a stripe unit of a generation that no layout references yet, and that therefore has no other writer.
     /// </summary>
-    public Task WriteNewUnitAsync(int index, ReadOnlyMemory<byte> data, CancellationToken cancellationToken) =>
-        _held?.Lost.IsCancellationRequested == true
-            ? throw CreateLostError()
-            : _stripes.WriteFullAsync(GetUnitName(index), data, cancellationToken);
+    public Task WriteNewUnitAsync(int index, ReadOnlyMemory<byte> data, CancellationToken cancellationToken)
+    {
+        if (_held is not null && _held.Lost.IsCancellationRequested)
+        {
+            throw CreateLostError();
+        }
 
-    public async Task<long> GetUnitSizeAsync(int index, CancellationToken cancellationToken) =>
-        (await _stripes.StatAsync(GetUnitName(index), cancellationToken).NoContext()).Size;
+        return _stripes.WriteFullAsync(GetUnitName(index), data, cancellationToken);
+    }
+
+    public async Task<long> GetUnitSizeAsync(int index, CancellationToken cancellationToken)
+    {
+        ObjectInfo unit = await _stripes.StatAsync(GetUnitName(index), cancellationToken).NoContext();
+        return unit.Size;
+    }
 
     /// <summary>Changes a stripe unit, unless a later holder of the lock has written it.</summary>
-    public Task WriteUnitAsync(int index, ObjectOperation operation, CancellationToken cancellationToken) =>
-        _held!.Lost.IsCancellationRequested
-            ? throw CreateLostError()
-            : ApplyToUnitAsync(index, Fence(operation), cancellationToken);
+    public Task WriteUnitAsync(int index, ObjectOperation operation, CancellationToken cancellationToken)
+    {
+        if (_held!.Lost.IsCancellationRequested)
+        {
+            throw CreateLostError();
+        }
+
+        // Storing the fencing token in the stripe unit locks out all earlier holders.
+        AddFenceCheck(operation);
+        operation.SetXattr(FenceXattr, EncodeFencingToken(_held));
+        return ApplyToUnitAsync(index, operation, cancellationToken);
+    }
 
     /// <summary>
     /// Finishes the intent, or else leaves that to the cluster. It never fails, because the change itself is over.
@@ -227,18 +248,35 @@ internal sealed class StripeIntent
         using TimeoutSource limit = new(CleanupTimeout, _pool.Time);
         try
         {
-            if (!_isCommitInFlight && (LastUnit > 0 || !await TryRemoveOwnRecordAsync(limit.Token).NoContext()))
+            // The layout may still change, so it is not yet known which stripe units can be removed.
+            if (_isCommitInFlight)
             {
-                await FinishAsync(ExtendTimeout, limit.Token).NoContext();
+                return;
             }
+
+            bool hasUnitsToRemove = LastUnit > 0;
+            if (!hasUnitsToRemove)
+            {
+                bool isRecordRemoved = await TryRemoveOwnRecordAsync(limit.Token).NoContext();
+                if (isRecordRemoved)
+                {
+                    return;
+                }
+            }
+
+            await FinishAsync(ExtendTimeout, limit.Token).NoContext();
         }
         catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
         {
-            // The lock is not released but expires, and the deadline of a commit in flight before it.
+            // The record remains, so the next holder of the lock will finish the intent.
         }
         finally
         {
-            await (_held?.AbandonAsync() ?? Task.CompletedTask).NoContext();
+            // The lock is left to expire instead of being released. The deadline of a commit in flight passes first.
+            if (_held is not null)
+            {
+                await _held.AbandonAsync().NoContext();
+            }
         }
 
         void ExtendTimeout()
@@ -250,9 +288,28 @@ internal sealed class StripeIntent
         }
     }
 
-    /// <summary>Removes stripe units from the end, so that an interruption leaves no large gap.</summary>
+    /// <summary>Returns the time that is half a lease from now on the clock of the first object's primary.</summary>
+    private static async Task<Eversion> GetCommitDeadlineAsync(
+        PoolContext pool,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        OsdOpReply reply = await pool.ApplyAsync(name, [new ReadClockOp()], cancellationToken).NoContext();
+
+        // The clock is returned as a version, whose counter is the time in milliseconds.
+        Eversion now = reply.Results[0].Stat!.Value.Version;
+        ulong halfLeaseMs = (ulong)(RecordLockOptions.Lease.TotalMilliseconds / 2);
+        return now with { Version = now.Version + halfLeaseMs };
+    }
+
+    /// <summary>
+    /// Removes the stripe units after <paramref name="kept"/>, up to and including <paramref name="last"/>. It starts
+    /// at the end, so that an interruption leaves no large gap.
+    /// </summary>
     /// <param name="stopAtGap">
-    /// True if the last one was found by probing, and so may have been planted far beyond the rest.
+    /// Whether to stop after <see cref="ProbeWindow"/> missing units in a row. This is for a last unit that was found
+    /// by probing, and so may have been planted far beyond the rest.
     /// </param>
     private async Task RemoveUnitsAsync(
         int kept,
@@ -262,21 +319,34 @@ internal sealed class StripeIntent
         CancellationToken cancellationToken
     )
     {
-        for (int gap = 0; last > kept && !(stopAtGap && gap >= ProbeWindow); last -= StripedObject.MaxUnitsInFlight)
+        int missingInARow = 0;
+        while (last > kept)
         {
-            bool[] existed = await Task.WhenAll(
-                    Enumerable
-                        .Range(0, Math.Min(StripedObject.MaxUnitsInFlight, last - kept))
-                        .Select(i =>
-                            IfExistsAsync(
-                                ApplyToUnitAsync(last - i, Fence(new(), isRemoval: true).Remove(), cancellationToken)
-                            )
-                        )
-                )
-                .NoContext();
-            gap = existed.Contains(true) ? 0 : gap + existed.Length;
+            int count = Math.Min(StripedObject.MaxUnitsInFlight, last - kept);
+            List<Task<bool>> removals = [];
+            for (int i = 0; i < count; i++)
+            {
+                removals.Add(TryRemoveUnitAsync(last - i, cancellationToken));
+            }
+
+            bool[] existed = await Task.WhenAll(removals).NoContext();
+            last -= count;
+            missingInARow = existed.Contains(true) ? 0 : missingInARow + count;
             onProgress?.Invoke();
+            if (stopAtGap && missingInARow >= ProbeWindow)
+            {
+                return;
+            }
         }
+    }
+
+    /// <returns>False if the stripe unit did not exist.</returns>
+    private Task<bool> TryRemoveUnitAsync(int index, CancellationToken cancellationToken)
+    {
+        ObjectOperation operation = new();
+        AddFenceCheck(operation);
+        operation.Remove();
+        return IfExistsAsync(ApplyToUnitAsync(index, operation, cancellationToken));
     }
 
     private static PoolContext GetIntents(PoolContext pool) =>
@@ -285,6 +355,32 @@ internal sealed class StripeIntent
     private static string GetRecordName(string name, ulong generation) =>
         FormattableString.Invariant($"{name}.{generation:x16}");
 
+    /// <summary>The inverse of <see cref="GetRecordName"/>. It rejects any name that is not canonical.</summary>
+    private static bool TryParseRecordName(
+        string recordName,
+        [NotNullWhen(true)] out string? name,
+        out ulong generation
+    )
+    {
+        name = null;
+        generation = 0;
+        int dotIndex = recordName.Length - GenerationChars - 1;
+        if (dotIndex < 1)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> digits = recordName.AsSpan(dotIndex + 1);
+        if (!ulong.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out generation))
+        {
+            return false;
+        }
+
+        name = recordName[..dotIndex];
+        return GetRecordName(name, generation) == recordName;
+    }
+
+    /// <summary>Awaits an operation, and returns false if it fails because its object does not exist.</summary>
     private static async Task<bool> IfExistsAsync(Task operation)
     {
         try
@@ -299,22 +395,27 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Adds the steps that reject a change to a stripe unit if a later holder of the lock has written it.
+    /// Adds the step that rejects a change to a stripe unit if a later holder of the lock has written it.
     /// </summary>
-    private ObjectOperation Fence(ObjectOperation operation, bool isRemoval = false)
+    private void AddFenceCheck(ObjectOperation operation)
     {
-        if (_held is null)
+        if (_held is not null)
         {
-            return operation;
+            operation.CompareXattr(FenceXattr, ValueComparison.LessOrEqual, EncodeFencingToken(_held));
         }
-
-        (Eversion version, byte[] token) = (_held.FencingToken.ToEversion(), new byte[sizeof(uint) + sizeof(ulong)]);
-        BinaryPrimitives.WriteUInt32BigEndian(token, version.Epoch.Value);
-        BinaryPrimitives.WriteUInt64BigEndian(token.AsSpan(sizeof(uint)), version.Version);
-        operation.CompareXattr(FenceXattr, ValueComparison.LessOrEqual, token);
-        return isRemoval ? operation : operation.SetXattr(FenceXattr, token);
     }
 
+    /// <summary>Encodes the token in big-endian order, so that a later token compares as greater.</summary>
+    private static byte[] EncodeFencingToken(ObjectLock held)
+    {
+        Eversion version = held.FencingToken.ToEversion();
+        byte[] token = new byte[sizeof(uint) + sizeof(ulong)];
+        BinaryPrimitives.WriteUInt32BigEndian(token, version.Epoch.Value);
+        BinaryPrimitives.WriteUInt64BigEndian(token.AsSpan(sizeof(uint)), version.Version);
+        return token;
+    }
+
+    /// <exception cref="LockLostException">The step from <see cref="AddFenceCheck"/> has failed.</exception>
     private async Task ApplyToUnitAsync(int index, ObjectOperation operation, CancellationToken cancellationToken)
     {
         try
@@ -331,7 +432,8 @@ internal sealed class StripeIntent
 
     private LockLostException CreateLostError() =>
         new(
-            $"cannot finish writing '{_name}': this client was out of contact for over {Lock.Lease.TotalSeconds} s and has lost its lock"
+            $"cannot finish writing '{_name}': this client was out of contact for over "
+                + $"{RecordLockOptions.Lease.TotalSeconds} s and has lost its lock"
         );
 
     private async Task RenewAsync(CancellationToken cancellationToken)
@@ -346,16 +448,19 @@ internal sealed class StripeIntent
         }
     }
 
+    /// <summary>Removes the record if this writer has created it.</summary>
     /// <returns>False if an earlier holder has created the record, and may have left stripe units.</returns>
     private async Task<bool> TryRemoveOwnRecordAsync(CancellationToken cancellationToken)
     {
+        if (_held is null)
+        {
+            return true;
+        }
+
         try
         {
-            await RemoveRecordAsync(
-                    _held is null ? new() : new ObjectOperation().AssertVersion(_held.FencingToken),
-                    cancellationToken
-                )
-                .NoContext();
+            ObjectOperation conditions = new ObjectOperation().AssertVersion(_held.FencingToken);
+            await RemoveRecordAsync(conditions, cancellationToken).NoContext();
             return true;
         }
         catch (ConditionFailedException)
@@ -364,67 +469,98 @@ internal sealed class StripeIntent
         }
     }
 
-    private Task RemoveRecordAsync(ObjectOperation operation, CancellationToken cancellationToken) =>
-        _held is null
-            ? Task.CompletedTask
-            : GetIntents(_pool)
-                .OperateAsync(
-                    GetRecordName(_name, Generation),
-                    operation.AssertLock(_held).Remove(),
-                    cancellationToken
-                );
+    /// <summary>Removes the record, provided that the lock is still held and the given conditions are met.</summary>
+    private Task RemoveRecordAsync(ObjectOperation conditions, CancellationToken cancellationToken)
+    {
+        if (_held is null)
+        {
+            return Task.CompletedTask;
+        }
 
+        ObjectOperation operation = conditions.AssertLock(_held).Remove();
+        return GetIntents(_pool).OperateAsync(GetRecordName(_name, Generation), operation, cancellationToken);
+    }
+
+    /// <summary>Removes all data of this generation that the layout does not reference, and then the record.</summary>
     private async Task FinishAsync(Action? onProgress, CancellationToken cancellationToken)
     {
         StripeLayout? layout = await StripeLayout.FindAsync(_pool, _name, cancellationToken).NoContext();
-        int kept = layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
-        int known = Math.Max(kept, LastUnit);
-        while (
-            _held is not null
-            && await FindLastUnitAsync(known, cancellationToken).NoContext() is var last
-            && last > known
-        )
+        int lastKept = layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
+        int lastKnown = Math.Max(lastKept, LastUnit);
+        if (_held is not null)
         {
-            await RemoveUnitsAsync(known, last, stopAtGap: true, onProgress, cancellationToken).NoContext();
+            await RemoveUnknownUnitsAsync(lastKnown, onProgress, cancellationToken).NoContext();
         }
 
-        await RemoveUnitsAsync(kept, known, stopAtGap: false, onProgress, cancellationToken).NoContext();
-        if (kept > 0 && _held is not null && layout!.GetUnitLength(kept) < layout.ObjectSize)
+        await RemoveUnitsAsync(lastKept, lastKnown, stopAtGap: false, onProgress, cancellationToken).NoContext();
+
+        // If the object ends within a stripe unit, that unit may have data beyond the end.
+        if (lastKept > 0 && _held is not null)
         {
-            await TrimUnitAsync(kept, layout.GetUnitLength(kept), cancellationToken).NoContext();
+            int lastLength = layout!.GetUnitLength(lastKept);
+            if (lastLength < layout.ObjectSize)
+            {
+                await TrimUnitAsync(lastKept, lastLength, cancellationToken).NoContext();
+            }
         }
 
-        await RemoveRecordAsync(new(), cancellationToken).NoContext();
+        await RemoveRecordAsync(new ObjectOperation(), cancellationToken).NoContext();
     }
 
+    /// <summary>Probes for stripe units after the last known one, and removes them until no more are found.</summary>
+    private async Task RemoveUnknownUnitsAsync(int lastKnown, Action? onProgress, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            int last = await FindLastUnitAsync(lastKnown, cancellationToken).NoContext();
+            if (last <= lastKnown)
+            {
+                return;
+            }
+
+            await RemoveUnitsAsync(lastKnown, last, stopAtGap: true, onProgress, cancellationToken).NoContext();
+        }
+    }
+
+    /// <summary>Truncates a stripe unit if it exists and is longer than the given length.</summary>
     private async Task TrimUnitAsync(int index, int length, CancellationToken cancellationToken)
     {
-        Task<long> size = GetUnitSizeAsync(index, cancellationToken);
-        if (await IfExistsAsync(size).NoContext() && await size.NoContext() > length)
+        long size;
+        try
         {
-            await ApplyToUnitAsync(index, Fence(new(), isRemoval: true).Truncate(length), cancellationToken)
-                .NoContext();
+            size = await GetUnitSizeAsync(index, cancellationToken).NoContext();
+        }
+        catch (ObjectNotFoundException)
+        {
+            return;
+        }
+
+        if (size > length)
+        {
+            ObjectOperation operation = new();
+            AddFenceCheck(operation);
+            operation.Truncate(length);
+            await ApplyToUnitAsync(index, operation, cancellationToken).NoContext();
         }
     }
 
     /// <summary>Returns an upper bound for the stripe units that exist, with a logarithmic number of probes.</summary>
-    private async Task<int> FindLastUnitAsync(int last, CancellationToken cancellationToken)
+    /// <remarks>
+    /// The distance between the probed windows doubles as long as they contain stripe units. An empty window may be far
+    /// beyond the end, so the search then restarts directly after the last unit that it found. It ends if that window
+    /// is empty too.
+    /// </remarks>
+    private async Task<int> FindLastUnitAsync(int lastKnown, CancellationToken cancellationToken)
     {
-        for (long skip = 0; ; )
+        int last = lastKnown;
+        long skip = 0;
+        while (true)
         {
-            long first = last + skip + 1;
-            bool[] exists =
-                first + ProbeWindow > int.MaxValue
-                    ? []
-                    : await Task.WhenAll(
-                            Enumerable
-                                .Range((int)first, ProbeWindow)
-                                .Select(index => IfExistsAsync(GetUnitSizeAsync(index, cancellationToken)))
-                        )
-                        .NoContext();
-            if (Array.LastIndexOf(exists, true) is >= 0 and var found)
+            int? found = await FindLastUnitInWindowAsync(last + skip + 1, cancellationToken).NoContext();
+            if (found is not null)
             {
-                (last, skip) = ((int)first + found, (2 * skip) + ProbeWindow);
+                last = found.Value;
+                skip = (2 * skip) + ProbeWindow;
             }
             else if (skip > 0)
             {
@@ -435,5 +571,26 @@ internal sealed class StripeIntent
                 return last;
             }
         }
+    }
+
+    /// <summary>Probes <see cref="ProbeWindow"/> consecutive stripe units in parallel.</summary>
+    /// <returns>The index of the last one that exists, or null if none does.</returns>
+    private async Task<int?> FindLastUnitInWindowAsync(long first, CancellationToken cancellationToken)
+    {
+        if (first + ProbeWindow > int.MaxValue)
+        {
+            return null;
+        }
+
+        List<Task<bool>> probes = [];
+        for (int i = 0; i < ProbeWindow; i++)
+        {
+            Task<long> stat = GetUnitSizeAsync((int)first + i, cancellationToken);
+            probes.Add(IfExistsAsync(stat));
+        }
+
+        bool[] exists = await Task.WhenAll(probes).NoContext();
+        int position = Array.LastIndexOf(exists, true);
+        return position >= 0 ? (int)first + position : null;
     }
 }

@@ -18,7 +18,10 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
 {
     public const string Xattr = StripedObjectFormat.LayoutXattr;
 
-    /// <summary>The length of the suffix that <see cref="GetUnitObjectName"/> appends to the object name.</summary>
+    /// <summary>
+    /// The length of the suffix that <see cref="GetUnitObjectName"/> appends to the object name: a dot, the generation,
+    /// another dot and the index.
+    /// </summary>
     public const int UnitSuffixBytes = 1 + 16 + 1 + 8;
 
     private const string Version = "1";
@@ -31,10 +34,11 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
     public static string GetUnitObjectName(string name, ulong generation, int index) =>
         string.Create(CultureInfo.InvariantCulture, $"{name}.{generation:x16}.{index:x8}");
 
-    public byte[] Encode() =>
-        Encoding.ASCII.GetBytes(
-            string.Create(CultureInfo.InvariantCulture, $"{Version} {Size} {ObjectSize} {Generation:x16}")
-        );
+    public byte[] Encode()
+    {
+        string text = string.Create(CultureInfo.InvariantCulture, $"{Version} {Size} {ObjectSize} {Generation:x16}");
+        return Encoding.ASCII.GetBytes(text);
+    }
 
     /// <returns>Null if the object does not exist or is not striped.</returns>
     /// <exception cref="CairnException">The layout is not in a known format.</exception>
@@ -46,7 +50,8 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
     {
         try
         {
-            return Decode(await pool.GetXattrAsync(name, Xattr, cancellationToken).NoContext(), name);
+            byte[] encoded = await pool.GetXattrAsync(name, Xattr, cancellationToken).NoContext();
+            return Decode(encoded, name);
         }
         catch (CairnException e) when (e.Status is CairnStatus.NotFound or CairnStatus.NoData)
         {
@@ -55,51 +60,73 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
     }
 
     /// <summary>
-    /// Without its layout, a striped object would be cut off. Only a compound operation can change it.
+    /// Returns the name of an xattr that is about to be changed, unless it is the layout xattr. Without its layout, a
+    /// striped object would be cut off, so only a compound operation can change that xattr.
     /// </summary>
-    public static string RequireOtherXattr(string xattr, string name) =>
-        (xattr ?? throw new ArgumentNullException(nameof(xattr))) != Xattr
-            ? xattr
-            : throw new CairnException(
+    public static string RequireOtherXattr(string xattr, string name)
+    {
+        ArgumentNullException.ThrowIfNull(xattr);
+        if (xattr == Xattr)
+        {
+            throw new CairnException(
                 CairnStatus.InvalidArgument,
                 $"cannot change the xattr '{Xattr}' of '{name}': it is reserved for the layout of striped objects"
             );
+        }
+
+        return xattr;
+    }
 
     /// <summary>
     /// Adds a step that fails the operation with <see cref="ConditionFailedException"/> if the layout has changed.
     /// </summary>
-    public static ObjectOperation AddLayoutAssertion(ObjectOperation operation, StripeLayout? found) =>
-        operation.CompareXattr(Xattr, ValueComparison.Equal, found?.Encode() ?? []); // A missing xattr is treated as empty.
+    public static ObjectOperation AddLayoutAssertion(ObjectOperation operation, StripeLayout? found)
+    {
+        // The comparison treats a missing xattr as empty.
+        byte[] expected = found?.Encode() ?? [];
+        return operation.CompareXattr(Xattr, ValueComparison.Equal, expected);
+    }
 
     /// <exception cref="CairnException">The layout is not in a known format.</exception>
     public static StripeLayout Decode(ReadOnlySpan<byte> bytes, string name)
     {
         string text = Encoding.ASCII.GetString(bytes);
-        string[] parts = text.Split(' ');
-        return
-            parts.Length == 4
-            && parts[0] == Version
-            && long.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out long size)
-            && int.TryParse(parts[2], NumberStyles.None, CultureInfo.InvariantCulture, out int objectSize)
-            && objectSize > 0
-            && ulong.TryParse(
-                parts[3],
-                NumberStyles.AllowHexSpecifier,
-                CultureInfo.InvariantCulture,
-                out ulong generation
-            )
-            && size > objectSize
-            && (size - 1) / objectSize < int.MaxValue
-            // The encoding must be canonical, or a later comparison with the xattr would fail.
-            && new StripeLayout(size, objectSize, generation) is var layout
-            && bytes.SequenceEqual(layout.Encode())
-            ? layout
-            : throw new CairnException(
-                CairnStatus.InvalidArgument,
-                $"'{name}' uses the striping layout '{text}', which this release does not support"
-            )
-            {
-                ErrorCode = ErrorCode.UpgradeRequired,
-            };
+        StripeLayout? layout = TryParse(text);
+
+        // The encoding must be canonical, or a later comparison with the xattr would fail.
+        if (layout is null || !bytes.SequenceEqual(layout.Encode()))
+        {
+            string message = $"'{name}' uses the striping layout '{text}', which this release does not support";
+            throw new CairnException(CairnStatus.InvalidArgument, message) { ErrorCode = ErrorCode.UpgradeRequired };
+        }
+
+        return layout;
+    }
+
+    /// <summary>Parses "VERSION SIZE OBJECT_SIZE GENERATION". Returns null if the text is not a valid layout.</summary>
+    private static StripeLayout? TryParse(string text)
+    {
+        if (text.Split(' ') is not [Version, string sizeText, string objectSizeText, string generationText])
+        {
+            return null;
+        }
+
+        CultureInfo invariant = CultureInfo.InvariantCulture;
+        if (
+            !long.TryParse(sizeText, NumberStyles.None, invariant, out long size)
+            || !int.TryParse(objectSizeText, NumberStyles.None, invariant, out int objectSize)
+            || !ulong.TryParse(generationText, NumberStyles.AllowHexSpecifier, invariant, out ulong generation)
+        )
+        {
+            return null;
+        }
+
+        // A striped object has at least two stripe units, and their number fits in an int.
+        if (objectSize <= 0 || size <= objectSize || (size - 1) / objectSize >= int.MaxValue)
+        {
+            return null;
+        }
+
+        return new StripeLayout(size, objectSize, generation);
     }
 }

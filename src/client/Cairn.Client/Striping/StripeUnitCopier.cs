@@ -3,26 +3,20 @@ namespace Cairn.Client.Striping;
 /// <summary>Copies everything after the first stripe unit to a stream, reading a few units ahead.</summary>
 internal sealed class StripeUnitCopier(StripedObjectReader content)
 {
-    private readonly int _end = (int)((content.Size + content.StripeUnitBytes - 1) / content.StripeUnitBytes);
+    private readonly int _unitCount = (int)((content.Size + content.StripeUnitBytes - 1) / content.StripeUnitBytes);
 
     public async Task CopyToAsync(Stream destination, IProgress<long>? progress, CancellationToken cancellationToken)
     {
         Queue<Task<ReadBuffer>> reads = new();
-        int next = 1;
+        int nextToRead = 1;
         try
         {
-            for (int index = 1; index < _end; index++)
+            for (int index = 1; index < _unitCount; index++)
             {
-                for (; next < _end && reads.Count < StripedObject.MaxUnitsInFlight; next++)
+                while (nextToRead < _unitCount && reads.Count < StripedObject.MaxUnitsInFlight)
                 {
-                    long offset = (long)next * content.StripeUnitBytes;
-                    reads.Enqueue(
-                        content.ReadAsync(
-                            offset,
-                            (int)Math.Min(content.StripeUnitBytes, content.Size - offset),
-                            cancellationToken
-                        )
-                    );
+                    reads.Enqueue(ReadUnitAsync(nextToRead, cancellationToken));
+                    nextToRead++;
                 }
 
                 using ReadBuffer unit = await reads.Dequeue().NoContext();
@@ -40,12 +34,20 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
         }
     }
 
+    private Task<ReadBuffer> ReadUnitAsync(int index, CancellationToken cancellationToken)
+    {
+        long offset = (long)index * content.StripeUnitBytes;
+        int length = (int)Math.Min(content.StripeUnitBytes, content.Size - offset);
+        return content.ReadAsync(offset, length, cancellationToken);
+    }
+
     private static async Task DisposeWhenCompleteAsync(Task<ReadBuffer> read)
     {
         await ((Task)read).NoContext(ConfigureAwaitOptions.SuppressThrowing);
         if (read.IsCompletedSuccessfully)
         {
-            (await read.NoContext()).Dispose();
+            ReadBuffer buffer = await read.NoContext();
+            buffer.Dispose();
         }
     }
 }

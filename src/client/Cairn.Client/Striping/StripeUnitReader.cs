@@ -29,24 +29,28 @@ internal sealed class StripeUnitReader(Stream source)
     public async Task<StripeUnit> ReadNextAsync(CancellationToken cancellationToken)
     {
         // Request one byte more than expected: if the buffer is not filled, the stream has ended.
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(
-            (int)Math.Clamp(source.CanSeek ? RemainingBytes + 1 : FullUnitBytes, 1, FullUnitBytes)
-        );
+        long requested = source.CanSeek ? RemainingBytes + 1 : FullUnitBytes;
+        byte[] buffer = ArrayPool<byte>.Shared.Rent((int)Math.Clamp(requested, 1, FullUnitBytes));
         int capacity = Math.Min(buffer.Length, FullUnitBytes);
-        int length = await source
-            .ReadAtLeastAsync(buffer.AsMemory(0, capacity), capacity, false, cancellationToken)
-            .NoContext();
-        if (length == capacity && capacity < FullUnitBytes)
+        int length = await FillAsync(buffer.AsMemory(0, capacity), cancellationToken).NoContext();
+
+        bool isLongerThanExpected = length == capacity && capacity < FullUnitBytes;
+        if (isLongerThanExpected)
         {
             byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
             buffer.AsSpan(0, length).CopyTo(larger);
             BufferRelease.ReturnToSharedPool(buffer);
             buffer = larger;
+
             Memory<byte> rest = buffer.AsMemory(length, FullUnitBytes - length);
-            length += await source.ReadAtLeastAsync(rest, rest.Length, false, cancellationToken).NoContext();
+            length += await FillAsync(rest, cancellationToken).NoContext();
         }
 
         HasEnded = length < FullUnitBytes;
         return new StripeUnit(buffer, length);
     }
+
+    /// <summary>Reads until the buffer is full or the stream ends, and returns the number of bytes read.</summary>
+    private ValueTask<int> FillAsync(Memory<byte> buffer, CancellationToken cancellationToken) =>
+        source.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, cancellationToken);
 }

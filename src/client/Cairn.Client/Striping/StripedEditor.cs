@@ -7,6 +7,11 @@ namespace Cairn.Client.Striping;
 /// last, so growth is atomic. Every stripe unit within the size exists, even in a gap, so that a missing one is an
 /// error and never reads as zeros.
 /// </summary>
+/// <remarks>
+/// An edit reads the first object, and commits with an operation on it that asserts what was read. If the object was
+/// replaced in between, the edit starts again. Stripe units are written under a <see cref="StripeIntent"/>, so those
+/// that a crash leaves beyond the end are removed later.
+/// </remarks>
 /// <param name="maxPlainBytes">A plain object that grows beyond this size becomes striped.</param>
 internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainBytes)
 {
@@ -27,135 +32,238 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         while (true)
         {
             Head head = await ReadHeadAsync(cancellationToken).NoContext();
-            if (
-                head.Layout is null
-                && GetNewSize(head) <= Math.Max(head.Size, maxPlainBytes)
-                && Data.Length <= maxPlainBytes
-            )
+            long? newSize = StaysPlain(head)
+                ? await TryEditPlainAsync(head, cancellationToken).NoContext()
+                : await TryEditStripedAsync(head.Layout?.Generation, cancellationToken).NoContext();
+            if (newSize is not null)
             {
-                if (
-                    await StripeIntent
-                        .TryCommitAsync(pool, name, CreateCommit(head, null), [], cancellationToken)
-                        .NoContext()
-                )
-                {
-                    return GetNewSize(head);
-                }
-
-                continue;
-            }
-
-            StripeIntent intent = await StripeIntent
-                .BeginAsync(pool, name, head.Layout?.Generation ?? pool.Objecter.NextRandom(), cancellationToken)
-                .NoContext();
-            try
-            {
-                if (await TryEditAsync(intent, head.Layout?.Generation, cancellationToken).NoContext() is { } size)
-                {
-                    return size;
-                }
-            }
-            finally
-            {
-                await intent.EndAsync(cancellationToken).NoContext();
+                return newSize.Value;
             }
         }
     }
 
-    private long GetNewSize(Head head) =>
-        Size ?? (Data.IsEmpty ? head.Size : Math.Max(head.Size, (Offset ?? head.Size) + Data.Length));
+    /// <summary>Whether the object is plain or missing, and the edit can be made without striping it.</summary>
+    private bool StaysPlain(Head head)
+    {
+        if (head.Layout is not null || Data.Length > maxPlainBytes)
+        {
+            return false;
+        }
+
+        return GetNewSize(head) <= Math.Max(head.Size, maxPlainBytes);
+    }
+
+    /// <summary>Returns where <see cref="Data"/> starts in the object.</summary>
+    private long GetDataOffset(Head head) => Offset ?? head.Size;
+
+    private long GetNewSize(Head head)
+    {
+        if (Size is not null)
+        {
+            return Size.Value;
+        }
+
+        if (Data.IsEmpty)
+        {
+            return head.Size;
+        }
+
+        return Math.Max(head.Size, GetDataOffset(head) + Data.Length);
+    }
 
     private async Task<Head> ReadHeadAsync(CancellationToken cancellationToken)
     {
         try
         {
-            OperationResult head = await pool.OperateAsync(
-                    name,
-                    new ObjectOperation().Stat().GetXattrs(),
-                    cancellationToken
-                )
-                .NoContext();
-            StripedInfo info = StripedObject.Describe(name, head, out StripeLayout? layout);
-            return new Head(info.Size, info.Version, layout, head.Steps[0].Info!.Value.Size);
+            ObjectOperation read = new ObjectOperation().Stat().GetXattrs();
+            OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
+            StripedInfo info = StripedObject.Describe(name, result, out StripeLayout? layout);
+            long firstUnitSize = result.Steps[0].Info!.Value.Size;
+            return new Head(info.Size, info.Version, layout, firstUnitSize);
         }
         catch (ObjectNotFoundException) when (Size is null)
         {
-            return new Head(0, null, null, 0);
+            // A write or an append creates a missing object, whereas a truncation fails.
+            return new Head(Size: 0, Version: null, Layout: null, FirstUnitSize: 0);
         }
     }
 
-    /// <param name="expected">The generation, or null if the object was plain or missing.</param>
-    /// <returns>Null if the object was replaced in the meantime.</returns>
-    private async Task<long?> TryEditAsync(StripeIntent intent, ulong? expected, CancellationToken cancellationToken)
+    /// <returns>The new size, or null if the object has changed since its head was read.</returns>
+    private async Task<long?> TryEditPlainAsync(Head head, CancellationToken cancellationToken)
     {
-        Head head = await ReadHeadAsync(cancellationToken).NoContext();
-        StripeLayout next = (head.Layout ?? new(0, StripedObject.ObjectSize, intent.Generation)) with
+        ObjectOperation commit = CreateCommit(head, next: null);
+        bool isCommitted = await StripeIntent
+            .TryCommitAsync(pool, name, commit, intents: [], cancellationToken)
+            .NoContext();
+        return isCommitted ? GetNewSize(head) : null;
+    }
+
+    /// <summary>Edits an object that is or becomes striped, under the lock of its generation.</summary>
+    /// <param name="foundGeneration">The generation, or null if the object was plain or missing.</param>
+    /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
+    private async Task<long?> TryEditStripedAsync(ulong? foundGeneration, CancellationToken cancellationToken)
+    {
+        ulong generation = foundGeneration ?? pool.Objecter.NextRandom();
+        StripeIntent intent = await StripeIntent.BeginAsync(pool, name, generation, cancellationToken).NoContext();
+        try
         {
-            Size = GetNewSize(head),
-        };
-        if (head.Layout?.Generation != expected || (expected is null && next.Size <= next.ObjectSize))
+            // Another writer may have changed the object while this one was waiting for the lock.
+            Head head = await ReadHeadAsync(cancellationToken).NoContext();
+            if (head.Layout?.Generation != foundGeneration)
+            {
+                return null;
+            }
+
+            return await TryEditUnderLockAsync(intent, head, cancellationToken).NoContext();
+        }
+        finally
+        {
+            await intent.EndAsync(cancellationToken).NoContext();
+        }
+    }
+
+    /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
+    private async Task<long?> TryEditUnderLockAsync(StripeIntent intent, Head head, CancellationToken cancellationToken)
+    {
+        int objectSize = head.Layout?.ObjectSize ?? StripedObject.ObjectSize;
+        StripeLayout next = new(GetNewSize(head), objectSize, intent.Generation);
+
+        // The plain object has shrunk since it was first read, so it no longer needs to be striped.
+        if (head.Layout is null && next.Size <= next.ObjectSize)
         {
             return null;
         }
 
-        RequireUnitSize(0, head.FirstUnitSize, Math.Min(head.Size, next.GetUnitLength(0)));
-        if ((next.Size - head.Size) / next.ObjectSize > MaxNewUnits || next.Size / next.ObjectSize >= int.MaxValue)
-        {
-            throw new CairnException(
-                CairnStatus.TooLarge,
-                $"cannot grow '{name}' from {head.Size} to {next.Size} bytes: the maximum is 1 TiB in one call"
-            );
-        }
+        long firstUnitBytes = Math.Min(head.Size, next.GetUnitLength(0));
+        RequireUnitSize(index: 0, head.FirstUnitSize, firstUnitBytes);
+        RequireGrowthWithinLimit(head, next);
 
-        long from = head.Layout is null ? 0 : Math.Min(Size ?? Offset ?? head.Size, head.Size);
-        long to = head.Layout is null || next.Size > head.Size ? next.Size : from + Data.Length;
-        ParallelOptions options = new()
-        {
-            MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
-            CancellationToken = cancellationToken,
-        };
         intent.LastUnit = Math.Max(1, head.Layout?.ExtraUnitCount ?? 0);
         try
         {
-            // An enumerable is consumed in order, which keeps the gaps small.
-            int first = (int)Math.Max(1, from / next.ObjectSize),
-                count = to > from ? (int)((to - 1) / next.ObjectSize) - first + 1 : 0;
-            IEnumerable<int> units = Enumerable
-                .Range(first, count)
-                .Select(index =>
-                {
-                    // Probes miss it if a later holder removes those before it.
-                    intent.LastUnit = Math.Max(intent.LastUnit, index);
-                    return index;
-                });
-            await Parallel
-                .ForEachAsync(units, options, (index, _) =>
-                    new(WriteUnitAsync(intent, head, next, index, cancellationToken))
-                )
-                .NoContext();
+            await WriteUnitsAsync(intent, head, next, cancellationToken).NoContext();
         }
         catch (ConditionFailedException)
         {
             return null;
         }
 
-        while (
-            !await StripeIntent
-                .TryCommitAsync(pool, name, CreateCommit(head, next), [intent], cancellationToken)
-                .NoContext()
-        )
+        bool isCommitted = await TryCommitLayoutAsync(intent, head, next, cancellationToken).NoContext();
+        if (!isCommitted)
         {
-            Head found = await ReadHeadAsync(cancellationToken).NoContext();
-            if (found.Layout != head.Layout || (head.Layout is null && found != head))
-            {
-                return null;
-            }
+            return null;
         }
 
-        intent.LastUnit = next.Size < head.Size ? intent.LastUnit : 0;
+        // Only an object that has shrunk leaves data for the intent to remove.
+        if (next.Size >= head.Size)
+        {
+            intent.LastUnit = 0;
+        }
+
         return next.Size;
     }
 
+    private void RequireGrowthWithinLimit(Head head, StripeLayout next)
+    {
+        long newUnits = (next.Size - head.Size) / next.ObjectSize;
+        long totalUnits = next.Size / next.ObjectSize;
+        if (newUnits > MaxNewUnits || totalUnits >= int.MaxValue)
+        {
+            throw new CairnException(
+                CairnStatus.TooLarge,
+                $"cannot grow '{name}' from {head.Size} to {next.Size} bytes: the maximum is 1 TiB in one call"
+            );
+        }
+    }
+
+    /// <summary>Writes the first stripe unit and the new layout in one operation.</summary>
+    /// <returns>False if the object was replaced in the meantime.</returns>
+    private async Task<bool> TryCommitLayoutAsync(
+        StripeIntent intent,
+        Head head,
+        StripeLayout next,
+        CancellationToken cancellationToken
+    )
+    {
+        while (true)
+        {
+            ObjectOperation commit = CreateCommit(head, next);
+            bool isCommitted = await StripeIntent
+                .TryCommitAsync(pool, name, commit, [intent], cancellationToken)
+                .NoContext();
+            if (isCommitted)
+            {
+                return true;
+            }
+
+            // A commit also fails if it misses its deadline. It is then repeated, because the object is unchanged.
+            Head found = await ReadHeadAsync(cancellationToken).NoContext();
+            bool isUnchanged = head.Layout is null ? found == head : found.Layout == head.Layout;
+            if (!isUnchanged)
+            {
+                return false;
+            }
+        }
+    }
+
+    /// <summary>Writes the affected stripe units in parallel, except the first, which the commit writes.</summary>
+    /// <exception cref="ConditionFailedException">The object was replaced.</exception>
+    private Task WriteUnitsAsync(StripeIntent intent, Head head, StripeLayout next, CancellationToken cancellationToken)
+    {
+        (long from, long to) = GetRangeToWrite(head, next);
+        int first = (int)Math.Max(1, from / next.ObjectSize);
+        int count = 0;
+        if (to > from)
+        {
+            int last = (int)((to - 1) / next.ObjectSize);
+            count = last - first + 1;
+        }
+
+        ParallelOptions options = new()
+        {
+            MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
+            CancellationToken = cancellationToken,
+        };
+
+        // Parallel.ForEachAsync consumes an enumerable in order, which keeps the gaps among the stripe units small.
+        IEnumerable<int> units = RecordInIntent(Enumerable.Range(first, count), intent);
+        return Parallel.ForEachAsync(units, options, (index, _) =>
+            new ValueTask(WriteUnitAsync(intent, head, next, index, cancellationToken))
+        );
+    }
+
+    /// <summary>Returns the range of bytes whose stripe units must be written. The end is exclusive.</summary>
+    private (long From, long To) GetRangeToWrite(Head head, StripeLayout next)
+    {
+        // When a plain object becomes striped, none of its stripe units exist yet.
+        if (head.Layout is null)
+        {
+            return (0, next.Size);
+        }
+
+        // An edit beyond the end also fills the gap before it.
+        long editStart = Size ?? GetDataOffset(head);
+        long from = Math.Min(editStart, head.Size);
+        long to = next.Size > head.Size ? next.Size : from + Data.Length;
+        return (from, to);
+    }
+
+    /// <summary>
+    /// Yields the indexes, and raises <see cref="StripeIntent.LastUnit"/> to each one before its stripe unit is
+    /// written. Probing alone would miss the unit if a later holder of the lock removed those before it.
+    /// </summary>
+    private static IEnumerable<int> RecordInIntent(IEnumerable<int> indexes, StripeIntent intent)
+    {
+        foreach (int index in indexes)
+        {
+            intent.LastUnit = Math.Max(intent.LastUnit, index);
+            yield return index;
+        }
+    }
+
+    /// <summary>
+    /// Gives a stripe unit its new contents: the data that it keeps, the new data, and zeros elsewhere.
+    /// </summary>
     private async Task WriteUnitAsync(
         StripeIntent intent,
         Head head,
@@ -164,39 +272,45 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
-        (long start, int length) = ((long)index * next.ObjectSize, next.GetUnitLength(index));
-        long valid = Math.Clamp(head.Size - start, 0, length);
+        long start = (long)index * next.ObjectSize;
+        int length = next.GetUnitLength(index);
+        long existingBytes = Math.Clamp(head.Size - start, 0, length);
+        bool isGrowing = existingBytes < length;
         ObjectOperation operation = new();
         try
         {
-            if (valid > 0 && head.Layout is null)
+            if (existingBytes == 0)
             {
+                // The stripe unit is emptied, because an earlier writer may have left data beyond the end.
+                operation.WriteFull(ReadOnlyMemory<byte>.Empty);
+            }
+            else if (head.Layout is null)
+            {
+                // The object is becoming striped, so its data is copied from the plain object.
                 ObjectOperation read = new ObjectOperation()
                     .AssertVersion(head.Version!.Value)
                     .GetXattrs()
-                    .Read(start, valid);
-                operation.WriteFull((await pool.OperateAsync(name, read, cancellationToken).NoContext()).Steps[2].Data);
-            }
-            else if (valid == 0)
-            {
-                operation.WriteFull(default); // An earlier writer may have left data beyond the end.
+                    .Read(start, existingBytes);
+                OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
+                operation.WriteFull(result.Steps[2].Data);
             }
             else
             {
-                long size = await intent.GetUnitSizeAsync(index, cancellationToken).NoContext();
-                if (size < valid)
+                await RequireIntactUnitAsync(intent, head, index, existingBytes, cancellationToken).NoContext();
+                operation.AssertExists();
+                if (isGrowing)
                 {
-                    await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
+                    operation.Truncate(existingBytes);
                 }
-
-                RequireUnitSize(index, size, valid);
-                _ = valid < length ? operation.AssertExists().Truncate(valid) : operation.AssertExists();
             }
 
             AddData(operation, head, start, length);
-            await intent
-                .WriteUnitAsync(index, valid < length ? operation.Truncate(length) : operation, cancellationToken)
-                .NoContext();
+            if (isGrowing)
+            {
+                operation.Truncate(length);
+            }
+
+            await intent.WriteUnitAsync(index, operation, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException e)
         {
@@ -209,16 +323,44 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    private async Task ThrowIfReplacedAsync(Head head, CancellationToken cancellationToken)
+    /// <summary>Throws if a stripe unit is too short, because the object was either replaced or damaged.</summary>
+    private async Task RequireIntactUnitAsync(
+        StripeIntent intent,
+        Head head,
+        int index,
+        long expectedSize,
+        CancellationToken cancellationToken
+    )
     {
-        if (head.Layout is null || (await ReadHeadAsync(cancellationToken).NoContext()).Layout != head.Layout)
+        long size = await intent.GetUnitSizeAsync(index, cancellationToken).NoContext();
+        if (size < expectedSize)
         {
-            throw new ConditionFailedException($"'{name}' was replaced", CairnStatus.CompareFailed);
+            await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
         }
+
+        RequireUnitSize(index, size, expectedSize);
     }
 
     /// <summary>
-    /// A write or truncation would pad a short stripe unit, and its lost data would then read as zeros.
+    /// Called when data is missing, to distinguish replacement from damage. Only a striped object can be damaged in
+    /// that way, so a plain object always counts as replaced.
+    /// </summary>
+    private async Task ThrowIfReplacedAsync(Head head, CancellationToken cancellationToken)
+    {
+        if (head.Layout is not null)
+        {
+            Head current = await ReadHeadAsync(cancellationToken).NoContext();
+            if (current.Layout == head.Layout)
+            {
+                return;
+            }
+        }
+
+        throw new ConditionFailedException($"'{name}' was replaced", CairnStatus.CompareFailed);
+    }
+
+    /// <summary>
+    /// Refuses a short stripe unit. A write or truncation would pad it, and its lost data would then read as zeros.
     /// </summary>
     private void RequireUnitSize(int index, long size, long expected)
     {
@@ -231,38 +373,60 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
+    /// <summary>Creates the operation on the first object, which fails if the object was replaced.</summary>
     /// <param name="next">The new layout, or null if the object stays plain.</param>
     private ObjectOperation CreateCommit(Head head, StripeLayout? next)
     {
-        ObjectOperation operation =
-            head.Version is not { } version ? new ObjectOperation().Create(exclusive: true)
-            : head.Layout is null ? new ObjectOperation().AssertVersion(version)
-            : new();
-        StripeLayout.AddLayoutAssertion(operation, head.Layout);
-        long length = Math.Min(GetNewSize(head), next?.ObjectSize ?? long.MaxValue);
-        AddData(operation, head, 0, length);
-        if (length != Math.Min(head.Size, head.Layout?.ObjectSize ?? long.MaxValue))
+        ObjectOperation operation = new();
+        if (head.Version is null)
         {
-            operation.Truncate(length);
+            operation.Create(exclusive: true);
+        }
+        else if (head.Layout is null)
+        {
+            operation.AssertVersion(head.Version.Value);
         }
 
-        return next?.Size > next?.ObjectSize ? operation.SetXattr(StripeLayout.Xattr, next!.Encode())
-            : head.Layout is null ? operation
-            : operation.RemoveXattr(StripeLayout.Xattr);
+        StripeLayout.AddLayoutAssertion(operation, head.Layout);
+
+        long oldLength = GetFirstObjectLength(head.Size, head.Layout);
+        long newLength = GetFirstObjectLength(GetNewSize(head), next);
+        AddData(operation, head, start: 0, newLength);
+        if (newLength != oldLength)
+        {
+            operation.Truncate(newLength);
+        }
+
+        // A striped object that shrinks to a single stripe unit becomes plain.
+        if (next is not null && next.Size > next.ObjectSize)
+        {
+            operation.SetXattr(StripeLayout.Xattr, next.Encode());
+        }
+        else if (head.Layout is not null)
+        {
+            operation.RemoveXattr(StripeLayout.Xattr);
+        }
+
+        return operation;
     }
+
+    private static long GetFirstObjectLength(long totalSize, StripeLayout? layout) =>
+        layout is null ? totalSize : Math.Min(totalSize, layout.ObjectSize);
 
     /// <summary>Adds the part of the data that is within a range of the striped object.</summary>
     private void AddData(ObjectOperation operation, Head head, long start, long length)
     {
-        long offset = Offset ?? head.Size,
-            from = Math.Max(offset, start),
-            to = Math.Min(offset + Data.Length, start + length);
+        long dataOffset = GetDataOffset(head);
+        long from = Math.Max(dataOffset, start);
+        long to = Math.Min(dataOffset + Data.Length, start + length);
         if (from < to)
         {
-            operation.Add(new WriteOp((ulong)(from - start), Data.Slice((int)(from - offset), (int)(to - from))));
+            ReadOnlyMemory<byte> part = Data.Slice((int)(from - dataOffset), (int)(to - from));
+            operation.Add(new WriteOp((ulong)(from - start), part));
         }
     }
 
+    /// <summary>The state of the object, as read from its first underlying object.</summary>
     /// <param name="Version">Null if the object does not exist.</param>
     private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize);
 }

@@ -15,7 +15,10 @@ internal sealed class StripedObjectReader(
     StripeLayout? layout
 )
 {
-    private StripeLayout? _current;
+    /// <summary>
+    /// The layout as it was last read, or null if it has not been read again since the object was opened.
+    /// </summary>
+    private StripeLayout? _latestLayout;
 
     public long Size => info.Size;
 
@@ -35,27 +38,29 @@ internal sealed class StripedObjectReader(
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
-            if (layout is null || !await IsStillPresentAsync(cancellationToken).NoContext())
+            if (layout is null)
             {
                 throw CreateChangedError(e.Status, e);
             }
 
-            return e is ConditionFailedException
-                ? await ReadAsync(offset, length, cancellationToken).NoContext()
-                : throw new CairnException(
-                    CairnStatus.IoError,
-                    $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing",
-                    e
-                );
+            await RefreshLayoutAsync(e.Status, e, cancellationToken).NoContext();
+            if (e is ObjectNotFoundException)
+            {
+                string message = $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing";
+                throw new CairnException(CairnStatus.IoError, message, e);
+            }
+
+            // The read asserted an outdated layout of the same generation, so it is repeated with the latest one.
+            return await ReadAsync(offset, length, cancellationToken).NoContext();
         }
 
         if (read.Memory.Length != length)
         {
             int found = read.Memory.Length;
             read.Dispose();
-            if (layout is not null && !await IsStillPresentAsync(cancellationToken).NoContext())
+            if (layout is not null)
             {
-                throw CreateChangedError(CairnStatus.CompareFailed, null);
+                await RefreshLayoutAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
             }
 
             throw new CairnException(
@@ -73,44 +78,40 @@ internal sealed class StripedObjectReader(
             ErrorCode = ErrorCode.ObjectChanged,
         };
 
-    /// <summary>An append changes the layout, but not the data that is being read.</summary>
-    private async Task<bool> IsStillPresentAsync(CancellationToken cancellationToken)
+    /// <summary>
+    /// Reads the layout again after a failed read, and throws with the given status and cause if the object was
+    /// replaced, removed or shortened. An append also changes the layout, but not the data that is being read.
+    /// </summary>
+    private async Task RefreshLayoutAsync(CairnStatus status, Exception? cause, CancellationToken cancellationToken)
     {
         StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-        bool isPresent = found?.Generation == layout!.Generation && found.Size >= Size;
-        _current = isPresent ? found : _current;
-        return isPresent;
+        if (found is null || found.Generation != layout!.Generation || found.Size < Size)
+        {
+            throw CreateChangedError(status, cause);
+        }
+
+        _latestLayout = found;
     }
 
     private ValueTask<ReadBuffer> ReadCoreAsync(long offset, int length, CancellationToken cancellationToken)
     {
         if (layout is null)
         {
-            return pool.ReadWithGuardAsync(
-                name,
-                new AssertVersionOp(info.Version.ToEversion()),
-                offset,
-                length,
-                cancellationToken
-            );
+            AssertVersionOp sameVersion = new(info.Version.ToEversion());
+            return pool.ReadWithGuardAsync(name, sameVersion, offset, length, cancellationToken);
         }
 
-        // Stripe units after the first belong to one generation. The first one gets a different layout when the object
-        // is replaced.
-        (long index, long start) = Math.DivRem(offset, StripeUnitBytes);
-        return index == 0
-            ? pool.ReadWithGuardAsync(
-                name,
-                new CompareXattrOp(StripeLayout.Xattr, Comparison.Equal, (_current ?? layout).Encode()),
-                offset,
-                length,
-                cancellationToken
-            )
-            : stripes.ReadBufferAsync(
-                StripeLayout.GetUnitObjectName(name, layout.Generation, (int)index),
-                start,
-                length,
-                cancellationToken
-            );
+        // The first stripe unit keeps its name when the object is replaced, but it gets a different layout.
+        (long index, long offsetInUnit) = Math.DivRem(offset, StripeUnitBytes);
+        if (index == 0)
+        {
+            StripeLayout expected = _latestLayout ?? layout;
+            CompareXattrOp sameLayout = new(StripeLayout.Xattr, Comparison.Equal, expected.Encode());
+            return pool.ReadWithGuardAsync(name, sameLayout, offset, length, cancellationToken);
+        }
+
+        // The other stripe units need no guard, because each belongs to one generation.
+        string unitName = StripeLayout.GetUnitObjectName(name, layout.Generation, (int)index);
+        return stripes.ReadBufferAsync(unitName, offsetInUnit, length, cancellationToken);
     }
 }

@@ -8,6 +8,7 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
 {
     private const int MinReadAheadBytes = 64 << 10;
 
+    /// <summary>The part of the object that was fetched last. It begins at <see cref="_partStart"/>.</summary>
     private ReadBuffer? _part;
     private long _partStart;
     private int _readAheadBytes = MinReadAheadBytes;
@@ -48,10 +49,10 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
         }
 
         ReadOnlyMemory<byte> available = _part!.Memory[(int)(_position - _partStart)..];
-        available = available[..Math.Min(available.Length, buffer.Length)];
-        available.CopyTo(buffer);
-        _position += available.Length;
-        return available.Length;
+        int count = Math.Min(available.Length, buffer.Length);
+        available[..count].CopyTo(buffer);
+        _position += count;
+        return count;
     }
 
     public override Task<int> ReadAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
@@ -60,16 +61,19 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
     public override int Read(byte[] buffer, int offset, int count) =>
         ReadAsync(buffer.AsMemory(offset, count)).WaitForResult();
 
-    public override long Seek(long offset, SeekOrigin origin) =>
-        Position =
-            offset
-            + origin switch
-            {
-                SeekOrigin.Begin => 0,
-                SeekOrigin.Current => _position,
-                SeekOrigin.End => Length,
-                _ => throw new ArgumentOutOfRangeException(nameof(origin)),
-            };
+    public override long Seek(long offset, SeekOrigin origin)
+    {
+        long originPosition = origin switch
+        {
+            SeekOrigin.Begin => 0,
+            SeekOrigin.Current => _position,
+            SeekOrigin.End => Length,
+            _ => throw new ArgumentOutOfRangeException(nameof(origin)),
+        };
+        long position = originPosition + offset;
+        Position = position;
+        return position;
+    }
 
     public override void Flush()
     {
@@ -84,18 +88,25 @@ internal sealed class StripedReadStream(StripedObjectReader content) : Stream
     protected override void Dispose(bool disposing)
     {
         _part?.Dispose();
-        (_part, _isDisposed) = (null, true);
+        _part = null;
+        _isDisposed = true;
         base.Dispose(disposing);
     }
 
+    /// <summary>Fetches the part that starts at the current position. A part never spans two stripe units.</summary>
     private async Task FetchAsync(int requested, CancellationToken cancellationToken)
     {
         bool isSequential = _part is not null && _position == PartEnd;
         _readAheadBytes = isSequential ? Math.Min(_readAheadBytes * 2, content.StripeUnitBytes) : MinReadAheadBytes;
+
+        int wanted = Math.Max(_readAheadBytes, requested);
         long remainingInUnit = content.StripeUnitBytes - (_position % content.StripeUnitBytes);
-        int length = (int)Math.Min(Math.Max(_readAheadBytes, requested), Math.Min(remainingInUnit, Length - _position));
+        long available = Math.Min(remainingInUnit, Length - _position);
+        int length = (int)Math.Min(wanted, available);
+
         ReadBuffer part = await content.ReadAsync(_position, length, cancellationToken).NoContext();
         _part?.Dispose();
-        (_part, _partStart) = (part, _position);
+        _part = part;
+        _partStart = _position;
     }
 }

@@ -9,7 +9,10 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
 {
     private const int MaxBufferedBytes = 4 * StripedObject.ObjectSize;
 
+    /// <summary>The unflushed data. It is null during a flush, after a failed flush, and after disposal.</summary>
     private ArrayBufferWriter<byte>? _buffer = new();
+
+    /// <summary>The position of the first byte of the buffer.</summary>
     private long _start = isAppend ? length : 0;
     private long _length = length;
     private bool _isDisposed;
@@ -37,13 +40,7 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         }
     }
 
-    private ArrayBufferWriter<byte> Buffer =>
-        _buffer
-        ?? throw (
-            _isDisposed
-                ? new ObjectDisposedException(nameof(Stream))
-                : new InvalidOperationException($"an earlier write to '{target.Name}' has failed; open it again")
-        );
+    private ArrayBufferWriter<byte> Buffer => _buffer ?? throw CreateUnusableError();
 
     public override async ValueTask WriteAsync(
         ReadOnlyMemory<byte> buffer,
@@ -55,25 +52,36 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
             int count = Math.Min(buffer.Length, MaxBufferedBytes - Buffer.WrittenCount);
             Buffer.Write(buffer.Span[..count]);
             buffer = buffer[count..];
-            await (
-                Buffer.WrittenCount < MaxBufferedBytes ? Task.CompletedTask : FlushAsync(cancellationToken)
-            ).NoContext();
+            if (Buffer.WrittenCount >= MaxBufferedBytes)
+            {
+                await FlushAsync(cancellationToken).NoContext();
+            }
         }
     }
 
     public override async Task FlushAsync(CancellationToken cancellationToken)
     {
-        if (Buffer is { WrittenCount: > 0 } data)
+        ArrayBufferWriter<byte> data = Buffer;
+        if (data.WrittenCount == 0)
         {
-            _buffer = null; // After a failure, an operation may still be sent from it.
-            _length = await (
-                isAppend
-                    ? target.AppendAsync(data.WrittenMemory, cancellationToken)
-                    : target.WriteAsync(_start, data.WrittenMemory, cancellationToken)
-            ).NoContext();
-            (_start, _buffer) = (isAppend ? _length : _start + data.WrittenCount, data);
-            data.ResetWrittenCount();
+            return;
         }
+
+        // The buffer is reused only if the write succeeds. After a failure, an operation may still be sent from it.
+        _buffer = null;
+        if (isAppend)
+        {
+            _length = await target.AppendAsync(data.WrittenMemory, cancellationToken).NoContext();
+            _start = _length;
+        }
+        else
+        {
+            _length = await target.WriteAsync(_start, data.WrittenMemory, cancellationToken).NoContext();
+            _start += data.WrittenCount;
+        }
+
+        _buffer = data;
+        data.ResetWrittenCount();
     }
 
     public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
@@ -84,23 +92,27 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
 
     public override void Flush() => FlushAsync(default).WaitForResult();
 
-    public override long Seek(long offset, SeekOrigin origin) =>
-        Position =
-            offset
-            + origin switch
-            {
-                SeekOrigin.Begin => 0,
-                SeekOrigin.Current => Position,
-                SeekOrigin.End => Length,
-                _ => throw new ArgumentOutOfRangeException(nameof(origin)),
-            };
+    public override long Seek(long offset, SeekOrigin origin)
+    {
+        long originPosition = origin switch
+        {
+            SeekOrigin.Begin => 0,
+            SeekOrigin.Current => Position,
+            SeekOrigin.End => Length,
+            _ => throw new ArgumentOutOfRangeException(nameof(origin)),
+        };
+        long position = originPosition + offset;
+        Position = position;
+        return position;
+    }
 
     public override void SetLength(long value)
     {
         RequireSeekable();
         Flush();
         target.TruncateAsync(value).WaitForResult();
-        (_length, _start) = (value, Math.Min(_start, value));
+        _length = value;
+        _start = Math.Min(_start, value);
     }
 
     public override int Read(byte[] buffer, int offset, int count) =>
@@ -108,8 +120,13 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
 
     public override async ValueTask DisposeAsync()
     {
-        await (CanWrite ? FlushAsync(default) : Task.CompletedTask).NoContext();
-        (_buffer, _isDisposed) = (null, true);
+        if (CanWrite)
+        {
+            await FlushAsync(default).NoContext();
+        }
+
+        _buffer = null;
+        _isDisposed = true;
         GC.SuppressFinalize(this);
     }
 
@@ -117,6 +134,16 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
     {
         DisposeAsync().AsTask().WaitForResult();
         base.Dispose(disposing);
+    }
+
+    private InvalidOperationException CreateUnusableError()
+    {
+        if (_isDisposed)
+        {
+            return new ObjectDisposedException(nameof(Stream));
+        }
+
+        return new InvalidOperationException($"an earlier write to '{target.Name}' has failed; open it again");
     }
 
     private void RequireSeekable()

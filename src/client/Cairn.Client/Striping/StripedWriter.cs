@@ -8,6 +8,11 @@ namespace Cairn.Client.Striping;
 /// A single write of a <see cref="StripedObject"/>. A plain object is written in one operation. Otherwise the first
 /// stripe unit is written last, which commits the others.
 /// </summary>
+/// <remarks>
+/// The other stripe units belong to a new generation, so the old version is intact until the commit. The writer holds a
+/// <see cref="StripeIntent"/> for both generations. After a crash, whichever of them the layout does not reference is
+/// removed.
+/// </remarks>
 /// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
 internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainBytes, IProgress<long>? progress)
 {
@@ -18,6 +23,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
     // The size is known only at the end, and the names of the underlying objects do not depend on it.
     private StripeLayout _layout = new(StripedObject.ObjectSize, StripedObject.ObjectSize, pool.Objecter.NextRandom());
+
+    /// <summary>The intent of the generation that this write replaces, or null if none is held.</summary>
     private StripeIntent? _replaced;
     private bool _hasFailed;
 
@@ -53,35 +60,66 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     )
     {
         StripeUnitReader reader = new(source);
-        long maxPlain = Math.Min(
-            maxPlainBytes,
-            ObjectLimits.MaxOperationBytes - xattrs.Sum(static x => (long)x.Value.Length)
-        );
-        List<StripeUnit> start = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
-        long length = start.Sum(static p => (long)p.Length);
-        if (
-            !reader.HasEnded
-            || length > maxPlain
-            || !await TryWriteUnstripedAsync(start, xattrs, cancellationToken).NoContext()
-        )
+        long xattrBytes = xattrs.Sum(static xattr => (long)xattr.Value.Length);
+        long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrBytes);
+        List<StripeUnit> leading = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
+        long leadingBytes = leading.Sum(static unit => (long)unit.Length);
+
+        if (reader.HasEnded && leadingBytes <= maxPlain)
         {
-            // If the object cannot be replaced, fail before much data is sent.
-            _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            StripeIntent intent = await StripeIntent
-                .BeginAsync(pool, name, _layout.Generation, cancellationToken)
-                .NoContext();
-            _intents.Insert(0, intent);
-            await WriteUnitsAsync(intent, start.Skip(1), reader, cancellationToken).NoContext();
-            length = _layout.Size;
-            start.RemoveRange(1, start.Count - 1);
-            await ReplaceFirstObjectAsync(start, xattrs, cancellationToken).NoContext();
-            intent.LastUnit = 0;
+            bool isWritten = await TryWriteUnstripedAsync(leading, xattrs, cancellationToken).NoContext();
+            if (isWritten)
+            {
+                OnFirstObjectWritten(leading);
+                return leadingBytes;
+            }
         }
 
-        // Buffers are returned only after success, because an abandoned operation may still be sent from them.
-        start.ForEach(static p => p.ReturnBuffer());
-        progress?.Report(start.Sum(static p => (long)p.Length));
-        return length;
+        await WriteStripedAsync(leading, reader, xattrs, cancellationToken).NoContext();
+        return _layout.Size;
+    }
+
+    /// <summary>Writes all stripe units after the first as a new generation, and commits them with the first.</summary>
+    /// <param name="leading">The stripe units that have already been read.</param>
+    private async Task WriteStripedAsync(
+        List<StripeUnit> leading,
+        StripeUnitReader reader,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        CancellationToken cancellationToken
+    )
+    {
+        // If the object cannot be replaced, reading its layout fails before much data is sent.
+        await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
+
+        StripeIntent intent = await StripeIntent
+            .BeginAsync(pool, name, _layout.Generation, cancellationToken)
+            .NoContext();
+        _intents.Insert(0, intent);
+        await WriteUnitsAsync(intent, leading.Skip(1), reader, cancellationToken).NoContext();
+
+        // Only the first stripe unit remains to be written.
+        leading.RemoveRange(1, leading.Count - 1);
+        await ReplaceFirstObjectAsync(leading, xattrs, cancellationToken).NoContext();
+
+        // The layout now references all new stripe units, so the intent has none to remove.
+        intent.LastUnit = 0;
+        OnFirstObjectWritten(leading);
+    }
+
+    /// <summary>
+    /// Returns the buffers and reports the progress. Buffers are returned only after success, because an abandoned
+    /// operation may still be sent from them.
+    /// </summary>
+    private void OnFirstObjectWritten(List<StripeUnit> content)
+    {
+        long bytes = 0;
+        foreach (StripeUnit unit in content)
+        {
+            bytes += unit.Length;
+            unit.ReturnBuffer();
+        }
+
+        progress?.Report(bytes);
     }
 
     /// <summary>
@@ -94,25 +132,26 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     )
     {
         bool mayBePlain = reader.RemainingBytes <= maxPlain;
-        List<StripeUnit> start = [await reader.ReadNextAsync(cancellationToken).NoContext()];
-        for (
-            long length = start[0].Length;
-            mayBePlain && !reader.HasEnded && length <= maxPlain;
-            length += start[^1].Length
-        )
+        List<StripeUnit> units = [];
+        long length = 0;
+        do
         {
-            start.Add(await reader.ReadNextAsync(cancellationToken).NoContext());
+            StripeUnit unit = await reader.ReadNextAsync(cancellationToken).NoContext();
+            units.Add(unit);
+            length += unit.Length;
+        } while (mayBePlain && !reader.HasEnded && length <= maxPlain);
+
+        // If the input ends exactly at the end of a stripe unit, the last read returns an empty one.
+        if (units.Count > 1 && units[^1].Length == 0)
+        {
+            units[^1].ReturnBuffer();
+            units.RemoveAt(units.Count - 1);
         }
 
-        if (start.Count > 1 && start[^1].Length == 0)
-        {
-            start[^1].ReturnBuffer();
-            start.RemoveAt(start.Count - 1);
-        }
-
-        return start;
+        return units;
     }
 
+    /// <summary>Writes the entire input as one plain object.</summary>
     /// <returns>
     /// False if this cluster's limits are lower than the defaults (<c>osd_max_write_size</c>,
     /// <c>osd_max_object_size</c>).
@@ -141,10 +180,12 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
-        while (!await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).NoContext())
+        // If another writer commits first, the next attempt replaces that writer's version.
+        bool isReplaced;
+        do
         {
-            // Another writer got there first. This write now replaces that writer's version.
-        }
+            isReplaced = await TryReplaceFirstObjectAsync(content, xattrs, cancellationToken).NoContext();
+        } while (!isReplaced);
     }
 
     /// <summary>Replaces the first object, provided that its layout does not change after it is read.</summary>
@@ -167,10 +208,32 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             await ReplaceIntentAsync(found, cancellationToken).NoContext();
         }
 
-        ObjectOperation operation = StripeLayout.AddLayoutAssertion(
-            new ObjectOperation().WriteFull(content[0].Data),
-            found
-        );
+        ObjectOperation operation = CreateCommit(content, xattrs, found);
+        if (ReplacesXattrs)
+        {
+            IEnumerable<string> existingKeys = await ListXattrNamesAsync(cancellationToken).NoContext();
+            foreach (string key in existingKeys)
+            {
+                if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
+                {
+                    operation.RemoveXattr(key);
+                }
+            }
+        }
+
+        return await StripeIntent.TryCommitAsync(pool, name, operation, _intents, cancellationToken).NoContext();
+    }
+
+    /// <summary>Creates the operation that writes the data, the layout and the xattrs of the first object.</summary>
+    /// <param name="found">The layout that the object must still have, or null if it must have none.</param>
+    private ObjectOperation CreateCommit(
+        List<StripeUnit> content,
+        IReadOnlyDictionary<string, byte[]> xattrs,
+        StripeLayout? found
+    )
+    {
+        ObjectOperation operation = new ObjectOperation().WriteFull(content[0].Data);
+        StripeLayout.AddLayoutAssertion(operation, found);
         for (int i = 1; i < content.Count; i++)
         {
             operation.Write((long)i * StripedObject.ObjectSize, content[i].Data);
@@ -190,30 +253,26 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             operation.SetXattr(key, value);
         }
 
-        foreach (string key in ReplacesXattrs ? await ListXattrNamesAsync(cancellationToken).NoContext() : [])
-        {
-            if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
-            {
-                operation.RemoveXattr(key);
-            }
-        }
-
-        return await StripeIntent.TryCommitAsync(pool, name, operation, _intents, cancellationToken).NoContext();
+        return operation;
     }
 
-    /// <summary>A writer holds the intent of only one other generation at a time, so writers cannot deadlock.</summary>
+    /// <summary>
+    /// Switches to the intent of the generation that is now to be replaced, if there is one. A writer holds the intent
+    /// of only one other generation at a time, so writers cannot deadlock.
+    /// </summary>
     private async Task ReplaceIntentAsync(StripeLayout? found, CancellationToken cancellationToken)
     {
-        if (Interlocked.Exchange(ref _replaced, null) is { } earlier && _intents.Remove(earlier))
+        StripeIntent? earlier = Interlocked.Exchange(ref _replaced, null);
+        if (earlier is not null)
         {
+            _intents.Remove(earlier);
             await earlier.EndAsync(cancellationToken).NoContext();
         }
 
         if (found is not null)
         {
-            _intents.Add(
-                _replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext()
-            );
+            _replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext();
+            _intents.Add(_replaced);
             _replaced.LastUnit = found.ExtraUnitCount;
         }
     }
@@ -222,7 +281,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     {
         try
         {
-            return (await pool.GetXattrsAsync(name, cancellationToken).NoContext()).Keys;
+            IReadOnlyDictionary<string, byte[]> xattrs = await pool.GetXattrsAsync(name, cancellationToken).NoContext();
+            return xattrs.Keys;
         }
         catch (ObjectNotFoundException)
         {
@@ -249,39 +309,40 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
             CancellationToken = cancellationToken,
         };
-        await Parallel
-            .ForEachAsync(
-                EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken),
-                options,
-                async (numbered, _) =>
-                {
-                    (int index, StripeUnit unit) = numbered;
-                    try
-                    {
-                        await intent.WriteNewUnitAsync(index, unit.Data, abort.Token).NoContext();
-                        unit.ReturnBuffer();
-                        progress?.Report(unit.Length);
-                    }
-                    catch
-                    {
-                        AbortOtherWrites(abort);
-                        throw;
-                    }
-                }
-            )
-            .NoContext();
+        IAsyncEnumerable<NumberedUnit> units = EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken);
+        await Parallel.ForEachAsync(units, options, (unit, _) => WriteUnitAsync(intent, unit, abort)).NoContext();
     }
 
+    private async ValueTask WriteUnitAsync(StripeIntent intent, NumberedUnit numbered, TimeoutSource abort)
+    {
+        (int index, StripeUnit unit) = numbered;
+        try
+        {
+            await intent.WriteNewUnitAsync(index, unit.Data, abort.Token).NoContext();
+            unit.ReturnBuffer();
+            progress?.Report(unit.Length);
+        }
+        catch
+        {
+            AbortOtherWrites(abort);
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Cancels the writes in flight once <see cref="AbortTimeout"/> has passed since the first failure.
+    /// </summary>
     private void AbortOtherWrites(TimeoutSource abort)
     {
-        if (!Interlocked.Exchange(ref _hasFailed, true))
+        bool hadFailed = Interlocked.Exchange(ref _hasFailed, true);
+        if (!hadFailed)
         {
             abort.Restart(AbortTimeout);
         }
     }
 
     /// <summary>Yields all stripe units after the first with their indexes, and accumulates the total size.</summary>
-    private async IAsyncEnumerable<(int Index, StripeUnit Piece)> EnumerateUnitsAsync(
+    private async IAsyncEnumerable<NumberedUnit> EnumerateUnitsAsync(
         StripeIntent intent,
         IEnumerable<StripeUnit> buffered,
         StripeUnitReader reader,
@@ -311,8 +372,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
                 yield break;
             }
 
-            (_layout, intent.LastUnit) = (_layout with { Size = _layout.Size + unit.Length }, index);
-            yield return (index, unit);
+            _layout = _layout with { Size = _layout.Size + unit.Length };
+            intent.LastUnit = index;
+            yield return new NumberedUnit(index, unit);
         }
     }
+
+    private readonly record struct NumberedUnit(int Index, StripeUnit Unit);
 }
