@@ -13,15 +13,23 @@ namespace Cairn.Volumes.Catalog;
 /// </summary>
 internal sealed class CatalogClient
 {
-    /// <summary>The monitors limit the size of a request, and an outage may block all volumes at once.</summary>
+    /// <summary>
+    /// The maximum number of wait reasons in a heartbeat. The monitors limit the size of a request, and an outage may
+    /// block all volumes at once.
+    /// </summary>
     private const int MaxWaitReasons = 50;
 
-    /// <summary>For the same reason, busy volumes take turns to report their load.</summary>
+    /// <summary>
+    /// The maximum number of load reports in a heartbeat. If more volumes are busy, they take turns to report.
+    /// </summary>
     private const int MaxLoads = 500;
 
     private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>Longer than the monitors take to drop the handle of a job whose process has died.</summary>
+    /// <summary>
+    /// How long a command waits for a busy volume. This is longer than the monitors take to drop the handle of a job
+    /// whose process has died.
+    /// </summary>
     private static readonly TimeSpan BusyTimeout = TimeSpan.FromSeconds(9);
 
     private static readonly TimeSpan LoadingTimeout = TimeSpan.FromSeconds(60);
@@ -41,6 +49,7 @@ internal sealed class CatalogClient
     /// <summary>The handles by number. The value is null while the handle is being opened.</summary>
     private readonly SortedDictionary<ulong, OpenHandle?> _handles = [];
 
+    /// <summary>When each handle that is within its <see cref="ReconnectGrace"/> was closed.</summary>
     private readonly Dictionary<ulong, long> _closedAt = [];
     private ulong _lastNumber;
     private bool _isSendingHeartbeats;
@@ -54,6 +63,9 @@ internal sealed class CatalogClient
     /// <summary>The lock owner of each volume in this client, which the cluster sees as one writer.</summary>
     public ConcurrentDictionary<(long Pool, string Namespace), object> LockOwners { get; } = [];
 
+    /// <summary>The handles, except those that are still being opened. The caller must hold the lock.</summary>
+    private IEnumerable<OpenHandle> OpenedHandles => _handles.Values.OfType<OpenHandle>();
+
     public static CatalogClient For(CairnClient client) => Instances.GetValue(client, static c => new CatalogClient(c));
 
     /// <summary>Sends a command. It is retried for a while if it is refused for a transient reason.</summary>
@@ -66,10 +78,11 @@ internal sealed class CatalogClient
     }
 
     /// <returns>The result, which may be a refusal.</returns>
-    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
-        CommandResult.Parser.ParseFrom(
-            await Client.SendCommandAsync(command.ToByteArray(), cancellationToken).NoContext()
-        );
+    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken)
+    {
+        byte[] result = await Client.SendCommandAsync(command.ToByteArray(), cancellationToken).NoContext();
+        return CommandResult.Parser.ParseFrom(result);
+    }
 
     /// <summary>Sends a command that opens a handle, and keeps the handle registered until it is closed.</summary>
     /// <returns>The handle, which refers to the first of the command's volumes, and the reply.</returns>
@@ -80,7 +93,9 @@ internal sealed class CatalogClient
     {
         lock (_lock)
         {
-            _handles.Add(command.Handle = ++_lastNumber, null);
+            _lastNumber++;
+            command.Handle = _lastNumber;
+            _handles.Add(command.Handle, null);
         }
 
         try
@@ -88,22 +103,28 @@ internal sealed class CatalogClient
             long sentAt = Time.GetTimestamp();
             VolumeReply reply = await SendWithRetryAsync(command, cancellationToken).NoContext();
             OpenHandle handle = new(this, command, reply, sentAt);
-            bool startsHeartbeats;
+
+            bool wasSendingHeartbeats;
             lock (_lock)
             {
                 _handles[command.Handle] = handle;
-                (startsHeartbeats, _isSendingHeartbeats) = (!_isSendingHeartbeats, true);
+                wasSendingHeartbeats = _isSendingHeartbeats;
+                _isSendingHeartbeats = true;
             }
 
-            _ = startsHeartbeats ? SendHeartbeatsAsync() : null;
+            // The heartbeats must start before the wait for leases, or the handle of a job would expire during it.
+            if (!wasSendingHeartbeats)
+            {
+                _ = SendHeartbeatsAsync();
+            }
 
-            // Without heartbeats, a job would expire meanwhile.
             await WaitForLeasesAsync(reply, cancellationToken).NoContext();
             return (handle, reply);
         }
         catch
         {
-            Forget(command.Handle); // If the monitors have registered it anyway, a heartbeat closes it, or it expires.
+            // If the monitors have registered the handle anyway, a heartbeat will close it, or it will expire.
+            Forget(command.Handle);
             throw;
         }
     }
@@ -138,60 +159,32 @@ internal sealed class CatalogClient
     public async Task<bool> CheckAsync(IReadOnlyList<OpenHandle> handles, bool confirm)
     {
         long sentAt = Time.GetTimestamp();
-        VolumeHeartbeat heartbeat = new()
+        VolumeHeartbeat heartbeat = new() { Confirm = confirm };
+        heartbeat.Handles.AddRange(handles.Select(static h => h.CreateReport()));
+        LimitWaitReasons(heartbeat);
+        if (!confirm)
         {
-            Confirm = confirm,
-            Handles = { handles.Select(static h => h.CreateReport()) },
-        };
-        foreach (
-            HandleReport report in heartbeat.Handles.Where(static h => h.WaitReason.Length > 0).Skip(MaxWaitReasons)
-        )
-        {
-            report.WaitReason = "see its other volumes";
+            AddLoads(heartbeat, handles);
         }
 
-        int loads = 0;
-        foreach (
-            (OpenHandle handle, HandleReport report) in handles
-                .Zip(heartbeat.Handles)
-                .OrderBy(static h => h.First.Load.Since)
-        )
-        {
-            report.Load = !confirm && (handle.Load.IsEmpty || ++loads <= MaxLoads) ? handle.Load.Take() : null;
-        }
+        VolumeCommand command = new() { Heartbeat = heartbeat };
+        VolumeReply reply = await SendAsync(command, CancellationToken.None).NoContext();
 
-        VolumeReply reply = await SendAsync(new VolumeCommand { Heartbeat = heartbeat }, CancellationToken.None)
-            .NoContext();
         ILookup<ulong, HandleStatus> statuses = reply.Handles.ToLookup(static s => s.Number);
         bool isComplete = true;
-        await Concurrency
-            .ForEachAsync(handles, Volume.ObjectConcurrency, async handle =>
-            {
-                if (
-                    !await handle
-                        .ApplyAsync(statuses[handle.Number].FirstOrDefault(), reply.VerifiedEpoch, sentAt)
-                        .NoContext()
-                )
-                {
-                    isComplete = false;
-                }
-            })
-            .NoContext();
-        foreach (HandleStatus stray in reply.Handles.Where(s => s.Stray is not null && IsClosed(s.Number)))
-        {
-            await SendAsync(
-                    new VolumeCommand
-                    {
-                        Volumes = { stray.Stray },
-                        Handle = stray.Number,
-                        Close = new(),
-                    },
-                    default
-                )
-                .NoContext();
-        }
-
+        await Concurrency.ForEachAsync(handles, Volume.ObjectConcurrency, ApplyStatusAsync).NoContext();
+        await CloseStrayHandlesAsync(reply).NoContext();
         return isComplete;
+
+        async Task ApplyStatusAsync(OpenHandle handle)
+        {
+            HandleStatus? status = statuses[handle.Number].FirstOrDefault();
+            bool isChecked = await handle.ApplyAsync(status, reply.VerifiedEpoch, sentAt).NoContext();
+            if (!isChecked)
+            {
+                isComplete = false;
+            }
+        }
     }
 
     /// <summary>Applies a change of a volume to this client's handles now, instead of at the next heartbeat.</summary>
@@ -200,13 +193,73 @@ internal sealed class CatalogClient
         OpenHandle[] handles;
         lock (_lock)
         {
-            handles =
-            [
-                .. _handles.Values.OfType<OpenHandle>().Where(h => (h.Pool, h.Record.Id) == (volume.PoolId, volume.Id)),
-            ];
+            handles = [.. OpenedHandles.Where(h => h.Pool == volume.PoolId && h.Record.Id == volume.Id)];
         }
 
-        return handles.Length == 0 ? Task.CompletedTask : CheckAsync(handles, confirm: true);
+        if (handles.Length == 0)
+        {
+            return Task.CompletedTask;
+        }
+
+        return CheckAsync(handles, confirm: true);
+    }
+
+    private static void LimitWaitReasons(VolumeHeartbeat heartbeat)
+    {
+        IEnumerable<HandleReport> waiting = heartbeat.Handles.Where(static h => h.WaitReason.Length > 0);
+        foreach (HandleReport report in waiting.Skip(MaxWaitReasons))
+        {
+            report.WaitReason = "see its other volumes";
+        }
+    }
+
+    /// <summary>Adds up to <see cref="MaxLoads"/> load reports, starting with those that have waited longest.</summary>
+    /// <param name="handles">The handles, in the order of the heartbeat's reports.</param>
+    private static void AddLoads(VolumeHeartbeat heartbeat, IReadOnlyList<OpenHandle> handles)
+    {
+        int busyHandles = 0;
+        IEnumerable<int> oldestFirst = Enumerable.Range(0, handles.Count).OrderBy(i => handles[i].Load.Since);
+        foreach (int i in oldestFirst)
+        {
+            VolumeLoadMeter meter = handles[i].Load;
+            if (!meter.IsEmpty)
+            {
+                busyHandles++;
+                if (busyHandles > MaxLoads)
+                {
+                    continue;
+                }
+            }
+
+            heartbeat.Handles[i].Load = meter.Take();
+        }
+    }
+
+    /// <summary>Returns how long a command is retried if it is refused for this reason.</summary>
+    private static TimeSpan GetRetryTimeout(ErrorCode reason) =>
+        reason switch
+        {
+            ErrorCode.VolumeBusy => BusyTimeout,
+            ErrorCode.VolumeCatalogLoading => LoadingTimeout,
+            _ => TimeSpan.Zero,
+        };
+
+    /// <summary>Closes the handles that the monitors still have on record, but that this client has closed.</summary>
+    private async Task CloseStrayHandlesAsync(VolumeReply heartbeatReply)
+    {
+        foreach (HandleStatus status in heartbeatReply.Handles)
+        {
+            if (status.Stray is not null && IsClosed(status.Number))
+            {
+                VolumeCommand close = new()
+                {
+                    Volumes = { status.Stray },
+                    Handle = status.Number,
+                    Close = new VolumeClose(),
+                };
+                await SendAsync(close, CancellationToken.None).NoContext();
+            }
+        }
     }
 
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
@@ -217,7 +270,9 @@ internal sealed class CatalogClient
             Host = Client.HostName,
             Process = ProcessName,
         };
-        for (long started = Time.GetTimestamp(); ; await Task.Delay(RetryDelay, Time, cancellationToken).NoContext())
+
+        long started = Time.GetTimestamp();
+        while (true)
         {
             CommandResult result = await SubmitAsync(new Command { Volume = command }, cancellationToken).NoContext();
             if (result.Status == CommandStatus.Ok)
@@ -225,21 +280,26 @@ internal sealed class CatalogClient
                 return result.Volume ?? new VolumeReply();
             }
 
-            TimeSpan timeout =
-                result.Code == ErrorCode.VolumeBusy ? BusyTimeout
-                : result.Code == ErrorCode.VolumeCatalogLoading ? LoadingTimeout
-                : TimeSpan.Zero;
-            if (Time.GetElapsedTime(started) >= timeout)
+            if (Time.GetElapsedTime(started) >= GetRetryTimeout(result.Code))
             {
                 throw VolumeException.Create(result.Code, result.Message);
             }
+
+            await Task.Delay(RetryDelay, Time, cancellationToken).NoContext();
         }
     }
 
-    /// <summary>An evicted process may answer reads of holes from memory until its lease has expired.</summary>
-    private Task WaitForLeasesAsync(VolumeReply reply, CancellationToken cancellationToken) =>
-        Task.Delay(reply.Evicted > 0 ? OpenHandle.Lease : TimeSpan.Zero, Time, cancellationToken);
+    /// <summary>
+    /// Waits for the leases of any handles that a command has evicted. An evicted process may answer reads of holes
+    /// from memory until its lease has expired.
+    /// </summary>
+    private Task WaitForLeasesAsync(VolumeReply reply, CancellationToken cancellationToken)
+    {
+        TimeSpan delay = reply.Evicted > 0 ? OpenHandle.Lease : TimeSpan.Zero;
+        return Task.Delay(delay, Time, cancellationToken);
+    }
 
+    /// <summary>Whether a handle is neither open nor within its <see cref="ReconnectGrace"/>.</summary>
     private bool IsClosed(ulong number)
     {
         lock (_lock)
@@ -248,6 +308,7 @@ internal sealed class CatalogClient
         }
     }
 
+    /// <summary>Sends heartbeats until no valid handle is left or the client is disposed.</summary>
     private async Task SendHeartbeatsAsync()
     {
         while (true)
@@ -256,16 +317,8 @@ internal sealed class CatalogClient
             OpenHandle[] handles;
             lock (_lock)
             {
-                foreach (
-                    ulong number in _closedAt
-                        .Keys.Where(n => Time.GetElapsedTime(_closedAt[n]) > ReconnectGrace)
-                        .ToArray()
-                )
-                {
-                    _closedAt.Remove(number);
-                }
-
-                handles = [.. _handles.Values.OfType<OpenHandle>().Where(static h => h.Error is null)];
+                RemoveExpiredGracePeriods();
+                handles = [.. OpenedHandles.Where(static h => h.Error is null)];
                 if (handles.Length == 0)
                 {
                     _isSendingHeartbeats = false;
@@ -285,6 +338,16 @@ internal sealed class CatalogClient
             {
                 return; // The client was disposed.
             }
+        }
+    }
+
+    /// <summary>Forgets the closed handles whose grace period has ended. The caller holds the lock.</summary>
+    private void RemoveExpiredGracePeriods()
+    {
+        ulong[] expired = [.. _closedAt.Keys.Where(number => Time.GetElapsedTime(_closedAt[number]) > ReconnectGrace)];
+        foreach (ulong number in expired)
+        {
+            _closedAt.Remove(number);
         }
     }
 }

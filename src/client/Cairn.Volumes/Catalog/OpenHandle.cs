@@ -18,6 +18,8 @@ internal sealed class OpenHandle
     private readonly SemaphoreSlim _registration = new(1, 1);
 
     private readonly CatalogClient _catalog;
+
+    /// <summary>The action that registers the handle again if the monitors have dropped it.</summary>
     private readonly VolumeOpen _open;
     private volatile VolumeTarget[] _targets;
     private volatile VolumeException? _error;
@@ -30,19 +32,29 @@ internal sealed class OpenHandle
     {
         Description = reply.Volumes.FirstOrDefault()
             ?? throw new VolumeNotFoundException("the volume was removed while it was being opened");
-        (_catalog, _confirmedAt, Load) = (catalog, sentAt, new(catalog.Time));
-        (Number, Snapshot, Record, VerifiedEpoch) = (
-            command.Handle,
-            reply.Snapshot,
-            Description.Record,
-            reply.VerifiedEpoch
-        );
-        _targets = command.SnapshotCreate is null
-            ? [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }]
-            : [.. command.Volumes];
-        _open = command.Open?.Clone()
-            ?? new VolumeOpen { Writable = command.SnapshotCreate is null, RunsJob = command.SnapshotCreate is null };
-        (_open.OpenedVersion, _open.Resuming) = (reply.OpenedVersion, false);
+        _catalog = catalog;
+        _confirmedAt = sentAt;
+        Load = new VolumeLoadMeter(catalog.Time);
+        Number = command.Handle;
+        Snapshot = reply.Snapshot;
+        Record = Description.Record;
+        VerifiedEpoch = reply.VerifiedEpoch;
+
+        // Only the handle of a new snapshot can refer to several volumes.
+        bool isNewSnapshot = command.SnapshotCreate is not null;
+        if (isNewSnapshot)
+        {
+            _targets = [.. command.Volumes];
+        }
+        else
+        {
+            _targets = [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }];
+        }
+
+        // A command that opens a handle without an Open action creates a snapshot, or else belongs to a job.
+        _open = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
+        _open.OpenedVersion = reply.OpenedVersion;
+        _open.Resuming = false;
     }
 
     public CatalogClient Catalog => _catalog;
@@ -78,8 +90,10 @@ internal sealed class OpenHandle
     /// <summary>Why the handle is permanently invalid, or null.</summary>
     public VolumeException? Error => _error;
 
+    /// <summary>Whether the monitors have confirmed the handle within the last <see cref="Lease"/>.</summary>
     public bool HasLease => _catalog.Time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) < Lease;
 
+    /// <summary>Sets the callbacks of the volume that uses this handle.</summary>
     /// <param name="onChanged">
     /// Called now, after each confirmation, and on invalidation. Calls are not concurrent.
     /// </param>
@@ -88,7 +102,8 @@ internal sealed class OpenHandle
     {
         lock (_lock)
         {
-            (_onChanged, _getWaitReason) = (onChanged, getWaitReason);
+            _onChanged = onChanged;
+            _getWaitReason = getWaitReason;
             onChanged();
         }
     }
@@ -111,10 +126,12 @@ internal sealed class OpenHandle
     /// <exception cref="VolumeException">It is invalid, or cannot be checked at the moment.</exception>
     public async Task RefreshAsync()
     {
+        ThrowIfInvalid();
+
         bool isChecked;
         try
         {
-            isChecked = _error is not null || await _catalog.CheckAsync([this], confirm: true).NoContext();
+            isChecked = await _catalog.CheckAsync([this], confirm: true).NoContext();
         }
         catch (OperationTimeoutException e)
         {
@@ -134,7 +151,8 @@ internal sealed class OpenHandle
 
     public void ThrowIfInvalid()
     {
-        if (_error is { } error)
+        VolumeException? error = _error;
+        if (error is not null)
         {
             throw new VolumeException(error.Reason, error.Message);
         }
@@ -154,11 +172,22 @@ internal sealed class OpenHandle
     /// <returns>False if the monitors could not check the handle.</returns>
     public async Task<bool> ApplyAsync(HandleStatus? status, long epoch, long sentAt)
     {
-        switch (status?.StatusCase)
+        if (status is null)
         {
-            case null or HandleStatus.StatusOneofCase.Record or HandleStatus.StatusOneofCase.Moved:
-                Pace = status?.Pace;
-                Confirm(status?.Record ?? status?.Moved.Record, epoch, sentAt, status?.Moved?.Pool);
+            Pace = null;
+            Confirm(record: null, epoch, sentAt);
+            return true;
+        }
+
+        switch (status.StatusCase)
+        {
+            case HandleStatus.StatusOneofCase.Record:
+                Pace = status.Pace;
+                Confirm(status.Record, epoch, sentAt);
+                return true;
+            case HandleStatus.StatusOneofCase.Moved:
+                Pace = status.Pace;
+                Confirm(status.Moved.Record, epoch, sentAt, movedToPool: status.Moved.Pool);
                 return true;
             case HandleStatus.StatusOneofCase.Invalid:
                 Invalidate(status.Invalid);
@@ -175,11 +204,16 @@ internal sealed class OpenHandle
     public async Task CloseAsync(bool mayReconnect = false)
     {
         _catalog.Forget(Number, mayReconnect);
+        if (mayReconnect)
+        {
+            return;
+        }
+
         VolumeCommand close = CreateCommand();
         close.Close = new VolumeClose();
         try
         {
-            await (mayReconnect ? Task.CompletedTask : CloseWithAsync(close, CancellationToken.None)).NoContext();
+            await CloseWithAsync(close, CancellationToken.None).NoContext();
         }
         catch (Exception e) when (e is CairnException or ObjectDisposedException)
         {
@@ -203,47 +237,57 @@ internal sealed class OpenHandle
         }
     }
 
-    private void Confirm(VolumeRecord? record, long epoch, long sentAt, long? movedTo = null)
+    /// <summary>Records that the monitors have found the handle valid, which renews its lease.</summary>
+    /// <param name="record">The volume's record, or null if it is unchanged.</param>
+    private void Confirm(VolumeRecord? record, long epoch, long sentAt, long? movedToPool = null)
     {
         lock (_lock)
         {
             // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
             // epoch.
-            Record = record is not null && record.Version >= Record.Version ? record : Record;
-            _targets =
-                movedTo is { } pool && ReferenceEquals(Record, record)
-                    ? [new() { Pool = pool, Id = Record.Id }]
-                    : _targets;
+            if (record is not null && record.Version >= Record.Version)
+            {
+                Record = record;
+                if (movedToPool is not null)
+                {
+                    _targets = [new VolumeTarget { Pool = movedToPool.Value, Id = record.Id }];
+                }
+            }
+
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
             Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));
         }
     }
 
+    /// <summary>Registers a valid handle that the monitors have dropped.</summary>
+    /// <returns>False if the handle is still open, but could not be registered.</returns>
     private async Task<bool> RegisterAgainAsync()
     {
         VolumeCommand open = CreateCommand();
-        (open.Open, open.Snapshot) = (_open, Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture));
+        open.Open = _open;
+        open.Snapshot = Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture);
+
         await _registration.WaitAsync().NoContext();
         try
         {
             if (!_catalog.IsOpen(Number))
             {
-                return true; // It was closed while the heartbeat was in flight.
+                return true; // The handle was closed while the heartbeat was in flight.
             }
 
             long sentAt = _catalog.Time.GetTimestamp();
             VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
-            if (reply.Volumes is [var volume])
+            if (reply.Volumes.Count == 1)
             {
-                Confirm(volume.Record, reply.VerifiedEpoch, sentAt);
+                Confirm(reply.Volumes[0].Record, reply.VerifiedEpoch, sentAt);
             }
 
             return reply.Volumes.Count > 0;
         }
         catch (VolumeException)
         {
-            return false; // If it has become invalid in the meantime, the next heartbeat reports that.
+            return false; // If the handle has become invalid in the meantime, the next heartbeat will report that.
         }
         finally
         {

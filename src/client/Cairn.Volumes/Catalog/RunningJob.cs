@@ -12,6 +12,7 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
 
     public VolumeJob Job => job;
 
+    /// <summary>Records a job with the monitors, opens its volume, and acquires the exclusive lock.</summary>
     /// <param name="command">A <see cref="VolumeBeginJob"/>, or a <see cref="VolumeCreate"/> for an import.</param>
     public static async Task<RunningJob> BeginAsync(
         VolumePool pool,
@@ -20,27 +21,21 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
     )
     {
         VolumeJobKind kind = command.BeginJob?.Kind ?? VolumeJobKind.Import;
-
-        // A restore and a shrink only roll back and remove the volume's own objects.
-        VolumeMode mode =
-            VolumeMode.Write
-            | VolumeMode.Job
-            | (kind is VolumeJobKind.Restore or VolumeJobKind.Shrink ? VolumeMode.WithoutParent : 0)
-            | (kind is VolumeJobKind.Flatten ? VolumeMode.PreservesContent : 0);
-        Volume volume = await pool.OpenAsync(command, mode, cancellationToken).NoContext();
+        Volume volume = await pool.OpenAsync(command, GetMode(kind), cancellationToken).NoContext();
         try
         {
             await volume.AcquireLockAsync().WaitAsync(cancellationToken).NoContext();
-            return new RunningJob(
-                volume,
-                volume.Handle!,
-                volume.Handle!.Record.Job is { } job && job.Kind == kind
-                    ? job
-                    : throw new VolumeException(
-                        ErrorCode.VolumeBusy,
-                        $"another process has completed or replaced the operation on volume {volume.Info}"
-                    )
-            );
+            OpenHandle handle = volume.Handle!;
+            VolumeJob? job = handle.Record.Job;
+            if (job is null || job.Kind != kind)
+            {
+                throw new VolumeException(
+                    ErrorCode.VolumeBusy,
+                    $"another process has completed or replaced the operation on volume {volume.Info}"
+                );
+            }
+
+            return new RunningJob(volume, handle, job);
         }
         catch
         {
@@ -61,4 +56,16 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
     }
 
     public ValueTask DisposeAsync() => volume.DisposeAsync();
+
+    private static VolumeMode GetMode(VolumeJobKind kind)
+    {
+        const VolumeMode JobMode = VolumeMode.Write | VolumeMode.Job;
+        return kind switch
+        {
+            // A restore and a shrink only roll back and remove the volume's own objects.
+            VolumeJobKind.Restore or VolumeJobKind.Shrink => JobMode | VolumeMode.WithoutParent,
+            VolumeJobKind.Flatten => JobMode | VolumeMode.PreservesContent,
+            _ => JobMode,
+        };
+    }
 }

@@ -21,11 +21,9 @@ internal sealed class VolumeLoadMeter(TimeProvider time)
         {
             _load ??= new() { Reads = new(), Writes = new() };
             VolumeLoad.Types.Direction counts = isWrite ? _load.Writes : _load.Reads;
-            (counts.Ops, counts.Bytes, counts.LatencyUs) = (
-                counts.Ops + 1,
-                counts.Bytes + (ulong)bytes,
-                counts.LatencyUs + latencyUs
-            );
+            counts.Ops++;
+            counts.Bytes += (ulong)bytes;
+            counts.LatencyUs += latencyUs;
         }
     }
 
@@ -34,8 +32,13 @@ internal sealed class VolumeLoadMeter(TimeProvider time)
     {
         lock (_lock)
         {
-            (VolumeLoad? load, _load) = (_load, null);
-            load?.IntervalMs = (ulong)time.GetElapsedTime(Since).TotalMilliseconds;
+            VolumeLoad? load = _load;
+            _load = null;
+            if (load is not null)
+            {
+                load.IntervalMs = (ulong)time.GetElapsedTime(Since).TotalMilliseconds;
+            }
+
             Since = time.GetTimestamp();
             return load;
         }

@@ -27,6 +27,9 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
 
+    /// <summary>
+    /// The copy-ups in progress by object number. Each task completes, without error, when its copy-up ends.
+    /// </summary>
     private readonly ConcurrentDictionary<long, Task> _pendingCopyUps = [];
     private readonly SemaphoreSlim _copyUpSlots = new(Math.Max(1, MaxCopyUpBytes / volume.Info.ObjectSize));
 
@@ -59,14 +62,21 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     {
         bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
-        while (!IsCopiedUp(number) && await IsInheritedAsync(number).NoContext())
+        while (!IsCopiedUp(number))
         {
-            TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            Task first = _pendingCopyUps.GetOrAdd(number, completion.Task);
-            if (first != completion.Task)
+            bool isInherited = await IsInheritedAsync(number).NoContext();
+            if (!isInherited)
             {
-                await first.NoContext();
-                continue; // If that copy-up failed, this call has to retry it.
+                break;
+            }
+
+            TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            Task pending = _pendingCopyUps.GetOrAdd(number, completion.Task);
+            if (pending != completion.Task)
+            {
+                // Another call is copying up the object. If that copy-up fails, this call has to retry it.
+                await pending.NoContext();
+                continue;
             }
 
             try
@@ -83,35 +93,42 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         return didCopy;
     }
 
+    /// <summary>
+    /// Writes within a single object. The object is copied up first, unless the write replaces all of the parent's data
+    /// in it.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WriteWithCopyUpAsync(long offset, ReadOnlyMemory<byte> data)
     {
         long number = offset >> _shift;
-        bool coversObject =
-            volume.GetOffsetInObject(offset) == 0
-            && offset + data.Length >= Math.Min((number + 1) << _shift, parent.Size);
+        long offsetInObject = volume.GetOffsetInObject(offset);
+        long inheritedEnd = Math.Min((number + 1) << _shift, parent.Size);
+        bool coversObject = offsetInObject == 0 && offset + data.Length >= inheritedEnd;
         if (!coversObject)
         {
             await CopyUpAsync(number).NoContext();
         }
 
-        // Other clients can read the write before it is acknowledged, so this one must too.
+        // Other clients can read the write before it is acknowledged, so this client must be able to read it too.
         exclusiveLock.MarkObjectExists(number);
-        await volume
-            .ModifyObjectAsync(number, new ObjectOperation().Write(volume.GetOffsetInObject(offset), data))
-            .NoContext();
+        ObjectOperation write = new ObjectOperation().Write(offsetInObject, data);
+        await volume.ModifyObjectAsync(number, write).NoContext();
 
-        // Only after success: if the write had failed, the parent's data would still need a copy-up.
+        // The object is marked only after success. If the write had failed, it would still need a copy-up.
         MarkCopiedUp(number);
     }
 
     /// <summary>Lists the objects in a range that the clone has or inherits from its parent.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
-    public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long next, long to)
+    public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long from, long to)
     {
-        await foreach (
-            long inherited in (_isFlat ? AsyncEnumerable.Empty<long>() : parent.ListObjectsAsync(next, to)).NoContext()
-        )
+        IAsyncEnumerable<long> inheritedObjects = _isFlat
+            ? AsyncEnumerable.Empty<long>()
+            : parent.ListObjectsAsync(from, to);
+
+        // The clone's own objects are listed for the gaps between the inherited ones, which keeps the result in order.
+        long next = from;
+        await foreach (long inherited in inheritedObjects.NoContext())
         {
             await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, inherited).NoContext())
             {
@@ -139,27 +156,29 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// </returns>
     public async ValueTask<bool> TryZeroInheritedRangeAsync(long number, long from, long to, bool isHint)
     {
-        if (!await IsInheritedAsync(number).NoContext())
+        bool isInherited = await IsInheritedAsync(number).NoContext();
+        if (!isInherited)
         {
             return false;
         }
 
-        long start = number << _shift;
-        bool coversObject = from <= start && to >= start + volume.Info.ObjectSize;
+        long objectStart = number << _shift;
+        long objectEnd = objectStart + volume.Info.ObjectSize;
+        bool coversObject = from <= objectStart && to >= objectEnd;
         if (coversObject)
         {
             exclusiveLock.MarkObjectExists(number);
-            await volume.ModifyObjectAsync(number, new ObjectOperation().WriteFull(default), isHint).NoContext();
+            ObjectOperation writeEmpty = new ObjectOperation().WriteFull(ReadOnlyMemory<byte>.Empty);
+            await volume.ModifyObjectAsync(number, writeEmpty, isHint).NoContext();
             MarkCopiedUp(number);
         }
         else
         {
             await CopyUpAsync(number, isHint).NoContext();
-            from = Math.Max(from, start);
-            to = Math.Min(to, start + volume.Info.ObjectSize);
-            await volume
-                .ModifyObjectAsync(number, new ObjectOperation().Zero(from - start, to - from), isHint)
-                .NoContext();
+            long zeroStart = Math.Max(from, objectStart);
+            long zeroEnd = Math.Min(to, objectEnd);
+            ObjectOperation zero = new ObjectOperation().Zero(zeroStart - objectStart, zeroEnd - zeroStart);
+            await volume.ModifyObjectAsync(number, zero, isHint).NoContext();
         }
 
         return true;
@@ -169,8 +188,16 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// Whether the parent may have data for an object, which must therefore be copied up, and masked instead of
     /// removed.
     /// </summary>
-    private ValueTask<bool> IsInheritedAsync(long number) =>
-        _isFlat ? new(IsCopiedUp(number) && parent.IsKnownToHaveObject(number)) : parent.HasObjectAsync(number);
+    private ValueTask<bool> IsInheritedAsync(long number)
+    {
+        // The parent of a flat clone may have been removed, so only what is already known about it can be used.
+        if (_isFlat)
+        {
+            return new ValueTask<bool>(IsCopiedUp(number) && parent.IsKnownToHaveObject(number));
+        }
+
+        return parent.HasObjectAsync(number);
+    }
 
     private bool IsCopiedUp(long number) => _owned.IsLoaded(number) && _owned.MayExist(number);
 
@@ -188,13 +215,14 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
-        if (
-            exclusiveLock.Objects.MayExist(number)
-            && await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext() is not null
-        )
+        if (exclusiveLock.Objects.MayExist(number))
         {
-            MarkCopiedUp(number);
-            return false;
+            long? size = await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext();
+            if (size is not null)
+            {
+                MarkCopiedUp(number);
+                return false;
+            }
         }
 
         await _copyUpSlots.WaitAsync().NoContext();
@@ -206,11 +234,12 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
                 .NoContext();
             try
             {
-                // An earlier attempt, or a full-object write, may be in flight. In that case this copy-up must have no
-                // effect.
                 await volume.ModifyObjectAsync(number, BuildCopyUp(chunk.Data), isHint, cancellationToken).NoContext();
             }
-            catch (ObjectExistsException) { }
+            catch (ObjectExistsException)
+            {
+                // An earlier attempt or a full-object write was in flight, so this copy-up must have no effect.
+            }
 
             chunk.Dispose();
         }
@@ -227,28 +256,40 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     private static ObjectOperation BuildCopyUp(ReadOnlyMemory<byte> data)
     {
         ObjectOperation create = new ObjectOperation().Create(exclusive: true);
-        for (int at = 0; at < data.Length; )
+        int position = 0;
+        while (position < data.Length)
         {
-            int first = data.Span[at..].IndexOfAnyExcept((byte)0);
-            if (first < 0)
+            int leadingZeros = data.Span[position..].IndexOfAnyExcept((byte)0);
+            if (leadingZeros < 0)
             {
                 break;
             }
 
-            int start = (at + first) & -Volume.SectorBytes;
-            int end = start;
-            do
-            {
-                // The extent ends at the next block that starts a sufficiently long run of zeros.
-                end = Math.Min(data.Length, end + Volume.SectorBytes);
-            } while (
-                end < data.Length && data.Span[end..Math.Min(data.Length, end + MinGapBytes)].ContainsAnyExcept((byte)0)
-            );
-
+            int firstData = position + leadingZeros;
+            int start = firstData - (firstData % Volume.SectorBytes);
+            int end = FindExtentEnd(data.Span, start);
             create.Write(start, data[start..end]);
-            at = end;
+            position = end;
         }
 
         return create;
+    }
+
+    /// <summary>
+    /// Returns the offset of the next block that starts a run of <see cref="MinGapBytes"/> zeros, or of zeros up to the
+    /// end. If there is none, it returns the length of the data.
+    /// </summary>
+    private static int FindExtentEnd(ReadOnlySpan<byte> data, int start)
+    {
+        for (int end = start + Volume.SectorBytes; end < data.Length; end += Volume.SectorBytes)
+        {
+            int gapEnd = Math.Min(data.Length, end + MinGapBytes);
+            if (!data[end..gapEnd].ContainsAnyExcept((byte)0))
+            {
+                return end;
+            }
+        }
+
+        return data.Length;
     }
 }

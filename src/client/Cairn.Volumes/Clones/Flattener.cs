@@ -27,13 +27,13 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         );
         try
         {
-            for (TimeSpan delay = MinPause; ; delay = RetryDelay)
+            TimeSpan delay = MinPause;
+            bool isFlat = false;
+            while (!isFlat)
             {
                 await Task.Delay(delay, time, stopping.Token).NoContext();
-                if (await TryFlattenAsync(stopping.Token).NoContext())
-                {
-                    return;
-                }
+                isFlat = await TryFlattenAsync(stopping.Token).NoContext();
+                delay = RetryDelay;
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
@@ -43,28 +43,37 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         }
     }
 
-    /// <returns>False if the cluster is currently unable to complete it.</returns>
+    /// <summary>
+    /// Makes one pass over the parent's objects, and then reports to the monitors that the clone is flat.
+    /// </summary>
+    /// <returns>False if the cluster is currently unable to complete the pass.</returns>
     private async Task<bool> TryFlattenAsync(CancellationToken stopping)
     {
         try
         {
-            long begun = time.GetTimestamp();
+            long passStarted = time.GetTimestamp();
             await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, stopping).NoContext())
             {
-                long start = time.GetTimestamp();
-                if (await clone.CopyUpAsync(number, cancellationToken: stopping).NoContext())
+                long copyStarted = time.GetTimestamp();
+                bool didCopy = await clone.CopyUpAsync(number, cancellationToken: stopping).NoContext();
+                if (!didCopy)
                 {
-                    TimeSpan pause = time.GetElapsedTime(start) * PauseFactor;
-                    await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
-                    if (clone.Parent.IsInexact(number) && time.GetElapsedTime(begun) > RetryDelay)
-                    {
-                        // The next pass repeats the query, instead of creating an empty object for every hole.
-                        return false;
-                    }
+                    continue;
+                }
+
+                TimeSpan pause = time.GetElapsedTime(copyStarted) * PauseFactor;
+                await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
+
+                // If the query for the parent's objects timed out, this pass would create an empty object for every
+                // hole. It ends instead, and the next pass repeats the query.
+                if (clone.Parent.IsInexact(number) && time.GetElapsedTime(passStarted) > RetryDelay)
+                {
+                    return false;
                 }
             }
 
-            // The parent may be removed as soon as the monitors know, so no write may still be using it by then.
+            // The parent may be removed as soon as the monitors know that the clone is flat, so no write may still be
+            // using it by then.
             clone.MarkFlat();
             await volume.Sequencer.WhenEarlierCompleteAsync().WaitAsync(stopping).NoContext();
             await volume.FinishJobAsync(VolumeJobKind.Flatten, stopping).NoContext();

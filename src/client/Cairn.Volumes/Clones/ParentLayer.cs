@@ -23,6 +23,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// </summary>
     private readonly ConcurrentDictionary<int, bool> _inexactChunks = new(concurrencyLevel: 1, capacity: 1);
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
+
+    /// <summary>The numbers of all objects that the parent may have or inherit, once they have been listed.</summary>
     private long[]? _listed;
 
     public Volume Volume => parent;
@@ -36,10 +38,20 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also
     /// counts.
     /// </summary>
-    public ValueTask<bool> HasObjectAsync(long number) =>
-        number >= Objects ? ValueTask.FromResult(false)
-        : _objects.IsLoaded(number) ? ValueTask.FromResult(_objects.MayExist(number))
-        : new ValueTask<bool>(QueryObjectAsync(number));
+    public ValueTask<bool> HasObjectAsync(long number)
+    {
+        if (number >= Objects)
+        {
+            return ValueTask.FromResult(false);
+        }
+
+        if (_objects.IsLoaded(number))
+        {
+            return ValueTask.FromResult(_objects.MayExist(number));
+        }
+
+        return new ValueTask<bool>(QueryObjectAsync(number));
+    }
 
     /// <summary>Whether an earlier query has reported that the parent has data for this object.</summary>
     public bool IsKnownToHaveObject(long number) =>
@@ -55,31 +67,43 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     public async ValueTask<ObjectChunk> ReadAsync(long offset, int length, CancellationToken cancellationToken)
     {
         int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
-        return inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext()
-            ? new ObjectChunk(
-                (await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext()).Stored,
-                length
-            )
-            : new ObjectChunk(null, length);
+        if (inOverlap == 0)
+        {
+            return new ObjectChunk(Stored: null, length);
+        }
+
+        bool hasObject = await HasObjectAsync(offset >> _shift).NoContext();
+        if (!hasObject)
+        {
+            return new ObjectChunk(Stored: null, length);
+        }
+
+        ObjectChunk chunk = await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext();
+        return new ObjectChunk(chunk.Stored, length);
     }
 
     /// <summary>Returns the parent's extents for a range within a single object, in order and without gaps.</summary>
     public async Task<IReadOnlyList<VolumeExtent>> GetExtentsAsync(long offset, long length)
     {
         List<VolumeExtent> extents = [];
-        long inOverlap = Math.Clamp(Size - offset, 0, length);
-        inOverlap = inOverlap > 0 && await HasObjectAsync(offset >> _shift).NoContext() ? inOverlap : 0;
-        if (inOverlap > 0)
+        long inheritedLength = Math.Clamp(Size - offset, 0, length);
+        if (inheritedLength > 0)
         {
-            await foreach (VolumeExtent extent in parent.MapAsync(offset, inOverlap).NoContext())
+            bool hasObject = await HasObjectAsync(offset >> _shift).NoContext();
+            if (!hasObject)
+            {
+                return [new VolumeExtent(offset, length, IsData: false)];
+            }
+
+            await foreach (VolumeExtent extent in parent.MapAsync(offset, inheritedLength).NoContext())
             {
                 extents.Add(extent);
             }
         }
 
-        if (inOverlap < length)
+        if (inheritedLength < length)
         {
-            extents.Add(new VolumeExtent(offset + inOverlap, length - inOverlap, false));
+            extents.Add(new VolumeExtent(offset + inheritedLength, length - inheritedLength, IsData: false));
         }
 
         return extents;
@@ -95,26 +119,43 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         to = Math.Min(to, Objects);
 
-        // Asking again costs far less than masking or copying each of the objects.
-        foreach (int chunk in to - from > Volume.ObjectConcurrency ? _inexactChunks.Keys : [])
+        // For many objects, repeating a query costs far less than masking or copying each object that may not exist.
+        if (to - from > Volume.ObjectConcurrency)
+        {
+            await RetryInexactChunksAsync(from, to).NoContext();
+        }
+
+        IEnumerable<long> candidates;
+        if (to - from > ObjectBitmap.MaxProbedObjects)
+        {
+            _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext();
+            candidates = _listed.Where(number => number >= from && number < to);
+        }
+        else
+        {
+            candidates = EnumerateCandidates(from, to);
+        }
+
+        foreach (long number in candidates)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            bool hasObject = await HasObjectAsync(number).NoContext();
+            if (hasObject)
+            {
+                yield return number;
+            }
+        }
+    }
+
+    /// <summary>Repeats the queries that timed out for the chunks that overlap a range of objects.</summary>
+    private async Task RetryInexactChunksAsync(long from, long to)
+    {
+        foreach (int chunk in _inexactChunks.Keys)
         {
             long start = (long)chunk * ObjectBitmap.ChunkObjects;
             if (start < to && start + ObjectBitmap.ChunkObjects > from)
             {
                 await QueryObjectAsync(start, isRetry: true).NoContext();
-            }
-        }
-
-        long[]? listed =
-            to - from > ObjectBitmap.MaxProbedObjects
-                ? _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext()
-                : null;
-        foreach (long number in listed?.Where(n => n >= from && n < to) ?? EnumerateCandidates(from, to))
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            if (await HasObjectAsync(number).NoContext())
-            {
-                yield return number;
             }
         }
     }
@@ -128,6 +169,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         }
     }
 
+    /// <summary>Returns whether the parent may have an object, after loading the object's chunk if necessary.</summary>
+    /// <param name="isRetry">Whether to load the chunk again if it is inexact.</param>
     private async Task<bool> QueryObjectAsync(long number, bool isRetry = false)
     {
         await _queryLock.WaitAsync().NoContext();
@@ -136,30 +179,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             int chunk = ObjectBitmap.GetChunkIndex(number);
             if (!_objects.IsLoaded(number) || (isRetry && _inexactChunks.ContainsKey(chunk)))
             {
-                long start = (long)chunk * ObjectBitmap.ChunkObjects;
-                int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-                (BitArray found, bool timedOut) = await parent
-                    .Views.QueryAsync(view =>
-                        view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout)
-                    )
-                    .NoContext();
-                ParentLayer? ancestor = parent.View.Parent;
-                IAsyncEnumerable<long> inheritedObjects = ancestor?.ListObjectsAsync(start, start + count)
-                    ?? AsyncEnumerable.Empty<long>();
-                await foreach (long inherited in inheritedObjects.NoContext())
-                {
-                    found[(int)(inherited - start)] = true;
-                }
-
-                _objects.ReplaceChunk(chunk, found);
-                if (timedOut || ancestor?._inexactChunks.ContainsKey(chunk) == true)
-                {
-                    _inexactChunks[chunk] = true;
-                }
-                else
-                {
-                    _inexactChunks.TryRemove(chunk, out _);
-                }
+                await LoadChunkAsync(chunk).NoContext();
             }
 
             return _objects.MayExist(number);
@@ -168,5 +188,39 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         {
             _queryLock.Release();
         }
+    }
+
+    /// <summary>
+    /// Queries which objects of a chunk the parent has or inherits. The caller holds <see cref="_queryLock"/>.
+    /// </summary>
+    private async Task LoadChunkAsync(int chunk)
+    {
+        long start = (long)chunk * ObjectBitmap.ChunkObjects;
+        int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
+        (BitArray found, bool timedOut) = await parent.Views.QueryAsync(FindOwnObjectsAsync).NoContext();
+
+        ParentLayer? ancestor = parent.View.Parent;
+        if (ancestor is not null)
+        {
+            await foreach (long inherited in ancestor.ListObjectsAsync(start, start + count).NoContext())
+            {
+                found[(int)(inherited - start)] = true;
+            }
+        }
+
+        _objects.ReplaceChunk(chunk, found);
+
+        bool isAncestorInexact = ancestor is not null && ancestor._inexactChunks.ContainsKey(chunk);
+        if (timedOut || isAncestorInexact)
+        {
+            _inexactChunks[chunk] = true;
+        }
+        else
+        {
+            _inexactChunks.TryRemove(chunk, out _);
+        }
+
+        Task<(BitArray MayExist, bool TimedOut)> FindOwnObjectsAsync(ReadView view) =>
+            view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout);
     }
 }

@@ -20,44 +20,69 @@ internal static class BlockExtents
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         long end = offset + Math.Min(length, size - offset);
-        VolumeExtent last = new(offset, 0, false);
-        await foreach (VolumeExtent extent in list(RoundDown(offset), Math.Min(RoundUp(end), size)).NoContext())
+        IAsyncEnumerable<VolumeExtent> byteExtents = list(RoundDown(offset), Math.Min(RoundUp(end), size));
+
+        // The latest extent is held back, because the next part may continue it.
+        VolumeExtent pending = new(offset, 0, IsData: false);
+        await foreach (VolumeExtent extent in byteExtents.NoContext())
         {
-            (long start, long stop) = (extent.Offset, extent.Offset + extent.Length);
-            (long Start, long End, bool IsData)[] parts = extent.IsData
-                ? [(RoundDown(start), RoundUp(stop), true)]
-                :
-                [
-                    (RoundDown(start), RoundUp(start), true),
-                    (RoundUp(start), RoundDown(stop), false),
-                    (RoundDown(stop), RoundUp(stop), true),
-                ];
-            foreach ((long partStart, long partEnd, bool isData) in parts)
+            foreach (Part part in AlignToBlocks(extent))
             {
-                long lastEnd = last.Offset + last.Length;
-                (long from, long to) = (Math.Max(partStart, lastEnd), Math.Min(partEnd, end));
+                // A block that an earlier part has covered keeps its status.
+                long pendingEnd = pending.Offset + pending.Length;
+                long from = Math.Max(part.Start, pendingEnd);
+                long to = Math.Min(part.End, end);
                 if (from >= to)
                 {
                     continue;
                 }
 
-                bool continues = from == lastEnd && isData == last.IsData;
-                if (!continues && last.Length > 0)
+                if (from == pendingEnd && part.IsData == pending.IsData)
                 {
-                    yield return last;
+                    pending = pending with { Length = to - pending.Offset };
+                    continue;
                 }
 
-                last = continues ? last with { Length = to - last.Offset } : new VolumeExtent(from, to - from, isData);
+                if (pending.Length > 0)
+                {
+                    yield return pending;
+                }
+
+                pending = new VolumeExtent(from, to - from, part.IsData);
             }
         }
 
-        if (last.Length > 0)
+        if (pending.Length > 0)
         {
-            yield return last;
+            yield return pending;
         }
+    }
+
+    /// <summary>
+    /// Extends data to whole blocks. A hole is reduced to whole blocks, and the blocks that it covers only in part
+    /// become data.
+    /// </summary>
+    private static Part[] AlignToBlocks(VolumeExtent extent)
+    {
+        long start = extent.Offset;
+        long end = extent.Offset + extent.Length;
+        if (extent.IsData)
+        {
+            return [new Part(RoundDown(start), RoundUp(end), IsData: true)];
+        }
+
+        return
+        [
+            new Part(RoundDown(start), RoundUp(start), IsData: true),
+            new Part(RoundUp(start), RoundDown(end), IsData: false),
+            new Part(RoundDown(end), RoundUp(end), IsData: true),
+        ];
     }
 
     private static long RoundDown(long offset) => offset & -Volume.SectorBytes;
 
     private static long RoundUp(long offset) => RoundDown(offset + Volume.SectorBytes - 1);
+
+    /// <summary>A run of whole blocks. It is empty unless its end is after its start.</summary>
+    private readonly record struct Part(long Start, long End, bool IsData);
 }

@@ -1,7 +1,6 @@
 using System.Collections;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
-using Cairn.Objects;
 using Cairn.Volumes.Clones;
 using Cairn.Volumes.Writing;
 
@@ -30,141 +29,172 @@ internal sealed class ExtentMapper(Volume volume)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        (ParentLayer? Parent, long First, BitArray Exists) found = (null, 0, new BitArray(0));
-        long[]? listed =
-            (end - offset) >> _shift > ObjectBitmap.MaxProbedObjects
-                ? await ListObjectsAsync(cancellationToken).NoContext()
-                : null;
-        for (long next; offset < end; offset = next)
+        // A large range has too many objects to probe, so they are listed, and the gaps between them are skipped.
+        long[]? listed = null;
+        long objectsInRange = (end - offset) >> _shift;
+        if (objectsInRange > ObjectBitmap.MaxProbedObjects)
+        {
+            listed = await ListObjectsAsync(cancellationToken).NoContext();
+        }
+
+        FoundObjects found = new(Parent: null, First: 0, new BitArray(0));
+        while (offset < end)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            int index = listed is null ? 0 : Array.BinarySearch(listed, offset >> _shift);
-            long batchEnd =
-                index >= 0 ? ((offset >> _shift) + MapBatchSize) << _shift
-                : ~index < listed!.Length ? listed[~index] << _shift
-                : end;
-            next = Math.Min(end, batchEnd);
-            IEnumerable<VolumeExtent> batch =
-                index < 0
-                    ? [new VolumeExtent(offset, next - offset, false)]
-                    : await volume
-                        .Views.QueryAsync(async view =>
-                        {
-                            if (
-                                ((next - 1) >> _shift) >= found.First + found.Exists.Length
-                                || found.Parent != view.Parent
-                            )
-                            {
-                                long first = offset >> _shift;
-                                int count = (int)
-                                    Math.Min(
-                                        ((end - 1) >> _shift) + 1 - first,
-                                        listed is null ? FindBatchSize : MapBatchSize
-                                    );
-                                found = (
-                                    view.Parent,
-                                    first,
-                                    await volume.ExclusiveLock.FindObjectsAsync(view, first, count).NoContext()
-                                );
-                            }
+            long holeEnd = listed is null ? offset : SkipUnlistedObjects(listed, offset, end);
+            if (holeEnd > offset)
+            {
+                yield return new VolumeExtent(offset, holeEnd - offset, IsData: false);
+                offset = holeEnd;
+                continue;
+            }
 
-                            return await GetBatchExtentsAsync(view, offset, next, found.Exists, found.First)
-                                .NoContext();
-                        })
-                        .NoContext();
+            long batchEnd = Math.Min(end, ((offset >> _shift) + MapBatchSize) << _shift);
+            IEnumerable<VolumeExtent> batch = await volume
+                .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd))
+                .NoContext();
             foreach (VolumeExtent extent in batch)
             {
                 yield return extent;
             }
+
+            offset = batchEnd;
+        }
+
+        // One query for existing objects can serve several batches.
+        async Task<IEnumerable<VolumeExtent>> MapBatchAsync(ReadView view, long from, long to)
+        {
+            long lastInBatch = (to - 1) >> _shift;
+            if (lastInBatch >= found.End || found.Parent != view.Parent)
+            {
+                int maxCount = listed is null ? FindBatchSize : MapBatchSize;
+                found = await FindObjectsAsync(view, from, end, maxCount).NoContext();
+            }
+
+            return await GetBatchExtentsAsync(view, from, to, found).NoContext();
         }
     }
 
     /// <summary>Returns the numbers of all objects that the volume may have or inherit, in ascending order.</summary>
     public Task<long[]> ListObjectsAsync(CancellationToken cancellationToken) =>
-        volume.Views.QueryAsync(async view =>
-        {
-            SortedSet<long> numbers =
-            [
-                .. await volume.Changes.ListOwnChangedObjectsAsync(null, cancellationToken).NoContext(),
-            ];
-            IAsyncEnumerable<long>? inherited = view.Parent?.ListObjectsAsync(0, long.MaxValue, cancellationToken);
-            await foreach (long number in (inherited ?? AsyncEnumerable.Empty<long>()).NoContext())
-            {
-                numbers.Add(number);
-            }
-
-            return numbers.ToArray();
-        });
-
-    /// <param name="exists">Which objects exist, starting at <paramref name="first"/>.</param>
-    private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(
-        ReadView view,
-        long from,
-        long to,
-        BitArray exists,
-        long first
-    )
-    {
-        List<Task<IEnumerable<VolumeExtent>>> maps = [];
-        for (long number = from >> _shift; number << _shift < to; number++)
-        {
-            long start = Math.Max(from, number << _shift);
-            long end = Math.Min(to, (number + 1) << _shift);
-            maps.Add(
-                exists[(int)(number - first)]
-                    ? GetObjectExtentsAsync(view, start, end)
-                    : GetParentExtentsAsync(view, start, end)
-            );
-        }
-
-        return (await Task.WhenAll(maps).NoContext()).SelectMany(static m => m);
-    }
+        volume.Views.QueryAsync(view => ListObjectsAsync(view, cancellationToken));
 
     /// <summary>
     /// Returns the ranges in which an object, or the parent in its place, has data within the volume's size.
     /// </summary>
     public async Task<RangeSet> GetDataRangesAsync(long number)
     {
-        (long start, long end) = (number << _shift, Math.Min((number + 1) << _shift, volume.Size));
-        IEnumerable<VolumeExtent> extents =
-            start < end
-                ? await volume.Views.QueryAsync(view => GetObjectExtentsAsync(view, start, end)).NoContext()
-                : [];
-        return new RangeSet(extents.Where(static e => e.IsData).Select(static e => (e.Offset, e.Offset + e.Length)));
+        long start = number << _shift;
+        long end = Math.Min((number + 1) << _shift, volume.Size);
+        if (start >= end)
+        {
+            return new RangeSet([]);
+        }
+
+        IEnumerable<VolumeExtent> extents = await volume
+            .Views.QueryAsync(view => GetObjectExtentsAsync(view, start, end))
+            .NoContext();
+        IEnumerable<VolumeExtent> data = extents.Where(static e => e.IsData);
+        return new RangeSet(data.Select(static e => new VolumeRange(e.Offset, e.Offset + e.Length)));
     }
 
+    private async Task<long[]> ListObjectsAsync(ReadView view, CancellationToken cancellationToken)
+    {
+        long[] own = await volume.Changes.ListOwnChangedObjectsAsync(since: null, cancellationToken).NoContext();
+        SortedSet<long> numbers = [.. own];
+        if (view.Parent is not null)
+        {
+            await foreach (long number in view.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken).NoContext())
+            {
+                numbers.Add(number);
+            }
+        }
+
+        return [.. numbers];
+    }
+
+    /// <summary>Returns the first offset in a range that is within a listed object, or else the range's end.</summary>
+    private long SkipUnlistedObjects(long[] listed, long offset, long end)
+    {
+        int index = Array.BinarySearch(listed, offset >> _shift);
+        if (index >= 0)
+        {
+            return offset;
+        }
+
+        int nextIndex = ~index;
+        if (nextIndex == listed.Length)
+        {
+            return end;
+        }
+
+        return Math.Min(end, listed[nextIndex] << _shift);
+    }
+
+    /// <summary>Checks which of the first <paramref name="maxCount"/> objects of a range of bytes exist.</summary>
+    private async Task<FoundObjects> FindObjectsAsync(ReadView view, long from, long to, int maxCount)
+    {
+        long first = from >> _shift;
+        long last = (to - 1) >> _shift;
+        int count = (int)Math.Min(last - first + 1, maxCount);
+        BitArray exists = await volume.ExclusiveLock.FindObjectsAsync(view, first, count).NoContext();
+        return new FoundObjects(view.Parent, first, exists);
+    }
+
+    /// <summary>Maps the objects of a range concurrently.</summary>
+    private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(
+        ReadView view,
+        long from,
+        long to,
+        FoundObjects found
+    )
+    {
+        List<Task<IEnumerable<VolumeExtent>>> queries = [];
+        for (long number = from >> _shift; (number << _shift) < to; number++)
+        {
+            long start = Math.Max(from, number << _shift);
+            long end = Math.Min(to, (number + 1) << _shift);
+            Task<IEnumerable<VolumeExtent>> query = found.Contains(number)
+                ? GetObjectExtentsAsync(view, start, end)
+                : GetParentExtentsAsync(view, start, end);
+            queries.Add(query);
+        }
+
+        IEnumerable<VolumeExtent>[] extentsByObject = await Task.WhenAll(queries).NoContext();
+        return extentsByObject.SelectMany(static extents => extents);
+    }
+
+    /// <summary>Returns the data extents and holes of a range within a single object, in order.</summary>
     private async Task<IEnumerable<VolumeExtent>> GetObjectExtentsAsync(ReadView view, long start, long end)
     {
-        List<VolumeExtent> extents = [];
-        long at = start;
+        string name = ObjectNames.Get(start >> _shift);
+        long offsetInObject = volume.GetOffsetInObject(start);
+        IReadOnlyList<ObjectRange> allocated;
         try
         {
-            long origin = start - volume.GetOffsetInObject(start);
-            foreach (
-                ObjectRange stored in await view
-                    .Objects.GetAllocatedRangesAsync(
-                        ObjectNames.Get(start >> _shift),
-                        volume.GetOffsetInObject(start),
-                        end - start
-                    )
-                    .NoContext()
-            )
-            {
-                (long from, long to) = (Math.Max(at, origin + stored.Offset), Math.Min(end, origin + stored.End));
-                if (from < to)
-                {
-                    AddExtent(extents, at, from, isData: false);
-                    AddExtent(extents, from, to, isData: true);
-                    at = to;
-                }
-            }
+            allocated = await view.Objects.GetAllocatedRangesAsync(name, offsetInObject, end - start).NoContext();
         }
         catch (ObjectNotFoundException)
         {
             return await GetParentExtentsAsync(view, start, end).NoContext(); // The object was removed concurrently.
         }
 
-        AddExtent(extents, at, end, isData: false);
+        List<VolumeExtent> extents = [];
+        long objectStart = start - offsetInObject;
+        long position = start;
+        foreach (ObjectRange range in allocated)
+        {
+            long from = Math.Max(position, objectStart + range.Offset);
+            long to = Math.Min(end, objectStart + range.End);
+            if (from < to)
+            {
+                AddExtent(extents, position, from, isData: false);
+                AddExtent(extents, from, to, isData: true);
+                position = to;
+            }
+        }
+
+        AddExtent(extents, position, end, isData: false);
         return extents;
     }
 
@@ -176,8 +206,23 @@ internal sealed class ExtentMapper(Volume volume)
         }
     }
 
-    private static async Task<IEnumerable<VolumeExtent>> GetParentExtentsAsync(ReadView view, long start, long end) =>
-        view.Parent is { } parent
-            ? await parent.GetExtentsAsync(start, end - start).NoContext()
-            : [new VolumeExtent(start, end - start, false)];
+    private static async Task<IEnumerable<VolumeExtent>> GetParentExtentsAsync(ReadView view, long start, long end)
+    {
+        if (view.Parent is null)
+        {
+            return [new VolumeExtent(start, end - start, IsData: false)];
+        }
+
+        return await view.Parent.GetExtentsAsync(start, end - start).NoContext();
+    }
+
+    /// <summary>Which of a run of consecutive objects exist.</summary>
+    /// <param name="Parent">The parent at the time of the query. The result is valid only with that parent.</param>
+    private readonly record struct FoundObjects(ParentLayer? Parent, long First, BitArray Exists)
+    {
+        /// <summary>The number of the first object after the run.</summary>
+        public long End => First + Exists.Length;
+
+        public bool Contains(long number) => Exists[(int)(number - First)];
+    }
 }

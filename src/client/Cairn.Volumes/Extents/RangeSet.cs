@@ -3,42 +3,57 @@ namespace Cairn.Volumes.Extents;
 /// <summary>An immutable set of byte ranges in a volume, sorted and non-adjacent.</summary>
 internal sealed class RangeSet
 {
-    public RangeSet(IEnumerable<(long Start, long End)> ranges)
+    /// <summary>Creates the union of ranges, which may be empty, unsorted or overlapping.</summary>
+    public RangeSet(IEnumerable<VolumeRange> ranges)
     {
-        List<(long Start, long End)> joined = [];
-        foreach ((long start, long end) in ranges.Where(static r => r.Start < r.End).OrderBy(static r => r.Start))
+        List<VolumeRange> merged = [];
+        foreach (VolumeRange range in ranges.Where(static r => !r.IsEmpty).OrderBy(static r => r.Start))
         {
-            if (joined.Count > 0 && joined[^1].End >= start)
+            if (merged.Count > 0 && merged[^1].End >= range.Start)
             {
-                joined[^1] = (joined[^1].Start, Math.Max(joined[^1].End, end));
+                VolumeRange last = merged[^1];
+                merged[^1] = new VolumeRange(last.Start, Math.Max(last.End, range.End));
             }
             else
             {
-                joined.Add((start, end));
+                merged.Add(range);
             }
         }
 
-        Ranges = joined;
+        Ranges = merged;
     }
 
-    public IReadOnlyList<(long Start, long End)> Ranges { get; }
+    public IReadOnlyList<VolumeRange> Ranges { get; }
 
     public bool IsEmpty => Ranges.Count == 0;
 
-    public long Length => Ranges.Sum(static r => r.End - r.Start);
+    public long Length => Ranges.Sum(static r => r.Length);
 
-    /// <summary>Returns the intersection.</summary>
+    /// <summary>Returns the bytes that are in both sets.</summary>
     public RangeSet Intersect(RangeSet other)
     {
-        List<(long, long)> common = [];
-        for (int i = 0, k = 0; i < Ranges.Count && k < other.Ranges.Count; )
+        List<VolumeRange> common = [];
+        int index = 0;
+        int otherIndex = 0;
+        while (index < Ranges.Count && otherIndex < other.Ranges.Count)
         {
-            (long Start, long End) a = Ranges[i];
-            (long Start, long End) b = other.Ranges[k];
-            // If the two do not overlap, this range is empty and is dropped.
-            common.Add((Math.Max(a.Start, b.Start), Math.Min(a.End, b.End)));
-            i += a.End <= b.End ? 1 : 0;
-            k += b.End <= a.End ? 1 : 0;
+            VolumeRange range = Ranges[index];
+            VolumeRange otherRange = other.Ranges[otherIndex];
+
+            // If the two do not overlap, the result is an empty range, which the constructor drops.
+            long start = Math.Max(range.Start, otherRange.Start);
+            long end = Math.Min(range.End, otherRange.End);
+            common.Add(new VolumeRange(start, end));
+
+            if (range.End == end)
+            {
+                index++;
+            }
+
+            if (otherRange.End == end)
+            {
+                otherIndex++;
+            }
         }
 
         return new RangeSet(common);
@@ -47,24 +62,28 @@ internal sealed class RangeSet
     /// <summary>Returns the bytes that are in this set but not in the other.</summary>
     public RangeSet Except(RangeSet other)
     {
-        List<(long, long)> rest = [];
-        int k = 0;
-        foreach ((long start, long end) in Ranges)
+        // Some of the remaining ranges are empty. The constructor drops them.
+        List<VolumeRange> remaining = [];
+        int otherIndex = 0;
+        foreach (VolumeRange range in Ranges)
         {
-            long at = start;
-            for (; k < other.Ranges.Count && other.Ranges[k].Start < end; k++)
+            long position = range.Start;
+            while (otherIndex < other.Ranges.Count && other.Ranges[otherIndex].Start < range.End)
             {
-                rest.Add((at, other.Ranges[k].Start));
-                at = Math.Max(at, other.Ranges[k].End);
-                if (at >= end)
+                VolumeRange excluded = other.Ranges[otherIndex];
+                remaining.Add(new VolumeRange(position, excluded.Start));
+                position = Math.Max(position, excluded.End);
+                if (position >= range.End)
                 {
-                    break; // It may also overlap the next range.
+                    break; // The excluded range may also overlap the next range of this set.
                 }
+
+                otherIndex++;
             }
 
-            rest.Add((at, end));
+            remaining.Add(new VolumeRange(position, range.End));
         }
 
-        return new RangeSet(rest);
+        return new RangeSet(remaining);
     }
 }

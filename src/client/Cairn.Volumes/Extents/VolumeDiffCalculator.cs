@@ -12,13 +12,16 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// </summary>
     private const int CompareConcurrency = 4;
 
+    /// <summary>The size of each write that copies an object from a snapshot.</summary>
+    private const int CopyPieceBytes = 1 << 20;
+
     private readonly int _shift = int.Log2(volume.Info.ObjectSize);
     private readonly SemaphoreSlim _compareSlots = new(CompareConcurrency);
 
     /// <summary>
     /// The latest comparison of two snapshots. They are immutable, and backups query them range by range.
     /// </summary>
-    private volatile Tuple<Volume, long[]>? _cached;
+    private volatile ChangedObjects? _cached;
 
     /// <summary>Lists the extents that have changed since a snapshot, in all objects that overlap a range.</summary>
     public async IAsyncEnumerable<VolumeExtent> GetChangedExtentsAsync(
@@ -29,18 +32,15 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     )
     {
         (Volume earlier, long[] changed) = await ListChangedObjectsAsync(since, cancellationToken).NoContext();
-        foreach (
-            long[] batch in changed
-                .Where(n => (n + 1) << _shift > offset && n << _shift < end)
-                .Chunk(ExtentMapper.MapBatchSize)
-        )
+        IEnumerable<long> inRange = changed.Where(number => ObjectOverlaps(number, offset, end));
+        foreach (long[] batch in inRange.Chunk(ExtentMapper.MapBatchSize))
         {
             cancellationToken.ThrowIfCancellationRequested();
-            foreach (
-                VolumeExtent extent in (
-                    await Task.WhenAll(batch.Select(n => GetChangedObjectExtentsAsync(n, earlier))).NoContext()
-                ).SelectMany(static e => e)
-            )
+            IEnumerable<Task<IEnumerable<VolumeExtent>>> queries = batch.Select(number =>
+                GetChangedObjectExtentsAsync(number, earlier)
+            );
+            IEnumerable<VolumeExtent>[] extentsByObject = await Task.WhenAll(queries).NoContext();
+            foreach (VolumeExtent extent in extentsByObject.SelectMany(static extents => extents))
             {
                 yield return extent;
             }
@@ -52,72 +52,60 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// </summary>
     /// <param name="since">The snapshot, or null to list all objects.</param>
     public Task<long[]> ListOwnChangedObjectsAsync(long? since, CancellationToken cancellationToken) =>
-        volume.Views.QueryAsync(async view =>
-        {
-            SortedSet<long> numbers = [];
-            await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
-            {
-                if (ObjectNames.TryParse(name, volume.Info.ObjectSize, out long number))
-                {
-                    numbers.Add(number);
-                }
-            }
-
-            return numbers.ToArray();
-        });
+        volume.Views.QueryAsync(view => ListOwnChangedObjectsAsync(view, since, cancellationToken));
 
     /// <summary>
     /// Rolls back every object to a snapshot. The exclusive lock is held, and no client is writing to the volume.
     /// </summary>
-    public async Task RestoreObjectsAsync(
-        long snapshot,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    ) =>
+    public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
+    {
+        long[] changed = await ListOwnChangedObjectsAsync(snapshot, cancellationToken).NoContext();
         await Concurrency
-            .ForEachAsync(
-                await ListOwnChangedObjectsAsync(snapshot, cancellationToken).NoContext(),
-                Volume.ObjectConcurrency,
-                async number =>
-                {
-                    await volume.ExclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
-                    volume.ExclusiveLock.MarkObjectExists(number);
-                    try
-                    {
-                        await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();
-                    }
-                    catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
-                    {
-                        await CopyFromSnapshotAsync(number, snapshot, cancellationToken).NoContext();
-                    }
-
-                    progress?.Report(volume.Info.ObjectSize);
-                },
-                cancellationToken
-            )
+            .ForEachAsync(changed, Volume.ObjectConcurrency, RestoreObjectAsync, cancellationToken)
             .NoContext();
+
+        async Task RestoreObjectAsync(long number)
+        {
+            await volume.ExclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
+            volume.ExclusiveLock.MarkObjectExists(number);
+            try
+            {
+                await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();
+            }
+            catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
+            {
+                await CopyFromSnapshotAsync(number, snapshot, cancellationToken).NoContext();
+            }
+
+            progress?.Report(volume.Info.ObjectSize);
+        }
+    }
 
     /// <summary>
     /// Returns the size of an object, or null if the volume does not have it. The object map is not consulted.
     /// </summary>
-    public Task<long?> GetObjectSizeAsync(long number) =>
-        QueryObjectAsync<long?>(
-            async objects => (await objects.StatAsync(ObjectNames.Get(number)).NoContext()).Size,
-            null
-        );
+    public Task<long?> GetObjectSizeAsync(long number)
+    {
+        return QueryObjectAsync(GetSizeAsync, ifMissing: null);
+
+        async Task<long?> GetSizeAsync(PoolContext objects)
+        {
+            ObjectInfo info = await objects.StatAsync(ObjectNames.Get(number)).NoContext();
+            return info.Size;
+        }
+    }
 
     /// <summary>
     /// Returns the ranges of the volume in which an object has data, excluding data inherited from a parent.
     /// </summary>
-    public async Task<RangeSet> GetAllocatedRangesAsync(long number) =>
-        ToVolumeRanges(
-            number,
-            await QueryObjectAsync(
-                    objects => objects.GetAllocatedRangesAsync(ObjectNames.Get(number), 0, volume.Info.ObjectSize),
-                    []
-                )
-                .NoContext()
-        );
+    public async Task<RangeSet> GetAllocatedRangesAsync(long number)
+    {
+        IReadOnlyList<ObjectRange> allocated = await QueryObjectAsync(GetRangesAsync, ifMissing: []).NoContext();
+        return ToVolumeRanges(number, allocated);
+
+        Task<IReadOnlyList<ObjectRange>> GetRangesAsync(PoolContext objects) =>
+            objects.GetAllocatedRangesAsync(ObjectNames.Get(number), 0, volume.Info.ObjectSize);
+    }
 
     /// <summary>
     /// Returns an object's ranges, as volume offsets, that may have changed since a snapshot, including everything
@@ -126,28 +114,72 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     public async Task<RangeSet> GetChangedRangesAsync(long number, long since)
     {
         ObjectRange all = new(0, volume.Info.ObjectSize);
-        IReadOnlyList<ObjectRange> changed = await QueryObjectAsync(
-                objects => objects.GetChangedRangesAsync(ObjectNames.Get(number), since, all.End),
-                [all]
-            )
-            .NoContext();
-        return ToVolumeRanges(
-            number,
-            [.. changed, all with { Offset = await GetObjectSizeAsync(number).NoContext() ?? 0 }]
-        );
+        IReadOnlyList<ObjectRange> changed = await QueryObjectAsync(GetRangesAsync, ifMissing: [all]).NoContext();
+        long? size = await GetObjectSizeAsync(number).NoContext();
+        ObjectRange beyondEnd = all with { Offset = size ?? 0 };
+        return ToVolumeRanges(number, [.. changed, beyondEnd]);
+
+        Task<IReadOnlyList<ObjectRange>> GetRangesAsync(PoolContext objects) =>
+            objects.GetChangedRangesAsync(ObjectNames.Get(number), since, all.End);
+    }
+
+    /// <summary>Returns the part of the block at an offset that is within the data. It may be empty.</summary>
+    private static ReadOnlySpan<byte> GetBlock(ReadOnlySpan<byte> data, int offset)
+    {
+        int start = Math.Min(offset, data.Length);
+        int end = Math.Min(offset + Volume.SectorBytes, data.Length);
+        return data[start..end];
     }
 
     /// <summary>
     /// Whether two blocks read the same. Either may be shorter than the other, and continues with zeros.
     /// </summary>
-    private static bool AreEqual(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b, int at)
+    private static bool AreEqual(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right)
     {
-        a = a[Math.Min(at, a.Length)..Math.Min(at + Volume.SectorBytes, a.Length)];
-        b = b[Math.Min(at, b.Length)..Math.Min(at + Volume.SectorBytes, b.Length)];
-        int common = Math.Min(a.Length, b.Length);
-        return a[..common].SequenceEqual(b[..common])
-            && !a[common..].ContainsAnyExcept((byte)0)
-            && !b[common..].ContainsAnyExcept((byte)0);
+        int common = Math.Min(left.Length, right.Length);
+        return left[..common].SequenceEqual(right[..common])
+            && !left[common..].ContainsAnyExcept((byte)0)
+            && !right[common..].ContainsAnyExcept((byte)0);
+    }
+
+    /// <summary>Whether a volume is a clone that does not have an object of its own with this number.</summary>
+    private static async Task<bool> IsInheritedAsync(Volume volume, long number)
+    {
+        if (volume.View.Parent is null)
+        {
+            return false;
+        }
+
+        long? size = await volume.Changes.GetObjectSizeAsync(number).NoContext();
+        return size is null;
+    }
+
+    private static IEnumerable<VolumeExtent> ToExtents(RangeSet set, bool isData) =>
+        set.Ranges.Select(range => new VolumeExtent(range.Start, range.Length, isData));
+
+    private bool ObjectOverlaps(long number, long offset, long end)
+    {
+        long objectStart = number << _shift;
+        long objectEnd = (number + 1) << _shift;
+        return objectEnd > offset && objectStart < end;
+    }
+
+    private async Task<long[]> ListOwnChangedObjectsAsync(
+        ReadView view,
+        long? since,
+        CancellationToken cancellationToken
+    )
+    {
+        SortedSet<long> numbers = [];
+        await foreach (string name in view.Objects.ListChangesAsync(since, cancellationToken).NoContext())
+        {
+            if (ObjectNames.TryParse(name, volume.Info.ObjectSize, out long number))
+            {
+                numbers.Add(number);
+            }
+        }
+
+        return [.. numbers];
     }
 
     /// <summary>
@@ -156,29 +188,39 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// </summary>
     private async Task CopyFromSnapshotAsync(long number, long snapshot, CancellationToken cancellationToken)
     {
-        const int PieceBytes = 1 << 20;
         string name = ObjectNames.Get(number);
-        Task<T> QueryAsync<T>(Func<PoolContext, Task<T>> query) =>
-            volume.Views.QueryAsync(v => query(v.Objects.AtSnapshot(snapshot)));
-        long size = (await QueryAsync(o => o.StatAsync(name, cancellationToken)).NoContext()).Size;
-        await volume.ModifyObjectAsync(number, new ObjectOperation().Truncate(0).Truncate(size)).NoContext();
-        foreach (
-            ObjectRange range in await QueryAsync(o => o.GetAllocatedRangesAsync(name, 0, size, cancellationToken))
-                .NoContext()
-        )
+        ObjectInfo info = await QuerySnapshotAsync(objects => objects.StatAsync(name, cancellationToken)).NoContext();
+        ObjectOperation clear = new ObjectOperation().Truncate(0).Truncate(info.Size);
+        await volume.ModifyObjectAsync(number, clear).NoContext();
+
+        IReadOnlyList<ObjectRange> allocated = await QuerySnapshotAsync(objects =>
+                objects.GetAllocatedRangesAsync(name, 0, info.Size, cancellationToken)
+            )
+            .NoContext();
+        foreach (ObjectRange range in allocated)
         {
-            for (long at = range.Offset; at < range.End; at += PieceBytes)
+            for (long offset = range.Offset; offset < range.End; offset += CopyPieceBytes)
             {
-                long length = Math.Min(PieceBytes, range.End - at);
-                byte[] data = await QueryAsync(o => o.ReadAsync(name, at, length, cancellationToken)).NoContext();
-                await volume.ModifyObjectAsync(number, new ObjectOperation().Write(at, data)).NoContext();
+                long length = Math.Min(CopyPieceBytes, range.End - offset);
+                byte[] data = await QuerySnapshotAsync(objects =>
+                        objects.ReadAsync(name, offset, length, cancellationToken)
+                    )
+                    .NoContext();
+                await volume.ModifyObjectAsync(number, new ObjectOperation().Write(offset, data)).NoContext();
             }
         }
+
+        Task<T> QuerySnapshotAsync<T>(Func<PoolContext, Task<T>> query) =>
+            volume.Views.QueryAsync(view => query(view.Objects.AtSnapshot(snapshot)));
     }
 
-    private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges) =>
-        new(ranges.Select(r => ((number << _shift) + r.Offset, (number << _shift) + r.End)));
+    private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges)
+    {
+        long objectStart = number << _shift;
+        return new RangeSet(ranges.Select(r => new VolumeRange(objectStart + r.Offset, objectStart + r.End)));
+    }
 
+    /// <summary>Runs a query on one object, and returns <paramref name="ifMissing"/> if it does not exist.</summary>
     private Task<T> QueryObjectAsync<T>(Func<PoolContext, Task<T>> query, T ifMissing) =>
         volume.Views.QueryAsync(async view =>
         {
@@ -192,19 +234,19 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             }
         });
 
-    /// <returns>
-    /// The volume at the snapshot, and the numbers of the objects that may have changed since, in ascending order.
-    /// </returns>
-    private async Task<Tuple<Volume, long[]>> ListChangedObjectsAsync(long since, CancellationToken cancellationToken)
+    /// <summary>Lists the objects, own or inherited, that may read differently than they did at a snapshot.</summary>
+    private async Task<ChangedObjects> ListChangedObjectsAsync(long since, CancellationToken cancellationToken)
     {
-        if (_cached is { } cached && cached.Item1.Info.SnapshotId == since)
+        ChangedObjects? cached = _cached;
+        if (cached is not null && cached.Earlier.Info.SnapshotId == since)
         {
             return cached;
         }
 
-        SortedSet<long> numbers = [.. await ListOwnChangedObjectsAsync(since, cancellationToken).NoContext()];
+        long[] ownChanged = await ListOwnChangedObjectsAsync(since, cancellationToken).NoContext();
+        SortedSet<long> numbers = [.. ownChanged];
 
-        // The record has the sizes at the snapshot, which may be newer than the last heartbeat.
+        // The volume's record holds its sizes at the snapshot, and the snapshot may be newer than the last heartbeat.
         await volume.RefreshAsync().NoContext();
         Volume earlier = volume.AtSnapshot(since);
 
@@ -212,49 +254,61 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         // changing them.
         if (earlier.Info.DataEnd > earlier.Size && volume.Size > earlier.Size)
         {
-            long[] all = await ListOwnChangedObjectsAsync(null, cancellationToken).NoContext();
-            numbers.UnionWith(all.Where(n => n >= earlier.Size >> _shift));
+            long[] all = await ListOwnChangedObjectsAsync(since: null, cancellationToken).NoContext();
+            long firstBeyondEnd = earlier.Size >> _shift;
+            numbers.UnionWith(all.Where(number => number >= firstBeyondEnd));
         }
 
         // A clone may have an object at neither time, but inherit it at only one, because it was flattened, shrunk or
         // restored in between.
-        (ParentLayer? before, ParentLayer? now) = (earlier.View.Parent, volume.View.Parent);
-        if ((before?.Size ?? 0) != (now?.Size ?? 0))
+        ParentLayer? earlierParent = earlier.View.Parent;
+        ParentLayer? currentParent = volume.View.Parent;
+        long earlierOverlap = earlierParent?.Size ?? 0;
+        long currentOverlap = currentParent?.Size ?? 0;
+        if (earlierOverlap != currentOverlap)
         {
-            (ParentLayer larger, ParentLayer? smaller) =
-                before?.Size > (now?.Size ?? 0) ? (before!, now) : (now!, before);
-            long first = (smaller?.Size ?? 0) >> _shift;
+            ParentLayer larger = earlierOverlap > currentOverlap ? earlierParent! : currentParent!;
+            long first = Math.Min(earlierOverlap, currentOverlap) >> _shift;
             await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
             {
                 numbers.Add(number);
             }
         }
 
-        Tuple<Volume, long[]> result = new(earlier, [.. numbers]);
-        _cached = volume.Info.SnapshotId > 0 ? result : null;
+        ChangedObjects result = new(earlier, [.. numbers]);
+        bool isSnapshot = volume.Info.SnapshotId > 0;
+        _cached = isSnapshot ? result : null;
         return result;
     }
 
+    /// <summary>
+    /// Returns the extents of an object that have been written or zeroed since the snapshot, in order.
+    /// </summary>
     private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, Volume earlier)
     {
         RangeSet data = await volume.Extents.GetDataRangesAsync(number).NoContext();
         RangeSet earlierData = await earlier.Extents.GetDataRangesAsync(number).NoContext();
 
+        bool isInherited = await IsInheritedAsync(earlier, number).NoContext();
+        if (!isInherited)
+        {
+            isInherited = await IsInheritedAsync(volume, number).NoContext();
+        }
+
         // To an OSD, a copy-up has changed the entire object. Only the data shows what the volume's user changed.
-        bool isInherited =
-            (earlier.View.Parent is not null && await earlier.Changes.GetObjectSizeAsync(number).NoContext() is null)
-            || (volume.View.Parent is not null && await GetObjectSizeAsync(number).NoContext() is null);
-        RangeSet changed = await (
-            isInherited && !earlierData.IsEmpty && !data.IsEmpty
-                ? CompareAsync(number, earlier)
-                : GetChangedRangesAsync(number, earlier.Info.SnapshotId)
-        ).NoContext();
-        changed = new RangeSet([.. changed.Ranges, (earlier.Size, volume.Size)]);
-        (RangeSet written, RangeSet zeroed) = (changed.Intersect(data), changed.Except(data).Intersect(earlierData));
-        return written
-            .Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, true))
-            .Concat(zeroed.Ranges.Select(static r => new VolumeExtent(r.Start, r.End - r.Start, false)))
-            .OrderBy(static e => e.Offset);
+        bool mustCompareData = isInherited && !earlierData.IsEmpty && !data.IsEmpty;
+        RangeSet changed = mustCompareData
+            ? await CompareAsync(number, earlier).NoContext()
+            : await GetChangedRangesAsync(number, earlier.Info.SnapshotId).NoContext();
+
+        // Everything by which the volume has grown counts as changed.
+        VolumeRange growth = new(earlier.Size, volume.Size);
+        changed = new RangeSet([.. changed.Ranges, growth]);
+
+        RangeSet written = changed.Intersect(data);
+        RangeSet zeroed = changed.Except(data).Intersect(earlierData);
+        IEnumerable<VolumeExtent> extents = ToExtents(written, isData: true).Concat(ToExtents(zeroed, isData: false));
+        return extents.OrderBy(static e => e.Offset);
     }
 
     /// <summary>Returns the blocks of an object that read differently than they did at the snapshot.</summary>
@@ -265,19 +319,37 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         try
         {
             using ObjectChunk now = await volume.ReadChunkAsync(start, volume.Info.ObjectSize).NoContext();
-            using ObjectChunk before = await earlier
-                .ReadChunkAsync(start, earlier.GetLengthInObject(start, earlier.Size - start))
-                .NoContext();
-            return new RangeSet(
-                from block in Enumerable.Range(0, volume.Info.ObjectSize / Volume.SectorBytes)
-                let at = block * Volume.SectorBytes
-                where !AreEqual(now.Data.Span, before.Data.Span, at)
-                select (start + at, start + at + Volume.SectorBytes)
-            );
+            int earlierLength = earlier.GetLengthInObject(start, earlier.Size - start);
+            using ObjectChunk before = await earlier.ReadChunkAsync(start, earlierLength).NoContext();
+            return FindDifferentBlocks(start, now.Data.Span, before.Data.Span);
         }
         finally
         {
             _compareSlots.Release();
         }
     }
+
+    /// <summary>
+    /// Compares two versions of an object, and returns the blocks that differ as ranges of the volume.
+    /// </summary>
+    private RangeSet FindDifferentBlocks(long objectStart, ReadOnlySpan<byte> now, ReadOnlySpan<byte> before)
+    {
+        List<VolumeRange> different = [];
+        int blockCount = volume.Info.ObjectSize / Volume.SectorBytes;
+        for (int block = 0; block < blockCount; block++)
+        {
+            int offset = block * Volume.SectorBytes;
+            if (!AreEqual(GetBlock(now, offset), GetBlock(before, offset)))
+            {
+                long blockStart = objectStart + offset;
+                different.Add(new VolumeRange(blockStart, blockStart + Volume.SectorBytes));
+            }
+        }
+
+        return new RangeSet(different);
+    }
+
+    /// <param name="Earlier">The volume at the snapshot.</param>
+    /// <param name="Numbers">The numbers of the objects that may have changed since, in ascending order.</param>
+    private sealed record ChangedObjects(Volume Earlier, long[] Numbers);
 }

@@ -4,7 +4,8 @@ using Cairn.Volumes.Transfer;
 namespace Cairn.Volumes.Mirroring;
 
 /// <summary>
-/// One of the two copies of a mirrored volume, as last seen. A change of its role fails if another has come first.
+/// One of the two copies of a mirrored volume, as last seen. A change of its mirror state fails if another process has
+/// changed that state in the meantime.
 /// </summary>
 internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description, CancellationToken token)
 {
@@ -16,35 +17,38 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
 
     public VolumeInfo Info => VolumeInfo.From(pool.Context, _description);
 
-    /// <summary>The state, to be modified and passed to <see cref="SetAsync"/>.</summary>
+    /// <summary>A copy of the mirror state, which can be modified and passed to <see cref="SetAsync"/>.</summary>
     public VolumeMirrorState State => _description.Record.Mirror?.Clone() ?? new();
 
     public VolumeMirrorRole Role => State.Role;
 
-    /// <summary>Whether it can be promoted without force.</summary>
+    /// <summary>Whether this copy holds the right to write, so that it can be promoted without force.</summary>
     public bool HasRight => Role is VolumeMirrorRole.Primary or VolumeMirrorRole.Demoted or VolumeMirrorRole.Ready;
 
     /// <summary>The mirror's snapshots, oldest first.</summary>
     public SnapshotDescription[] Snapshots { get; } = [.. description.Snapshots.Where(static s => IsReserved(s.Name))];
+
+    private IEnumerable<ulong> SnapshotIds => Snapshots.Select(static s => s.Id);
 
     /// <summary>
     /// Snapshots with the same name in both copies are taken to have the same content, so only mirrors may create them.
     /// </summary>
     public static bool IsReserved(string? name) => name?.StartsWith(SnapshotPrefix, StringComparison.Ordinal) == true;
 
-    public static async Task<MirrorCopy> GetAsync(VolumePool pool, VolumeReference volume, CancellationToken token) =>
-        new(pool, await pool.Snapshots.DescribeAsync(volume, token).NoContext(), token);
+    public static async Task<MirrorCopy> GetAsync(VolumePool pool, VolumeReference volume, CancellationToken token)
+    {
+        VolumeDescription description = await pool.Snapshots.DescribeAsync(volume, token).NoContext();
+        return new MirrorCopy(pool, description, token);
+    }
 
     /// <summary>
-    /// A process that has stalled must not act on what it saw before another one changed the role or the snapshots.
+    /// Throws if another process has changed the mirror state or the snapshots. A process that has stalled must not act
+    /// on what it saw before such a change.
     /// </summary>
     public async Task RequireUnchangedAsync()
     {
-        MirrorCopy now = await GetAsync(pool, Info, token).NoContext();
-        if (
-            now.State.Version != State.Version
-            || !now.Snapshots.Select(static s => s.Id).SequenceEqual(Snapshots.Select(static s => s.Id))
-        )
+        MirrorCopy current = await GetAsync(pool, Info, token).NoContext();
+        if (current.State.Version != State.Version || !current.SnapshotIds.SequenceEqual(SnapshotIds))
         {
             throw CreateOvertakenError();
         }
@@ -56,8 +60,14 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
             $"another process has changed the mirror of volume {Info} in the meantime; try again"
         );
 
-    public Task SetRoleAsync(VolumeMirrorRole role, bool force = false) => SetAsync(new(State) { Role = role }, force);
+    public Task SetRoleAsync(VolumeMirrorRole role, bool force = false)
+    {
+        VolumeMirrorState state = State;
+        state.Role = role;
+        return SetAsync(state, force);
+    }
 
+    /// <summary>Replaces the mirror state, and updates this object from the reply.</summary>
     public async Task SetAsync(VolumeMirrorState state, bool force = false)
     {
         VolumeCommand command = new()
@@ -65,13 +75,17 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
             SetMirror = new VolumeSetMirror { Mirror = state },
             Force = force,
         };
-        VolumeDescription now = VolumePool.GetDescription(await pool.SendAsync(Info, command, token).NoContext());
+        VolumeReply reply = await pool.SendAsync(Info, command, token).NoContext();
+        VolumeDescription current = VolumePool.GetDescription(reply);
 
         // The description is taken after the command, and so may show a later change.
-        _description =
-            (now.Record.Mirror?.Role ?? VolumeMirrorRole.None) == state.Role
-                ? now
-                : throw new VolumeException(ErrorCode.ConcurrentChange, $"the role of volume {Info} has just changed");
+        VolumeMirrorRole currentRole = current.Record.Mirror?.Role ?? VolumeMirrorRole.None;
+        if (currentRole != state.Role)
+        {
+            throw new VolumeException(ErrorCode.ConcurrentChange, $"the role of volume {Info} has just changed");
+        }
+
+        _description = current;
     }
 
     public Task UndoInterruptedAsync(bool force) =>
@@ -89,7 +103,7 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
             catch (VolumeException e)
                 when (e.Reason is ErrorCode.SnapshotNotFound or ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones)
             {
-                // The next synchronization tries again.
+                // If the snapshot still exists, the next synchronization will try to remove it again.
             }
         }
     }

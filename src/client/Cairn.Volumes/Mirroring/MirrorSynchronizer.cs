@@ -1,3 +1,4 @@
+using System.Globalization;
 using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
@@ -10,6 +11,11 @@ namespace Cairn.Volumes.Mirroring;
 /// the newest snapshot that both have. The other one receives them only if it still equals that snapshot, so nothing
 /// that was written is ever discarded.
 /// </summary>
+/// <remarks>
+/// A demoted copy passes on the right to write in three steps: it becomes Released, the other copy becomes Ready, and
+/// the first becomes Standby. It gives up the right before the other receives it, so a crash cannot duplicate the
+/// right. The next synchronization completes a handover that it finds in the Released state.
+/// </remarks>
 internal sealed class MirrorSynchronizer(
     VolumePool remotePool,
     string mirror,
@@ -20,86 +26,176 @@ internal sealed class MirrorSynchronizer(
     public async Task<MirrorResult> RunAsync(VolumePool pool, VolumeReference volume)
     {
         (MirrorCopy local, MirrorCopy? remote) = await GetCopiesAsync(pool, volume).NoContext();
-        (MirrorCopy source, MirrorCopy? destination) =
-            remote is not null ? await SettleRolesAsync(local, remote).NoContext()
-            : local.HasRight ? (local, null)
-            : throw new VolumeNotFoundException(
-                $"the primary copy of {local.Info} no longer exists; run 'cairn volume promote {local.Info} --force' to use this one"
-            );
-        (VolumeSnapshot snapshot, VolumeInfo received, long bytes) = await SendAsync(source, destination).NoContext();
+        MirrorCopy source = await ChooseSourceAsync(local, remote).NoContext();
+        bool isSourceLocal = source == local;
+        MirrorCopy? destination = isSourceLocal ? remote : local;
         bool isFull = destination is null;
-        destination = await MirrorCopy.GetAsync(destination?.Pool ?? remotePool, received, token).NoContext();
+
+        SentSnapshot sent = await SendAsync(source, destination).NoContext();
+        VolumeSnapshot snapshot = sent.Snapshot;
+        destination = await MirrorCopy.GetAsync(destination?.Pool ?? remotePool, sent.Destination, token).NoContext();
         if (destination.Snapshots.LastOrDefault()?.Name != snapshot.Name)
         {
             throw destination.CreateOvertakenError();
         }
 
-        (local, remote) = source == local ? (source, destination) : (destination, source);
-
-        // A forced promotion may have come in between.
+        // The destination is no longer a standby if it has been promoted by force in the meantime.
         if (destination.Role == VolumeMirrorRole.Standby)
         {
-            long createdMs = snapshot.Created.ToUnixTimeMilliseconds();
-            await destination.SetAsync(new(destination.State) { SynchronizedUnixMs = createdMs }).NoContext();
-            if (source.Role == VolumeMirrorRole.Demoted)
-            {
-                await source.SetRoleAsync(VolumeMirrorRole.Released).NoContext();
-                await HandOverAsync(source, destination).NoContext();
-            }
+            await RecordSynchronizationAsync(source, destination, snapshot).NoContext();
         }
 
-        VolumeTarget peer = new() { Pool = remote.Info.PoolId, Id = remote.Info.Id };
-        await (
-            peer.Equals(local.State.Peer) ? Task.CompletedTask : local.SetAsync(new(local.State) { Peer = peer })
-        ).NoContext();
-        await local.RemoveSnapshotsAsync(local.Snapshots.TakeWhile(s => s.Name != snapshot.Name)).NoContext();
-        SnapshotDescription[] older = [.. remote.Snapshots.TakeWhile(s => s.Name != snapshot.Name)];
-        DateTimeOffset[] times =
-        [
-            .. older.Select(static s => DateTimeOffset.FromUnixTimeMilliseconds(s.CreatedUnixMs)),
-            snapshot.Created,
-        ];
-        await remote
-            .RemoveSnapshotsAsync(
-                options.FindExpired?.Invoke(times).Where(i => i < older.Length).Select(i => older[i]) ?? older
-            )
-            .NoContext();
-        return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFull, bytes);
+        local = isSourceLocal ? source : destination;
+        remote = isSourceLocal ? destination : source;
+        await RecordPeerAsync(local, remote).NoContext();
+        await local.RemoveSnapshotsAsync(GetSnapshotsBefore(local, snapshot)).NoContext();
+        await remote.RemoveSnapshotsAsync(FindExpiredSnapshots(remote, snapshot)).NoContext();
+        return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFull, sent.Bytes);
     }
 
-    private static string Describe(MirrorCopy copy) =>
-        $"{copy.Info} in {(copy.State.Target == "" ? "the other" : "this")} cluster";
+    /// <summary>Whether a copy is in the cluster that runs the synchronization. Only that copy has a target.</summary>
+    private static bool IsLocal(MirrorCopy copy) => copy.State.Target != "";
 
+    private static string Describe(MirrorCopy copy)
+    {
+        string cluster = IsLocal(copy) ? "this" : "the other";
+        return $"{copy.Info} in {cluster} cluster";
+    }
+
+    /// <summary>
+    /// Records which snapshot the standby has received. A demoted source has then sent its last changes, so it passes
+    /// on the right to write.
+    /// </summary>
+    private static async Task RecordSynchronizationAsync(MirrorCopy source, MirrorCopy standby, VolumeSnapshot snapshot)
+    {
+        VolumeMirrorState state = standby.State;
+        state.SynchronizedUnixMs = snapshot.Created.ToUnixTimeMilliseconds();
+        await standby.SetAsync(state).NoContext();
+
+        if (source.Role == VolumeMirrorRole.Demoted)
+        {
+            await source.SetRoleAsync(VolumeMirrorRole.Released).NoContext();
+            await HandOverAsync(source, standby).NoContext();
+        }
+    }
+
+    /// <summary>Gives the right to write, which one copy has released, to the other copy.</summary>
     private static async Task HandOverAsync(MirrorCopy released, MirrorCopy other)
     {
-        await (other.HasRight ? Task.CompletedTask : other.SetRoleAsync(VolumeMirrorRole.Ready)).NoContext();
+        if (!other.HasRight)
+        {
+            await other.SetRoleAsync(VolumeMirrorRole.Ready).NoContext();
+        }
+
         await released.SetRoleAsync(VolumeMirrorRole.Standby).NoContext();
     }
 
-    /// <summary>Returns a copy's newest snapshot that the other copy has too.</summary>
-    private static SnapshotDescription FindBase(MirrorCopy copy, MirrorCopy other) =>
-        copy.Snapshots.IntersectBy(other.Snapshots.Select(static s => s.Name), static s => s.Name).LastOrDefault()
-        ?? throw new VolumeException(
-            ErrorCode.DiffMismatch,
-            $"{Describe(copy)} and {Describe(other)} have no snapshot in common; to start over, "
-                + (
-                    new[] { copy, other }.FirstOrDefault(static c => c.Role == VolumeMirrorRole.Standby) is { } standby
-                        ? $"remove the standby, {Describe(standby)}"
-                            + (
-                                standby.State.Target == ""
-                                    ? ""
-                                    : ", then unmirror the other copy and mirror it from its own cluster"
-                            )
-                        : "promote and unmirror both, and rename the one that you give up"
-                )
-        );
+    /// <summary>Stores the pool and ID of the remote copy in the local copy's state, if they have changed.</summary>
+    private static async Task RecordPeerAsync(MirrorCopy local, MirrorCopy remote)
+    {
+        VolumeTarget peer = new() { Pool = remote.Info.PoolId, Id = remote.Info.Id };
+        VolumeMirrorState state = local.State;
+        if (!peer.Equals(state.Peer))
+        {
+            state.Peer = peer;
+            await local.SetAsync(state).NoContext();
+        }
+    }
 
-    private static VolumeException CreateDivergence(MirrorCopy copy, MirrorCopy other) =>
+    private static SnapshotDescription[] GetSnapshotsBefore(MirrorCopy copy, VolumeSnapshot snapshot) =>
+        [.. copy.Snapshots.TakeWhile(s => s.Name != snapshot.Name)];
+
+    /// <summary>Returns a copy's newest snapshot that the other copy has too.</summary>
+    private static SnapshotDescription FindBase(MirrorCopy copy, MirrorCopy other)
+    {
+        HashSet<string> otherNames = [.. other.Snapshots.Select(static s => s.Name)];
+        SnapshotDescription? common = copy.Snapshots.LastOrDefault(s => otherNames.Contains(s.Name));
+        if (common is null)
+        {
+            string advice = DescribeHowToStartOver(copy, other);
+            throw new VolumeException(
+                ErrorCode.DiffMismatch,
+                $"{Describe(copy)} and {Describe(other)} have no snapshot in common; to start over, {advice}"
+            );
+        }
+
+        return common;
+    }
+
+    private static string DescribeHowToStartOver(MirrorCopy copy, MirrorCopy other)
+    {
+        MirrorCopy[] copies = [copy, other];
+        MirrorCopy? standby = copies.FirstOrDefault(static c => c.Role == VolumeMirrorRole.Standby);
+        if (standby is null)
+        {
+            return "promote and unmirror both, and rename the one that you give up";
+        }
+
+        string advice = $"remove the standby, {Describe(standby)}";
+        if (IsLocal(standby))
+        {
+            advice += ", then unmirror the other copy and mirror it from its own cluster";
+        }
+
+        return advice;
+    }
+
+    private static VolumeException CreateDivergenceError(MirrorCopy copy, MirrorCopy other) =>
         new(
             ErrorCode.VolumeSplitBrain,
-            $"split brain: {Describe(copy)} has changes that {Describe(other)} lacks; to set them aside in a snapshot and continue, "
+            $"split brain: {Describe(copy)} has changes that {Describe(other)} lacks; "
+                + "to set them aside in a snapshot and continue, "
                 + $"run 'cairn volume restore {copy.Info}@{FindBase(copy, other).Name}' in its cluster"
         );
+
+    /// <summary>Creates the error for two copies that both have the right to write.</summary>
+    private static VolumeException CreateSplitBrainError(MirrorCopy local, MirrorCopy remote)
+    {
+        if (local.Role != VolumeMirrorRole.Primary)
+        {
+            return CreateDivergenceError(local, remote);
+        }
+
+        if (remote.Role != VolumeMirrorRole.Primary)
+        {
+            return CreateDivergenceError(remote, local);
+        }
+
+        return new VolumeException(
+            ErrorCode.VolumeSplitBrain,
+            $"split brain: {Describe(local)} and {Describe(remote)} are both primary; "
+                + "run 'cairn volume demote' on the one to give up"
+        );
+    }
+
+    /// <summary>Returns a name for a mirror snapshot, which contains the time and part of this client's ID.</summary>
+    private static string CreateSnapshotName(CatalogClient catalog)
+    {
+        DateTimeOffset now = catalog.Time.GetUtcNow();
+        ushort shortClientId = (ushort)catalog.Client.Id;
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{MirrorCopy.SnapshotPrefix}{now:yyyy-MM-dd'T'HH.mm.ss.fff'Z'}-{shortClientId:x4}"
+        );
+    }
+
+    /// <summary>Returns the remote copy's snapshots that are to be removed. The newest is never among them.</summary>
+    private IEnumerable<SnapshotDescription> FindExpiredSnapshots(MirrorCopy remote, VolumeSnapshot newest)
+    {
+        SnapshotDescription[] older = GetSnapshotsBefore(remote, newest);
+        DateTimeOffset[] times =
+        [
+            .. older.Select(static s => DateTimeOffset.FromUnixTimeMilliseconds(s.CreatedUnixMs)),
+            newest.Created,
+        ];
+        if (options.FindExpired is null)
+        {
+            return older;
+        }
+
+        IEnumerable<int> expiredIndexes = options.FindExpired(times);
+        return expiredIndexes.Where(i => i < older.Length).Select(i => older[i]);
+    }
 
     /// <summary>
     /// Returns both copies as they were at one moment. A volume that is not mirrored yet becomes the primary.
@@ -107,118 +203,156 @@ internal sealed class MirrorSynchronizer(
     private async Task<(MirrorCopy Local, MirrorCopy? Remote)> GetCopiesAsync(VolumePool pool, VolumeReference volume)
     {
         MirrorCopy local = await MirrorCopy.GetAsync(pool, volume, token).NoContext();
-        if (local.Role != VolumeMirrorRole.None && local.State.Target != mirror)
+        bool isMirrored = local.Role != VolumeMirrorRole.None;
+        if (isMirrored)
         {
-            string owner =
-                local.State.Target == ""
-                    ? "is synchronized by the other cluster"
-                    : $"is mirrored to '{local.State.Target}'";
+            RequireThisMirror(local);
+        }
+
+        MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
+        if (isMirrored)
+        {
+            await local.RequireUnchangedAsync().NoContext();
+        }
+        else
+        {
+            VolumeMirrorState primary = new()
+            {
+                Id = local.Info.OriginalId,
+                Role = VolumeMirrorRole.Primary,
+                Target = mirror,
+            };
+            await local.SetAsync(primary).NoContext();
+        }
+
+        return (local, remote);
+    }
+
+    /// <summary>Throws unless the mirror state of a volume belongs to that volume and to this target.</summary>
+    private void RequireThisMirror(MirrorCopy local)
+    {
+        string target = local.State.Target;
+        if (target != mirror)
+        {
+            string owner = target == "" ? "is synchronized by the other cluster" : $"is mirrored to '{target}'";
             throw new VolumeException(
                 ErrorCode.InUse,
                 $"volume {local.Info} {owner}; see 'cairn volume unmirror --help'"
             );
         }
 
-        // Any user of the volume can write this state, but cannot choose the volume's ID.
-        if (local.Role != VolumeMirrorRole.None && local.State.Id != local.Info.OriginalId)
+        // Any user of the volume can write its mirror state, but cannot choose the volume's ID.
+        if (local.State.Id != local.Info.OriginalId)
         {
             throw new VolumeException(
                 ErrorCode.PermissionDenied,
                 $"volume {local.Info} claims the mirror of another volume; see 'cairn volume unmirror --help'"
             );
         }
-
-        MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
-        await (
-            local.Role != VolumeMirrorRole.None
-                ? local.RequireUnchangedAsync()
-                : local.SetAsync(
-                    new()
-                    {
-                        Id = local.Info.OriginalId,
-                        Role = VolumeMirrorRole.Primary,
-                        Target = mirror,
-                    }
-                )
-        ).NoContext();
-        return (local, remote);
     }
 
-    /// <returns>Null if it does not exist, or its first copy is incomplete.</returns>
+    /// <summary>Looks for the remote copy, first at the recorded peer and then by name.</summary>
+    /// <returns>Null if it does not exist, or if its first transfer is incomplete.</returns>
     private async Task<MirrorCopy?> FindRemoteAsync(MirrorCopy local)
     {
-        VolumeTarget?[] candidates = [local.State.Peer, remotePool.GetTarget(local.Info.Name)];
-        foreach (VolumeTarget target in candidates.OfType<VolumeTarget>())
+        VolumeTarget? recordedPeer = local.State.Peer;
+        VolumeTarget sameName = remotePool.GetTarget(local.Info.Name);
+        VolumeTarget[] candidates = recordedPeer is null ? [sameName] : [recordedPeer, sameName];
+        foreach (VolumeTarget target in candidates)
         {
             try
             {
                 (VolumePool pool, VolumeInfo found) = await VolumePool
-                    .FindAsync(remotePool.Catalog.Client, target, "", token)
+                    .FindAsync(remotePool.Catalog.Client, target, formerPath: "", token)
                     .NoContext();
                 MirrorCopy remote = await MirrorCopy.GetAsync(pool, found, token).NoContext();
-                if (remote.State is { Target: "" } state && state.Id == local.Info.OriginalId)
+                if (!IsLocal(remote) && remote.State.Id == local.Info.OriginalId)
                 {
                     return found.Operation == VolumeOperation.Import ? null : remote;
                 }
 
-                // The recorded peer is only a hint, because any user of the volume can write it.
-                if (ReferenceEquals(target, candidates[^1]))
+                // An unrelated volume is an error only if it has the name that the remote copy needs. The recorded peer
+                // is just a hint, because any user of the volume can write it.
+                if (ReferenceEquals(target, sameName))
                 {
                     throw new VolumeExistsException(
-                        $"volume {found} exists in the other cluster, but does not mirror {local.Info}; rename or remove it there"
+                        $"volume {found} exists in the other cluster, but does not mirror {local.Info}; "
+                            + "rename or remove it there"
                     );
                 }
             }
             catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
             {
-                // It has been removed, or has not been recorded yet.
+                // The remote copy has been removed, or has not been recorded yet.
             }
         }
 
         return null;
     }
 
-    /// <summary>Leaves the right to write with exactly one copy, and makes the other a standby.</summary>
-    private async Task<(MirrorCopy Source, MirrorCopy? Destination)> SettleRolesAsync(
-        MirrorCopy local,
-        MirrorCopy remote
-    )
+    /// <summary>
+    /// Leaves the right to write with exactly one copy, and returns that copy. The other is a standby.
+    /// </summary>
+    private async Task<MirrorCopy> ChooseSourceAsync(MirrorCopy local, MirrorCopy? remote)
     {
-        (MirrorCopy Copy, MirrorCopy Other)[] pairs = [(local, remote), (remote, local)];
-        foreach ((MirrorCopy copy, MirrorCopy other) in pairs)
+        if (remote is null)
         {
-            if (copy.Role == VolumeMirrorRole.Released)
+            if (!local.HasRight)
             {
-                await HandOverAsync(copy, other).NoContext();
+                throw new VolumeNotFoundException(
+                    $"the primary copy of {local.Info} no longer exists; "
+                        + $"run 'cairn volume promote {local.Info} --force' to use this one"
+                );
             }
-            else if (
-                copy.HasRight
-                && other.HasRight
-                && copy.Role != VolumeMirrorRole.Primary
-                && await IsUnchangedAsync(copy, other).NoContext()
-            )
-            {
-                await copy.SetRoleAsync(VolumeMirrorRole.Standby).NoContext();
-            }
+
+            return local;
         }
 
-        return (local.HasRight, remote.HasRight) switch
+        await SettleRoleAsync(local, remote).NoContext();
+        await SettleRoleAsync(remote, local).NoContext();
+
+        if (local.HasRight && remote.HasRight)
         {
-            (true, false) => (local, remote),
-            (false, true) => (remote, local),
-            (false, false) => throw new VolumeException(
+            throw CreateSplitBrainError(local, remote);
+        }
+
+        if (!local.HasRight && !remote.HasRight)
+        {
+            throw new VolumeException(
                 ErrorCode.Refused,
                 $"both copies of volume {local.Info} are standbys; run 'cairn volume promote --force' on one of them"
-            ),
-            _ when local.Role != VolumeMirrorRole.Primary => throw CreateDivergence(local, remote),
-            _ when remote.Role != VolumeMirrorRole.Primary => throw CreateDivergence(remote, local),
-            _ => throw new VolumeException(
-                ErrorCode.VolumeSplitBrain,
-                $"split brain: {Describe(local)} and {Describe(remote)} are both primary; run 'cairn volume demote' on the one to give up"
-            ),
-        };
+            );
+        }
+
+        return local.HasRight ? local : remote;
     }
 
+    /// <summary>
+    /// Completes an interrupted handover from a copy. If both copies have the right to write, it takes the right from
+    /// this copy, provided that it is not primary and has no changes of its own.
+    /// </summary>
+    private async Task SettleRoleAsync(MirrorCopy copy, MirrorCopy other)
+    {
+        if (copy.Role == VolumeMirrorRole.Released)
+        {
+            await HandOverAsync(copy, other).NoContext();
+            return;
+        }
+
+        bool isRightDuplicated = copy.HasRight && other.HasRight;
+        if (!isRightDuplicated || copy.Role == VolumeMirrorRole.Primary)
+        {
+            return;
+        }
+
+        bool isUnchanged = await IsUnchangedAsync(copy, other).NoContext();
+        if (isUnchanged)
+        {
+            await copy.SetRoleAsync(VolumeMirrorRole.Standby).NoContext();
+        }
+    }
+
+    /// <summary>Whether a copy still equals the newest snapshot that both copies have.</summary>
     private async Task<bool> IsUnchangedAsync(MirrorCopy copy, MirrorCopy other)
     {
         SnapshotDescription common = FindBase(copy, other);
@@ -239,53 +373,58 @@ internal sealed class MirrorSynchronizer(
         }
     }
 
+    /// <summary>Creates a snapshot of the source, and imports it into the destination.</summary>
     /// <param name="destination">The standby, or null to create it.</param>
-    private async Task<(VolumeSnapshot Snapshot, VolumeInfo Received, long Bytes)> SendAsync(
-        MirrorCopy source,
-        MirrorCopy? destination
-    )
+    private async Task<SentSnapshot> SendAsync(MirrorCopy source, MirrorCopy? destination)
     {
-        SnapshotDescription? since = destination is null ? null : FindBase(source, destination);
-        await (destination?.UndoInterruptedAsync(force: false) ?? Task.CompletedTask).NoContext();
-        CatalogClient catalog = source.Pool.Catalog;
-        string name = FormattableString.Invariant(
-            $"{MirrorCopy.SnapshotPrefix}{catalog.Time.GetUtcNow():yyyy-MM-dd'T'HH.mm.ss.fff'Z'}-{(ushort)catalog.Client.Id:x4}"
-        );
-        VolumeSnapshot snapshot = (
-            await VolumeSnapshots.CreateAndCommitAsync([(source.Pool, source.Info)], name, token).NoContext()
-        )[0];
-        long? bytes = null;
+        SnapshotDescription? since = null;
+        if (destination is not null)
+        {
+            since = FindBase(source, destination);
+            await destination.UndoInterruptedAsync(force: false).NoContext();
+        }
+
+        string name = CreateSnapshotName(source.Pool.Catalog);
+        IReadOnlyList<VolumeSnapshot> created = await VolumeSnapshots
+            .CreateAndCommitAsync([(source.Pool, source.Info)], name, token)
+            .NoContext();
+        VolumeSnapshot snapshot = created[0];
+
+        long? copiedBytes = null;
         try
         {
-            VolumeInfo received = await new VolumeImporter(destination?.Pool ?? remotePool)
-                .RunAsync(
-                    await BeginImportAsync(source, destination, snapshot).NoContext(),
-                    async job =>
-                    {
-                        await (
-                            destination is null ? Task.CompletedTask : VerifyAsync(job, destination, source)
-                        ).NoContext();
-
-                        // Only now is it certain that these are from failed attempts, and that the standby has none of
-                        // them.
-                        await source
-                            .RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > (since?.Id ?? 0)))
-                            .NoContext();
-                        bytes = await CopyAsync(source, (long?)since?.Id, snapshot.Id, job.Volume).NoContext();
-                    },
-                    token
-                )
-                .NoContext();
-            return (snapshot, received, bytes!.Value);
+            RunningJob job = destination is null
+                ? await BeginFullImportAsync(source, snapshot).NoContext()
+                : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
+            VolumeImporter importer = new(destination?.Pool ?? remotePool);
+            VolumeInfo received = await importer.RunAsync(job, TransferAsync, token).NoContext();
+            return new SentSnapshot(snapshot, received, copiedBytes!.Value);
         }
-        catch (CairnException) when (bytes is null)
+        catch (CairnException) when (copiedBytes is null)
         {
-            // After the copy, the standby may have received the snapshot despite the error.
-            await source.RemoveSnapshotsAsync([new() { Name = name }]).NoContext();
+            // The snapshot is removed only if the data was not copied completely. After that, the standby may have
+            // received the snapshot despite the error.
+            await source.RemoveSnapshotsAsync([new SnapshotDescription { Name = name }]).NoContext();
             throw;
+        }
+
+        async Task TransferAsync(RunningJob job)
+        {
+            if (destination is not null)
+            {
+                await VerifyAsync(job, destination, source).NoContext();
+            }
+
+            // Only now is it certain that the source's snapshots after the base are from failed attempts, and that the
+            // standby has none of them.
+            ulong baseId = since?.Id ?? 0;
+            await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
+            copiedBytes = await CopyAsync(source, (long?)since?.Id, snapshot.Id, job.Volume).NoContext();
         }
     }
 
+    /// <summary>Copies the changes between two snapshots, and returns the number of bytes of data.</summary>
+    /// <param name="since">The base snapshot, or null to copy everything.</param>
     private async Task<long> CopyAsync(MirrorCopy source, long? since, long until, Volume destination)
     {
         // The base is not read, but must not be removed in the meantime.
@@ -295,54 +434,59 @@ internal sealed class MirrorSynchronizer(
             Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, $"{until}", token).NoContext();
             await using (content.NoContext())
             {
-                VolumeCopier copier = new(
-                    options.Progress,
-                    source.Info.Users.Any(static u => u.IsWritable) ? options.Pace : null
-                );
-                return (await copier.CopyAsync(content, since, destination, token).NoContext()).Bytes;
+                bool hasWriters = source.Info.Users.Any(static user => user.IsWritable);
+                VolumeCopier copier = new(options.Progress, hasWriters ? options.Pace : null);
+                (_, long bytes) = await copier.CopyAsync(content, since, destination, token).NoContext();
+                return bytes;
             }
         }
     }
 
-    private async Task<RunningJob> BeginImportAsync(MirrorCopy source, MirrorCopy? destination, VolumeSnapshot snapshot)
+    /// <summary>Creates the standby, and begins the job that imports its first snapshot.</summary>
+    private Task<RunningJob> BeginFullImportAsync(MirrorCopy source, VolumeSnapshot snapshot)
     {
-        (string id, VolumeInfo volume) = (source.State.Id, snapshot.Volume);
-        VolumeCommand command = destination is null
-            ? new()
-            {
-                SetMirror = new VolumeSetMirror
-                {
-                    Mirror = new VolumeMirrorState { Id = id, Role = VolumeMirrorRole.Standby },
-                    Create = VolumeImporter
-                        .CreateCommand(volume.Size, volume.ObjectSize, snapshot.Name, force: false)
-                        .Create,
-                },
-            }
-            : new()
-            {
-                BeginJob = new()
-                {
-                    Kind = VolumeJobKind.ImportDiff,
-                    Size = (ulong)volume.Size,
-                    NewSnapshot = snapshot.Name,
-                    MirrorId = id,
-                },
-                Snapshot = FindBase(destination, source).Name,
-            };
+        VolumeInfo volume = snapshot.Volume;
+        VolumeMirrorState standby = new() { Id = source.State.Id, Role = VolumeMirrorRole.Standby };
+        VolumeCommand import = VolumeImporter.CreateCommand(
+            volume.Size,
+            volume.ObjectSize,
+            snapshot.Name,
+            force: false
+        );
+        VolumeCommand command = new()
+        {
+            SetMirror = new VolumeSetMirror { Mirror = standby, Create = import.Create },
+        };
+        return remotePool.BeginJobAsync(volume.Name, command, token);
+    }
+
+    /// <summary>Begins the job that brings an existing standby from the common snapshot to the new one.</summary>
+    private async Task<RunningJob> BeginDiffImportAsync(
+        MirrorCopy source,
+        MirrorCopy destination,
+        VolumeSnapshot snapshot
+    )
+    {
+        VolumeBeginJob begin = new()
+        {
+            Kind = VolumeJobKind.ImportDiff,
+            Size = (ulong)snapshot.Volume.Size,
+            NewSnapshot = snapshot.Name,
+            MirrorId = source.State.Id,
+        };
+        VolumeCommand command = new() { BeginJob = begin, Snapshot = FindBase(destination, source).Name };
         try
         {
-            return await (
-                destination?.Pool.BeginJobAsync(destination.Info, command, token)
-                ?? remotePool.BeginJobAsync(volume.Name, command, token)
-            ).NoContext();
+            return await destination.Pool.BeginJobAsync(destination.Info, command, token).NoContext();
         }
-        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse && destination is not null)
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse)
         {
             string advice = $"see 'cairn volume status {destination.Info}' there, and read a snapshot instead";
             throw new VolumeException(e.Reason, $"the standby, {Describe(destination)}, is in use; {advice}", e);
         }
     }
 
+    /// <summary>Throws unless the standby equaled the base snapshot when the import began.</summary>
     private async Task VerifyAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
     {
         await destination.RequireUnchangedAsync().NoContext();
@@ -353,7 +497,12 @@ internal sealed class MirrorSynchronizer(
         }
         catch (VolumeException e) when (e.Reason == ErrorCode.DiffMismatch)
         {
-            throw CreateDivergence(destination, source);
+            throw CreateDivergenceError(destination, source);
         }
     }
+
+    /// <param name="Snapshot">The source's new snapshot.</param>
+    /// <param name="Destination">The volume that has received it.</param>
+    /// <param name="Bytes">The number of bytes of data that were copied.</param>
+    private readonly record struct SentSnapshot(VolumeSnapshot Snapshot, VolumeInfo Destination, long Bytes);
 }

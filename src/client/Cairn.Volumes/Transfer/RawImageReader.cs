@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 namespace Cairn.Volumes.Transfer;
 
 /// <summary>Reads a raw image from an untrusted stream.</summary>
+/// <param name="head">The first bytes of the image, which have already been read from the stream.</param>
 /// <param name="minLength">The length below which the input is truncated.</param>
 internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, long minLength, long size)
 {
@@ -16,41 +17,37 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         CancellationToken cancellationToken
     )
     {
-        // A device reports 0.
+        // The length of a pipe is unknown. So is that of a device, which reports 0.
         long? length = input is { CanSeek: true, Length: > 0 } ? input.Length - input.Position : null;
-        Memory<byte> head = new byte[ForeignFormats.HeadBytes];
-        head = head[..await TransferChunks.FillAsync(input, head, cancellationToken).NoContext()];
+
+        byte[] buffer = new byte[ForeignFormats.HeadBytes];
+        int headLength = await TransferChunks.FillAsync(input, buffer, cancellationToken).NoContext();
+        ReadOnlyMemory<byte> head = buffer.AsMemory(0, headLength);
         if (head.IsEmpty)
         {
             throw new VolumeException(ErrorCode.FileTruncated, "the input is empty");
         }
 
-        if (
-            !options.SkipFormatCheck
-            && (
-                ForeignFormats.Describe(head.Span)
-                ?? ForeignFormats.DescribeFooter(
-                    await PeekLastSectorAsync(input, length, cancellationToken).NoContext()
-                )
-            )
-                is { } format
-        )
+        if (!options.SkipFormatCheck)
+        {
+            await RejectForeignFormatAsync(input, head, length, cancellationToken).NoContext();
+        }
+
+        long? size = options.Size ?? length;
+        if (size is null)
+        {
+            throw new VolumeException(ErrorCode.Usage, "--size is required when the image is read from a pipe");
+        }
+
+        if (length is not null && length > size)
         {
             throw new VolumeException(
-                ErrorCode.WrongFileType,
-                $"the input appears to be {format}. If it really is a raw image, use --raw"
+                ErrorCode.InvalidArgument,
+                $"the input ({length} bytes) does not fit in a volume of {size} bytes"
             );
         }
 
-        long size = options.Size
-            ?? length
-            ?? throw new VolumeException(ErrorCode.Usage, "--size is required when the image is read from a pipe");
-        return length > size
-            ? throw new VolumeException(
-                ErrorCode.InvalidArgument,
-                $"the input ({length} bytes) does not fit in a volume of {size} bytes"
-            )
-            : new RawImageReader(input, head, length ?? size, size);
+        return new RawImageReader(input, head, minLength: length ?? size.Value, size.Value);
     }
 
     /// <summary>
@@ -62,15 +59,19 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
     )
     {
         long offset = 0;
-        for (bool isLast = false; !isLast; )
+        bool hasEnded = false;
+        while (!hasEnded)
         {
             // Read one byte more than fits in the volume, to detect an input that is too long.
             byte[] data = new byte[Math.Clamp(size - offset + 1, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
-            ReadOnlyMemory<byte> start = offset == 0 ? head : default;
-            start.CopyTo(data);
-            int read =
-                start.Length
-                + await TransferChunks.FillAsync(input, data.AsMemory(start.Length), cancellationToken).NoContext();
+            int read = 0;
+            if (offset == 0)
+            {
+                head.CopyTo(data);
+                read = head.Length;
+            }
+
+            read += await TransferChunks.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
             if (offset + read > size)
             {
                 throw new VolumeException(
@@ -79,18 +80,15 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
                 );
             }
 
-            if (data.AsSpan().IndexOfAnyExcept((byte)0) is >= 0 and var first)
+            DiffRecord? record = TrimZeroBlocks(offset, data, read);
+            if (record is not null)
             {
-                int from = first & -VolumePool.BlockBytes;
-                int to = Math.Min(
-                    read,
-                    (data.AsSpan().LastIndexOfAnyExcept((byte)0) & -VolumePool.BlockBytes) + VolumePool.BlockBytes
-                );
-                yield return new DiffRecord(offset + from, to - from, data.AsMemory(from..to));
+                yield return record.Value;
             }
 
             progress?.Report(read);
-            (offset, isLast) = (offset + read, read < data.Length);
+            offset += read;
+            hasEnded = read < data.Length;
         }
 
         if (offset < minLength)
@@ -102,6 +100,51 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         }
     }
 
+    /// <summary>Returns a chunk without its leading and trailing blocks of zeros, or null if it is all zeros.</summary>
+    /// <param name="length">The number of bytes that were read into the chunk's buffer.</param>
+    private static DiffRecord? TrimZeroBlocks(long offset, ReadOnlyMemory<byte> chunk, int length)
+    {
+        int firstNonZero = chunk.Span.IndexOfAnyExcept((byte)0);
+        if (firstNonZero < 0)
+        {
+            return null;
+        }
+
+        int lastNonZero = chunk.Span.LastIndexOfAnyExcept((byte)0);
+        int from = GetBlockStart(firstNonZero);
+        int to = Math.Min(length, GetBlockStart(lastNonZero) + VolumePool.BlockBytes);
+        return new DiffRecord(offset + from, to - from, chunk[from..to]);
+    }
+
+    private static int GetBlockStart(int offset) => offset - (offset % VolumePool.BlockBytes);
+
+    /// <summary>Throws if the start or the end of the input shows that it is not a raw image.</summary>
+    private static async Task RejectForeignFormatAsync(
+        Stream input,
+        ReadOnlyMemory<byte> head,
+        long? length,
+        CancellationToken cancellationToken
+    )
+    {
+        string? format = ForeignFormats.Describe(head.Span);
+        if (format is null)
+        {
+            byte[] lastSector = await PeekLastSectorAsync(input, length, cancellationToken).NoContext();
+            format = ForeignFormats.DescribeFooter(lastSector);
+        }
+
+        if (format is not null)
+        {
+            throw new VolumeException(
+                ErrorCode.WrongFileType,
+                $"the input appears to be {format}. If it really is a raw image, use --raw"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Reads the last sector without changing the position. It returns zeros if that is not possible.
+    /// </summary>
     private static async Task<byte[]> PeekLastSectorAsync(
         Stream input,
         long? length,
@@ -109,7 +152,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
     )
     {
         byte[] sector = new byte[ForeignFormats.HeadBytes];
-        if (length >= sector.Length)
+        if (length is not null && length >= sector.Length)
         {
             long position = input.Position;
             input.Seek(-sector.Length, SeekOrigin.End);

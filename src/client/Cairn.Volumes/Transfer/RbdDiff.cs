@@ -25,6 +25,7 @@ internal static class RbdDiff
     public const int MaxNameBytes = 4096;
 
     private const int MaxMappedChars = 100;
+    private const int MappedHashBytes = 4;
 
     public static ReadOnlyMemory<byte> Magic { get; } = "rbd diff v1\n"u8.ToArray();
 
@@ -50,8 +51,11 @@ internal static class RbdDiff
     }
 
     /// <summary>Encodes the header of a record. Its data, if any, follows it in the stream.</summary>
-    public static byte[] Encode(DiffRecord record) =>
-        [record.Data is null ? Tag.Zero : Tag.Data, .. EncodeUInt64(record.Offset), .. EncodeUInt64(record.Length)];
+    public static byte[] Encode(DiffRecord record)
+    {
+        byte tag = record.Data is null ? Tag.Zero : Tag.Data;
+        return [tag, .. EncodeUInt64(record.Offset), .. EncodeUInt64(record.Length)];
+    }
 
     /// <summary>
     /// Returns the name that a snapshot in a diff has in Cairn. The next diff names it as its base, so this mapping
@@ -60,31 +64,43 @@ internal static class RbdDiff
     [return: NotNullIfNotNull(nameof(name))]
     public static string? MapName(string? name)
     {
-        if (name is null || (VolumeNames.ValidateSnapshot(name) is null && !MirrorCopy.IsReserved(name)))
+        if (name is null)
+        {
+            return null;
+        }
+
+        bool isValid = VolumeNames.ValidateSnapshot(name) is null;
+        if (isValid && !MirrorCopy.IsReserved(name))
         {
             return name;
         }
 
+        string safeName = string.Concat(name.Take(MaxMappedChars).Select(ToSafeChar));
+        if (safeName == name)
+        {
+            return $"rbd-{name}";
+        }
+
         // The hash distinguishes names that differ only in characters that are replaced or truncated.
-        string safe = string.Concat(
-            name.Take(MaxMappedChars).Select(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_')
-        );
-        return safe == name
-            ? $"rbd-{name}"
-            : $"rbd-{safe}-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)), 0, 4)}";
+        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(name));
+        return $"rbd-{safeName}-{Convert.ToHexStringLower(hash, 0, MappedHashBytes)}";
     }
 
-    private static void AppendSnapshotName(List<byte> to, byte tag, string? name)
+    private static char ToSafeChar(char c) => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' ? c : '_';
+
+    private static void AppendSnapshotName(List<byte> header, byte tag, string? name)
     {
-        if (name is not null)
+        if (name is null)
         {
-            byte[] text = Encoding.UTF8.GetBytes(name);
-            byte[] length = new byte[sizeof(uint)];
-            BinaryPrimitives.WriteUInt32LittleEndian(length, (uint)text.Length);
-            to.Add(tag);
-            to.AddRange(length);
-            to.AddRange(text);
+            return;
         }
+
+        byte[] text = Encoding.UTF8.GetBytes(name);
+        byte[] length = new byte[sizeof(uint)];
+        BinaryPrimitives.WriteUInt32LittleEndian(length, (uint)text.Length);
+        header.Add(tag);
+        header.AddRange(length);
+        header.AddRange(text);
     }
 
     private static byte[] EncodeUInt64(long value)

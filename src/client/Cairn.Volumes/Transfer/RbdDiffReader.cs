@@ -9,8 +9,10 @@ internal sealed class RbdDiffReader(Stream input)
 {
     private readonly byte[] _scratch = new byte[sizeof(ulong)];
     private long _position;
-    private long _size;
-    private byte _next;
+    private long _volumeSize;
+
+    /// <summary>The tag of the next record. The header ends with the first tag that does not belong to it.</summary>
+    private byte _nextTag;
 
     /// <summary>Reads the header. Call this first.</summary>
     /// <exception cref="VolumeException">The stream is corrupted. The message gives the position.</exception>
@@ -20,22 +22,21 @@ internal sealed class RbdDiffReader(Stream input)
         await ReadExactlyAsync(magic, cancellationToken).NoContext();
         if (!RbdDiff.Magic.Span.SequenceEqual(magic))
         {
+            string? format = ForeignFormats.Describe(magic);
+            string advice = format is null ? "import a raw image with 'cairn volume import'" : $"it is {format}";
             throw new VolumeException(
                 ErrorCode.WrongFileType,
-                "the input is not a diff in the \"rbd diff v1\" format; "
-                    + (
-                        ForeignFormats.Describe(magic) is { } format
-                            ? $"it is {format}"
-                            : "import a raw image with 'cairn volume import'"
-                    )
+                $"the input is not a diff in the \"rbd diff v1\" format; {advice}"
             );
         }
 
-        (string? from, string? to, long? size) = (null, null, null);
+        string? from = null;
+        string? to = null;
+        long? size = null;
         while (true)
         {
-            _next = (await ReadExactlyAsync(1, cancellationToken).NoContext()).Span[0];
-            switch (_next)
+            _nextTag = await ReadTagAsync(cancellationToken).NoContext();
+            switch (_nextTag)
             {
                 case RbdDiff.Tag.From:
                     from = await ReadSnapshotNameAsync(cancellationToken).NoContext();
@@ -47,8 +48,8 @@ internal sealed class RbdDiffReader(Stream input)
                     size = await ReadInt64Async(cancellationToken).NoContext();
                     break;
                 default:
-                    _size = size ?? throw CreateCorruptionError("the volume size is missing from the header");
-                    return new DiffHeader(from, to, _size);
+                    _volumeSize = size ?? throw CreateCorruptionError("the volume size is missing from the header");
+                    return new DiffHeader(from, to, _volumeSize);
             }
         }
     }
@@ -61,48 +62,65 @@ internal sealed class RbdDiffReader(Stream input)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        for (; _next != RbdDiff.Tag.End; _next = (await ReadExactlyAsync(1, cancellationToken).NoContext()).Span[0])
+        while (_nextTag != RbdDiff.Tag.End)
         {
-            if (_next is not (RbdDiff.Tag.Data or RbdDiff.Tag.Zero))
+            if (_nextTag is not (RbdDiff.Tag.Data or RbdDiff.Tag.Zero))
             {
-                throw CreateCorruptionError($"unknown record type {_next}");
+                throw CreateCorruptionError($"unknown record type {_nextTag}");
             }
 
-            long offset = await ReadInt64Async(cancellationToken).NoContext();
-            long length = await ReadInt64Async(cancellationToken).NoContext();
-            if (offset > _size - length)
+            (long offset, long length) = await ReadExtentAsync(cancellationToken).NoContext();
+            if (_nextTag == RbdDiff.Tag.Zero)
             {
-                throw CreateCorruptionError(
-                    $"the extent of {length} bytes at offset {offset} is beyond the volume size ({_size} bytes)"
-                );
+                yield return new DiffRecord(offset, length, Data: null);
+            }
+            else
+            {
+                while (length > 0)
+                {
+                    byte[] data = new byte[Math.Min(length, TransferChunks.MaxBytes)];
+                    await ReadExactlyAsync(data, cancellationToken).NoContext();
+                    yield return new DiffRecord(offset, data.Length, data);
+                    offset += data.Length;
+                    length -= data.Length;
+                }
             }
 
-            if (_next == RbdDiff.Tag.Zero)
-            {
-                yield return new DiffRecord(offset, length, null);
-                continue;
-            }
-
-            while (length > 0)
-            {
-                byte[] data = new byte[Math.Min(length, TransferChunks.MaxBytes)];
-                await ReadExactlyAsync(data, cancellationToken).NoContext();
-                yield return new DiffRecord(offset, data.Length, data);
-                (offset, length) = (offset + data.Length, length - data.Length);
-            }
+            _nextTag = await ReadTagAsync(cancellationToken).NoContext();
         }
 
-        if (await TransferChunks.FillAsync(input, _scratch.AsMemory(0, 1), cancellationToken).NoContext() > 0)
+        int extraBytes = await TransferChunks.FillAsync(input, _scratch.AsMemory(0, 1), cancellationToken).NoContext();
+        if (extraBytes > 0)
         {
             throw CreateCorruptionError("data follows the end of the diff; import diffs one at a time");
         }
     }
 
+    private async Task<byte> ReadTagAsync(CancellationToken cancellationToken)
+    {
+        ReadOnlyMemory<byte> field = await ReadFieldAsync(sizeof(byte), cancellationToken).NoContext();
+        return field.Span[0];
+    }
+
+    /// <summary>Reads the offset and length of a record, and checks that they are within the volume.</summary>
+    private async Task<(long Offset, long Length)> ReadExtentAsync(CancellationToken cancellationToken)
+    {
+        long offset = await ReadInt64Async(cancellationToken).NoContext();
+        long length = await ReadInt64Async(cancellationToken).NoContext();
+        if (offset > _volumeSize - length)
+        {
+            throw CreateCorruptionError(
+                $"the extent of {length} bytes at offset {offset} is beyond the volume size ({_volumeSize} bytes)"
+            );
+        }
+
+        return (offset, length);
+    }
+
     private async Task<string> ReadSnapshotNameAsync(CancellationToken cancellationToken)
     {
-        uint length = BinaryPrimitives.ReadUInt32LittleEndian(
-            (await ReadExactlyAsync(sizeof(uint), cancellationToken).NoContext()).Span
-        );
+        ReadOnlyMemory<byte> field = await ReadFieldAsync(sizeof(uint), cancellationToken).NoContext();
+        uint length = BinaryPrimitives.ReadUInt32LittleEndian(field.Span);
         if (length is 0 or > RbdDiff.MaxNameBytes)
         {
             throw CreateCorruptionError($"invalid snapshot name length {length}");
@@ -115,18 +133,22 @@ internal sealed class RbdDiffReader(Stream input)
 
     private async Task<long> ReadInt64Async(CancellationToken cancellationToken)
     {
-        ulong number = BinaryPrimitives.ReadUInt64LittleEndian(
-            (await ReadExactlyAsync(sizeof(ulong), cancellationToken).NoContext()).Span
-        );
-        return number <= long.MaxValue
-            ? (long)number
-            : throw CreateCorruptionError($"offset or size {number} is out of range");
+        ReadOnlyMemory<byte> field = await ReadFieldAsync(sizeof(ulong), cancellationToken).NoContext();
+        ulong number = BinaryPrimitives.ReadUInt64LittleEndian(field.Span);
+        if (number > long.MaxValue)
+        {
+            throw CreateCorruptionError($"offset or size {number} is out of range");
+        }
+
+        return (long)number;
     }
 
-    private async Task<ReadOnlyMemory<byte>> ReadExactlyAsync(int bytes, CancellationToken cancellationToken)
+    /// <summary>Reads a field of up to eight bytes. The result is valid only until the next read.</summary>
+    private async Task<ReadOnlyMemory<byte>> ReadFieldAsync(int length, CancellationToken cancellationToken)
     {
-        await ReadExactlyAsync(_scratch.AsMemory(0, bytes), cancellationToken).NoContext();
-        return _scratch.AsMemory(0, bytes);
+        Memory<byte> field = _scratch.AsMemory(0, length);
+        await ReadExactlyAsync(field, cancellationToken).NoContext();
+        return field;
     }
 
     private async Task ReadExactlyAsync(Memory<byte> bytes, CancellationToken cancellationToken)

@@ -12,13 +12,10 @@ internal static class TransferChunks
         await foreach (VolumeExtent extent in extents.NoContext())
         {
             long step = extent.IsData ? MaxBytes : extent.Length;
-            for (long at = 0; at < extent.Length; at += step)
+            for (long done = 0; done < extent.Length; done += step)
             {
-                yield return extent with
-                {
-                    Offset = extent.Offset + at,
-                    Length = Math.Min(step, extent.Length - at),
-                };
+                long length = Math.Min(step, extent.Length - done);
+                yield return new VolumeExtent(extent.Offset + done, length, extent.IsData);
             }
         }
     }
@@ -35,11 +32,14 @@ internal static class TransferChunks
     public static async Task<int> FillAsync(Stream input, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         int total = 0;
-        while (
-            total < buffer.Length
-            && await input.ReadAsync(buffer[total..], cancellationToken).NoContext() is > 0 and var read
-        )
+        while (total < buffer.Length)
         {
+            int read = await input.ReadAsync(buffer[total..], cancellationToken).NoContext();
+            if (read <= 0)
+            {
+                break;
+            }
+
             total += read;
         }
 

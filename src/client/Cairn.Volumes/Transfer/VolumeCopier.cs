@@ -21,53 +21,89 @@ internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, T
         CancellationToken token
     )
     {
-        (long extents, long bytes) = (0, 0);
-        IAsyncEnumerable<VolumeExtent> changes = TransferChunks.SplitAsync(
-            source.MapChangesAsync(since, 0, source.Size, token)
-        );
-        await Concurrency.ForEachAsync(BatchAsync(changes), BatchesInFlight, CopyBatchAsync, token).NoContext();
+        long totalExtents = 0;
+        long totalBytes = 0;
+        IAsyncEnumerable<VolumeExtent> changes = source.MapChangesAsync(since, 0, source.Size, token);
+        IAsyncEnumerable<List<VolumeExtent>> batches = BatchAsync(TransferChunks.SplitAsync(changes));
+        await Concurrency.ForEachAsync(batches, BatchesInFlight, CopyBatchAsync, token).NoContext();
 
         // What a shrink has cut off must not reappear if the volume grows later.
         await destination
             .WriteZeroesAsync(source.Size, destination.Size - source.Size, allocate: false, token)
             .NoContext();
-        return (extents, bytes);
+        return (totalExtents, totalBytes);
 
         async Task CopyBatchAsync(List<VolumeExtent> batch)
         {
-            long size = batch.Sum(static e => e.IsData ? e.Length : 0);
-            (extents, bytes) = (extents + batch.Count, bytes + size);
-            byte[][] data = [];
-            async Task ReadAsync() =>
-                data = await Task.WhenAll(
-                        batch.Select(e =>
-                            e.IsData ? TransferChunks.ReadAsync(source, e, token) : Task.FromResult<byte[]>([])
-                        )
-                    )
-                    .NoContext();
-            await (pace?.Invoke(ReadAsync) ?? ReadAsync()).NoContext();
-            await Task.WhenAll(
-                    batch.Select(
-                        (e, i) =>
-                            (
-                                e.IsData
-                                    ? destination.WriteAsync(e.Offset, data[i], token)
-                                    : destination.WriteZeroesAsync(e.Offset, e.Length, allocate: false, token)
-                            ).ToTask()
-                    )
-                )
-                .NoContext();
-            progress?.Report(size);
+            long dataBytes = CountDataBytes(batch);
+            totalExtents += batch.Count;
+            totalBytes += dataBytes;
+
+            byte[][] data = await ReadWithPaceAsync(source, batch, token).NoContext();
+            await WriteBatchAsync(destination, batch, data, token).NoContext();
+            progress?.Report(dataBytes);
         }
     }
 
+    private static long CountDataBytes(List<VolumeExtent> batch) => batch.Sum(static e => e.IsData ? e.Length : 0);
+
+    private async Task<byte[][]> ReadWithPaceAsync(Volume source, List<VolumeExtent> batch, CancellationToken token)
+    {
+        byte[][] data = [];
+        Task reading = pace is null ? ReadAsync() : pace(ReadAsync);
+        await reading.NoContext();
+        return data;
+
+        async Task ReadAsync()
+        {
+            data = await ReadBatchAsync(source, batch, token).NoContext();
+        }
+    }
+
+    /// <summary>Reads the extents concurrently. The result has an entry for each, which is empty for a hole.</summary>
+    private static Task<byte[][]> ReadBatchAsync(Volume source, List<VolumeExtent> batch, CancellationToken token)
+    {
+        List<Task<byte[]>> reads = [];
+        foreach (VolumeExtent extent in batch)
+        {
+            Task<byte[]> read = extent.IsData
+                ? TransferChunks.ReadAsync(source, extent, token)
+                : Task.FromResult<byte[]>([]);
+            reads.Add(read);
+        }
+
+        return Task.WhenAll(reads);
+    }
+
+    /// <summary>Writes the data extents and zeroes the holes, all concurrently.</summary>
+    private static Task WriteBatchAsync(
+        Volume destination,
+        List<VolumeExtent> batch,
+        byte[][] data,
+        CancellationToken token
+    )
+    {
+        List<Task> writes = [];
+        for (int i = 0; i < batch.Count; i++)
+        {
+            VolumeExtent extent = batch[i];
+            ValueTask write = extent.IsData
+                ? destination.WriteAsync(extent.Offset, data[i], token)
+                : destination.WriteZeroesAsync(extent.Offset, extent.Length, allocate: false, token);
+            writes.Add(write.ToTask());
+        }
+
+        return Task.WhenAll(writes);
+    }
+
+    /// <summary>Groups extents into batches. The last batch may be empty.</summary>
     private static async IAsyncEnumerable<List<VolumeExtent>> BatchAsync(IAsyncEnumerable<VolumeExtent> extents)
     {
         List<VolumeExtent> batch = [];
         await foreach (VolumeExtent extent in extents.NoContext())
         {
             batch.Add(extent);
-            if (batch.Count == BatchExtents || batch.Sum(static e => e.IsData ? e.Length : 0) >= BatchBytes)
+            if (batch.Count == BatchExtents || CountDataBytes(batch) >= BatchBytes)
             {
                 yield return batch;
                 batch = [];

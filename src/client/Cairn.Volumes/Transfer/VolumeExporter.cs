@@ -18,39 +18,13 @@ internal sealed class VolumeExporter(VolumePool pool)
         Volume source = await OpenAsync(volume, snapshot, cancellationToken).NoContext();
         await using (source.NoContext())
         {
-            bool isSparse = output.CanSeek && output.Position >= output.Length;
-            byte[] zeros = new byte[isSparse ? 0 : Math.Min(source.Size, TransferChunks.MaxBytes)];
-            await CopyAsync(source, source.MapAsync(0, source.Size, cancellationToken), WriteAsync, cancellationToken)
-                .NoContext();
-            if (isSparse)
-            {
-                output.SetLength(output.Position);
-            }
-
-            await output.FlushAsync(cancellationToken).NoContext();
-
-            async Task WriteAsync(DiffRecord record)
-            {
-                for (long left = record.Length, length; left > 0; left -= length)
-                {
-                    length = isSparse ? left : Math.Min(left, TransferChunks.MaxBytes);
-                    if (isSparse && record.Data is null)
-                    {
-                        output.Position += length;
-                    }
-                    else
-                    {
-                        await output
-                            .WriteAsync(record.Data ?? zeros.AsMemory(0, (int)length), cancellationToken)
-                            .NoContext();
-                    }
-
-                    progress?.Report(length);
-                }
-            }
+            await WriteImageAsync(source, output, progress, cancellationToken).NoContext();
         }
     }
 
+    /// <summary>Writes the changes between two snapshots in the <see cref="RbdDiff"/> format.</summary>
+    /// <param name="from">The base snapshot, or null for a full diff.</param>
+    /// <param name="to">The end snapshot, or null for the volume's current content.</param>
     public async Task ExportDiffAsync(
         VolumeReference volume,
         Stream output,
@@ -61,53 +35,146 @@ internal sealed class VolumeExporter(VolumePool pool)
     )
     {
         VolumeInfo info = await pool.GetAsync(volume, cancellationToken).NoContext();
-        VolumeSnapshot? start = from is null
-            ? null
-            : await pool.Snapshots.GetAsync(info, from, cancellationToken).NoContext();
-        VolumeSnapshot? end = to is null
-            ? null
-            : await pool.Snapshots.GetAsync(info, to, cancellationToken).NoContext();
-        if (start?.Id >= end?.Id)
+        VolumeSnapshot? start = null;
+        if (from is not null)
+        {
+            start = await pool.Snapshots.GetAsync(info, from, cancellationToken).NoContext();
+        }
+
+        VolumeSnapshot? end = null;
+        if (to is not null)
+        {
+            end = await pool.Snapshots.GetAsync(info, to, cancellationToken).NoContext();
+        }
+
+        if (start is not null && end is not null && start.Id >= end.Id)
         {
             throw new VolumeException(ErrorCode.InvalidArgument, $"the base snapshot {start} must be older than {end}");
         }
 
         // The base is not read, but must not be removed in the meantime.
-        Volume? held = start is null ? null : await OpenAsync(info, $"{start.Id}", cancellationToken).NoContext();
+        Volume? heldBase = null;
+        if (start is not null)
+        {
+            heldBase = await OpenAsync(info, $"{start.Id}", cancellationToken).NoContext();
+        }
+
         try
         {
-            Volume source = await OpenAsync(info, end is null ? null : $"{end.Id}", cancellationToken).NoContext();
+            string? endId = end is null ? null : $"{end.Id}";
+            Volume source = await OpenAsync(info, endId, cancellationToken).NoContext();
             await using (source.NoContext())
             {
-                DiffHeader header = new(GetExportName(start), GetExportName(end), source.Size);
-                await output.WriteAsync(RbdDiff.Encode(header), cancellationToken).NoContext();
-                await CopyAsync(
-                        source,
-                        source.MapChangesAsync(start?.Id, 0, source.Size, cancellationToken),
-                        WriteAsync,
-                        cancellationToken
-                    )
-                    .NoContext();
-                await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
-                await output.FlushAsync(cancellationToken).NoContext();
-                if (end is not null && (end.IsScheduled || start is { IsScheduled: true }))
-                {
-                    VolumeMarkDiffBase mark = new() { Previous = (ulong)(start?.Id ?? 0) };
-                    await pool.SendAsync(info, new() { Snapshot = $"{end.Id}", MarkDiffBase = mark }, cancellationToken)
-                        .NoContext();
-                }
+                await WriteDiffAsync(source, start, end, output, progress, cancellationToken).NoContext();
+                await MarkDiffBaseAsync(info, start, end, cancellationToken).NoContext();
             }
         }
         finally
         {
-            await (held?.DisposeAsync() ?? ValueTask.CompletedTask).NoContext();
+            if (heldBase is not null)
+            {
+                await heldBase.DisposeAsync().NoContext();
+            }
+        }
+    }
+
+    private static async Task WriteImageAsync(
+        Volume source,
+        Stream output,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        // Holes can be skipped by seeking only if the output has no existing data that would remain in them.
+        bool isSparse = output.CanSeek && output.Position >= output.Length;
+        byte[] zeros = isSparse ? [] : new byte[Math.Min(source.Size, TransferChunks.MaxBytes)];
+
+        IAsyncEnumerable<VolumeExtent> extents = source.MapAsync(0, source.Size, cancellationToken);
+        await CopyAsync(source, extents, WriteRecordAsync, cancellationToken).NoContext();
+
+        // If the image ends with a hole, seeking alone has not extended the output.
+        if (isSparse)
+        {
+            output.SetLength(output.Position);
         }
 
-        async Task WriteAsync(DiffRecord record)
+        await output.FlushAsync(cancellationToken).NoContext();
+
+        async Task WriteRecordAsync(DiffRecord record)
         {
+            if (record.Data is not null)
+            {
+                await output.WriteAsync(record.Data.Value, cancellationToken).NoContext();
+                progress?.Report(record.Length);
+                return;
+            }
+
+            if (isSparse)
+            {
+                output.Position += record.Length;
+                progress?.Report(record.Length);
+                return;
+            }
+
+            long remaining = record.Length;
+            while (remaining > 0)
+            {
+                int length = (int)Math.Min(remaining, TransferChunks.MaxBytes);
+                await output.WriteAsync(zeros.AsMemory(0, length), cancellationToken).NoContext();
+                progress?.Report(length);
+                remaining -= length;
+            }
+        }
+    }
+
+    private static async Task WriteDiffAsync(
+        Volume source,
+        VolumeSnapshot? start,
+        VolumeSnapshot? end,
+        Stream output,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        DiffHeader header = new(GetExportName(start), GetExportName(end), source.Size);
+        await output.WriteAsync(RbdDiff.Encode(header), cancellationToken).NoContext();
+
+        IAsyncEnumerable<VolumeExtent> changes = source.MapChangesAsync(start?.Id, 0, source.Size, cancellationToken);
+        await CopyAsync(source, changes, WriteRecordAsync, cancellationToken).NoContext();
+
+        await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
+        await output.FlushAsync(cancellationToken).NoContext();
+
+        async Task WriteRecordAsync(DiffRecord record)
+        {
+            ReadOnlyMemory<byte> data = record.Data ?? ReadOnlyMemory<byte>.Empty;
             await output.WriteAsync(RbdDiff.Encode(record), cancellationToken).NoContext();
-            await output.WriteAsync(record.Data ?? default, cancellationToken).NoContext();
-            progress?.Report(record.Data?.Length ?? 0);
+            await output.WriteAsync(data, cancellationToken).NoContext();
+            progress?.Report(data.Length);
+        }
+    }
+
+    /// <summary>
+    /// Keeps a schedule from removing the end snapshot of a diff, which is the base of the next one, and releases the
+    /// previous base.
+    /// </summary>
+    private async Task MarkDiffBaseAsync(
+        VolumeInfo volume,
+        VolumeSnapshot? start,
+        VolumeSnapshot? end,
+        CancellationToken cancellationToken
+    )
+    {
+        if (end is null)
+        {
+            return;
+        }
+
+        if (end.IsScheduled || start is { IsScheduled: true })
+        {
+            VolumeMarkDiffBase mark = new() { Previous = (ulong)(start?.Id ?? 0) };
+            VolumeCommand command = new() { Snapshot = $"{end.Id}", MarkDiffBase = mark };
+            await pool.SendAsync(volume, command, cancellationToken).NoContext();
         }
     }
 
@@ -123,22 +190,22 @@ internal sealed class VolumeExporter(VolumePool pool)
     )
     {
         Task last = Task.CompletedTask;
-        return Concurrency.ForEachAsync(
-            TransferChunks.SplitAsync(extents),
-            TransferChunks.InFlight,
-            chunk => last = CopyChunkAsync(chunk, last),
-            cancellationToken
-        );
+        IAsyncEnumerable<VolumeExtent> chunks = TransferChunks.SplitAsync(extents);
+        return Concurrency.ForEachAsync(chunks, TransferChunks.InFlight, StartNextChunk, cancellationToken);
+
+        Task StartNextChunk(VolumeExtent chunk)
+        {
+            last = CopyChunkAsync(chunk, previous: last);
+            return last;
+        }
 
         async Task CopyChunkAsync(VolumeExtent chunk, Task previous)
         {
-            DiffRecord record = new(chunk.Offset, chunk.Length, null);
+            DiffRecord record = new(chunk.Offset, chunk.Length, Data: null);
             if (chunk.IsData)
             {
-                record = record with
-                {
-                    Data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext(),
-                };
+                byte[] data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext();
+                record = record with { Data = data };
             }
 
             await previous.NoContext();
@@ -146,6 +213,7 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
+    /// <summary>Opens a snapshot, or a temporary snapshot of the current content if none is given.</summary>
     private Task<Volume> OpenAsync(VolumeReference volume, string? snapshot, CancellationToken cancellationToken) =>
         snapshot is null
             ? pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken)

@@ -7,6 +7,11 @@ namespace Cairn.Volumes.Transfer;
 /// <summary>
 /// Imports images and diffs. Each import is a job, so no other client can open the volume until it completes.
 /// </summary>
+/// <remarks>
+/// If the input turns out to be bad, the import is undone: a new volume is removed, and an existing one is restored
+/// from the job's undo snapshot. After any other failure or a crash, the job stays unfinished, so the partial content
+/// cannot be opened until the import is repeated or undone.
+/// </remarks>
 internal sealed class VolumeImporter(VolumePool pool)
 {
     public async Task<VolumeInfo> ImportImageAsync(
@@ -19,18 +24,15 @@ internal sealed class VolumeImporter(VolumePool pool)
     {
         RawImageReader reader = await RawImageReader.OpenAsync(input, options, cancellationToken).NoContext();
         VolumeCommand create = CreateCommand(reader.Size, options.ObjectSize, newSnapshot: null, options.Force);
-        return await RunAsync(
-                await pool.BeginJobAsync(name, create, cancellationToken).NoContext(),
-                job =>
-                    ApplyAsync(
-                        job.Volume,
-                        reader.ReadRecordsAsync(progress, cancellationToken),
-                        progress: null,
-                        cancellationToken
-                    ),
-                cancellationToken
-            )
-            .NoContext();
+        RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
+        return await RunAsync(job, WriteImageAsync, cancellationToken).NoContext();
+
+        Task WriteImageAsync(RunningJob import)
+        {
+            // The reader reports the progress, because the records omit the zeros of the input.
+            IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(progress, cancellationToken);
+            return ApplyAsync(import.Volume, records, progress: null, cancellationToken);
+        }
     }
 
     public async Task<VolumeInfo> ImportExtentsAsync(
@@ -40,24 +42,18 @@ internal sealed class VolumeImporter(VolumePool pool)
         int objectSize,
         IProgress<long>? progress,
         CancellationToken cancellationToken
-    ) =>
-        await RunAsync(
-                await pool.BeginJobAsync(
-                        name,
-                        CreateCommand(size, objectSize, newSnapshot: null, force: false),
-                        cancellationToken
-                    )
-                    .NoContext(),
-                job =>
-                    ApplyAsync(
-                        job.Volume,
-                        extents.Select(static e => new DiffRecord(e.Offset, e.Data.Length, e.Data)),
-                        progress,
-                        cancellationToken
-                    ),
-                cancellationToken
-            )
-            .NoContext();
+    )
+    {
+        VolumeCommand create = CreateCommand(size, objectSize, newSnapshot: null, force: false);
+        RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
+        return await RunAsync(job, WriteExtentsAsync, cancellationToken).NoContext();
+
+        Task WriteExtentsAsync(RunningJob import) =>
+            ApplyAsync(import.Volume, extents.Select(ToRecord), progress, cancellationToken);
+
+        static DiffRecord ToRecord((long Offset, ReadOnlyMemory<byte> Data) extent) =>
+            new(extent.Offset, extent.Data.Length, extent.Data);
+    }
 
     public async Task<VolumeInfo> CopyAsync(
         string name,
@@ -67,12 +63,11 @@ internal sealed class VolumeImporter(VolumePool pool)
     )
     {
         VolumeCommand create = CreateCommand(source.Size, source.Info.ObjectSize, newSnapshot: null, force: false);
-        return await RunAsync(
-                await pool.BeginJobAsync(name, create, cancellationToken).NoContext(),
-                job => new VolumeCopier(progress).CopyAsync(source, null, job.Volume, cancellationToken),
-                cancellationToken
-            )
-            .NoContext();
+        RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
+        return await RunAsync(job, CopyContentAsync, cancellationToken).NoContext();
+
+        Task CopyContentAsync(RunningJob import) =>
+            new VolumeCopier(progress).CopyAsync(source, since: null, import.Volume, cancellationToken);
     }
 
     public async Task<DiffImportResult> ImportDiffAsync(
@@ -86,69 +81,56 @@ internal sealed class VolumeImporter(VolumePool pool)
         RbdDiffReader reader = new(input);
         DiffHeader original = await reader.ReadHeaderAsync(cancellationToken).NoContext();
         DiffHeader header = original with { From = RbdDiff.MapName(original.From), To = RbdDiff.MapName(original.To) };
-        VolumeInfo result = await RunAsync(
-                await BeginDiffAsync(name, header, force, cancellationToken).NoContext(),
-                async job =>
-                {
-                    if (job.Job.Kind == VolumeJobKind.ImportDiff)
-                    {
-                        Volume before = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);
-                        await VerifyBaseAsync(before, job.Volume.Info, header.From, job.Job.Snapshot, cancellationToken)
-                            .NoContext();
-                    }
+        RunningJob job = await BeginDiffAsync(name, header, force, cancellationToken).NoContext();
+        VolumeInfo result = await RunAsync(job, ApplyDiffAsync, cancellationToken).NoContext();
+        return new DiffImportResult(result, header.To, GetRenamedSnapshots(original));
 
-                    await ApplyAsync(
-                            job.Volume,
-                            reader.ReadRecordsAsync(cancellationToken),
-                            progress,
-                            cancellationToken
-                        )
-                        .NoContext();
-
-                    // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows
-                    // later.
-                    await job
-                        .Volume.WriteZeroesAsync(header.Size, job.Volume.Size - header.Size, false, cancellationToken)
-                        .NoContext();
-                },
-                cancellationToken
-            )
-            .NoContext();
-        return new DiffImportResult(
-            result,
-            header.To,
-            new[] { original.From, original.To }
-                .OfType<string>()
-                .Distinct()
-                .Where(static n => RbdDiff.MapName(n) != n)
-                .ToDictionary(static n => n, static n => RbdDiff.MapName(n))
-        );
-    }
-
-    /// <summary>Undoes the import of a diff, if one is unfinished or its undoing is.</summary>
-    public async Task UndoInterruptedAsync(VolumeRecord volume, bool force, CancellationToken cancellationToken)
-    {
-        if (
-            volume.Job is { } job
-            && (
-                job.Kind == VolumeJobKind.ImportDiff
-                || (job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot)
-            )
-        )
+        async Task ApplyDiffAsync(RunningJob import)
         {
-            try
+            Volume volume = import.Volume;
+            if (import.Job.Kind == VolumeJobKind.ImportDiff)
             {
-                await pool
-                    .Snapshots.RestoreAsync(VolumeInfo.From(pool.Context, volume), "", force, null, cancellationToken)
+                Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
+                await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken)
                     .NoContext();
             }
-            catch (VolumeNotFoundException error) when (error.Reason == ErrorCode.SnapshotNotFound)
-            {
-                // The job was still running, and has completed in the meantime.
-            }
+
+            IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(cancellationToken);
+            await ApplyAsync(volume, records, progress, cancellationToken).NoContext();
+
+            // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows later.
+            long truncatedBytes = volume.Size - header.Size;
+            await volume.WriteZeroesAsync(header.Size, truncatedBytes, allocate: false, cancellationToken).NoContext();
         }
     }
 
+    /// <summary>Undoes an unfinished import of a diff, or completes such an undo if it was interrupted.</summary>
+    public async Task UndoInterruptedAsync(VolumeRecord volume, bool force, CancellationToken cancellationToken)
+    {
+        VolumeJob? job = volume.Job;
+        if (job is null)
+        {
+            return;
+        }
+
+        bool isUndo = job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot;
+        if (job.Kind != VolumeJobKind.ImportDiff && !isUndo)
+        {
+            return;
+        }
+
+        try
+        {
+            await UndoJobAsync(VolumeInfo.From(pool.Context, volume), force, cancellationToken).NoContext();
+        }
+        catch (VolumeNotFoundException error) when (error.Reason == ErrorCode.SnapshotNotFound)
+        {
+            // The job was still running, and has completed in the meantime.
+        }
+    }
+
+    /// <summary>Returns the command that creates a volume and begins an import into it.</summary>
+    /// <param name="newSnapshot">The snapshot to create when the import completes, or null for none.</param>
     public static VolumeCommand CreateCommand(long size, int objectSize, string? newSnapshot, bool force) =>
         new()
         {
@@ -161,31 +143,63 @@ internal sealed class VolumeImporter(VolumePool pool)
             },
         };
 
-    /// <summary>The volume applies overlapping writes in the order of the calls, so later records win.</summary>
+    /// <summary>
+    /// Returns the snapshot names of a diff that <see cref="RbdDiff.MapName"/> changes, with their new names.
+    /// </summary>
+    private static Dictionary<string, string> GetRenamedSnapshots(DiffHeader original)
+    {
+        Dictionary<string, string> renamed = [];
+        string?[] names = [original.From, original.To];
+        foreach (string name in names.OfType<string>())
+        {
+            string mapped = RbdDiff.MapName(name);
+            if (mapped != name)
+            {
+                renamed[name] = mapped;
+            }
+        }
+
+        return renamed;
+    }
+
+    /// <summary>
+    /// Writes the records concurrently. The volume applies overlapping writes in the order of the calls, so later
+    /// records win.
+    /// </summary>
     private static Task ApplyAsync(
         Volume volume,
         IAsyncEnumerable<DiffRecord> records,
         IProgress<long>? progress,
         CancellationToken cancellationToken
-    ) =>
-        Concurrency.ForEachAsync(
-            records,
-            TransferChunks.InFlight,
-            async record =>
+    )
+    {
+        return Concurrency.ForEachAsync(records, TransferChunks.InFlight, ApplyRecordAsync, cancellationToken);
+
+        async Task ApplyRecordAsync(DiffRecord record)
+        {
+            if (record.Data is null)
             {
-                await (
-                    record.Data is { } data
-                        ? volume.WriteAsync(record.Offset, data, cancellationToken)
-                        : volume.WriteZeroesAsync(record.Offset, record.Length, allocate: false, cancellationToken)
-                ).NoContext();
-                progress?.Report(record.Data?.Length ?? 0);
-            },
-            cancellationToken
-        );
+                await volume
+                    .WriteZeroesAsync(record.Offset, record.Length, allocate: false, cancellationToken)
+                    .NoContext();
+            }
+            else
+            {
+                await volume.WriteAsync(record.Offset, record.Data.Value, cancellationToken).NoContext();
+            }
+
+            progress?.Report(record.Data?.Length ?? 0);
+        }
+    }
 
     /// <summary>
-    /// Compares data, because a range that has been restored counts as changed although it is identical.
+    /// Throws unless a volume equals the base snapshot of a diff. It compares the data, because a range that has been
+    /// restored counts as changed although it is identical.
     /// </summary>
+    /// <param name="current">The content to check.</param>
+    /// <param name="volume">The volume, for error messages.</param>
+    /// <param name="from">The name of the base snapshot, or null for a full diff, which needs an empty volume.</param>
+    /// <param name="fromId">The ID of the base snapshot.</param>
     public static async Task VerifyBaseAsync(
         Volume current,
         VolumeInfo volume,
@@ -195,65 +209,115 @@ internal sealed class VolumeImporter(VolumePool pool)
     )
     {
         Volume? baseline = from is null ? null : current.AtSnapshot((long)fromId);
-        string? label =
-            from?.StartsWith(DiffSnapshotNames.Prefix, StringComparison.Ordinal) == true ? $"{fromId}" : from;
-        VolumeException CreateMismatch() =>
-            new(
-                ErrorCode.DiffMismatch,
-                from is null
-                    ? $"cannot import a full diff into volume {volume}: it already contains data; specify a new volume"
-                    : $"volume {volume} has changed since the diff's base snapshot '{from}'; "
-                        + $"run 'cairn volume restore {volume}@{label}' to discard those changes"
-            );
         if (baseline is not null && baseline.Size != current.Size)
         {
-            throw CreateMismatch();
+            throw CreateMismatchError(volume, from, fromId);
         }
 
+        long? since = baseline?.Info.SnapshotId;
+        IAsyncEnumerable<VolumeExtent> changes = current.MapChangesAsync(since, 0, current.Size, cancellationToken);
+        IAsyncEnumerable<VolumeExtent> chunks = TransferChunks.SplitAsync(changes);
         await Concurrency
-            .ForEachAsync(
-                TransferChunks.SplitAsync(
-                    current.MapChangesAsync(baseline?.Info.SnapshotId, 0, current.Size, cancellationToken)
-                ),
-                TransferChunks.InFlight,
-                async changed =>
-                {
-                    for (long at = 0; at < changed.Length; at += TransferChunks.MaxBytes)
-                    {
-                        VolumeExtent chunk = new(
-                            changed.Offset + at,
-                            Math.Min(TransferChunks.MaxBytes, changed.Length - at),
-                            IsData: true
-                        );
-                        byte[] before = await TransferChunks
-                            .ReadAsync(baseline ?? throw CreateMismatch(), chunk, cancellationToken)
-                            .NoContext();
-                        byte[] now = await TransferChunks.ReadAsync(current, chunk, cancellationToken).NoContext();
-                        if (!before.AsSpan().SequenceEqual(now))
-                        {
-                            throw CreateMismatch();
-                        }
-                    }
-                },
-                cancellationToken
-            )
+            .ForEachAsync(chunks, TransferChunks.InFlight, VerifyExtentAsync, cancellationToken)
             .NoContext();
+
+        async Task VerifyExtentAsync(VolumeExtent changed)
+        {
+            if (baseline is null)
+            {
+                throw CreateMismatchError(volume, from, fromId);
+            }
+
+            bool isSame = await HaveSameDataAsync(baseline, current, changed, cancellationToken).NoContext();
+            if (!isSame)
+            {
+                throw CreateMismatchError(volume, from, fromId);
+            }
+        }
+    }
+
+    /// <summary>Compares an extent of two volumes. It reads in chunks, because a hole can be of any size.</summary>
+    private static async Task<bool> HaveSameDataAsync(
+        Volume baseline,
+        Volume current,
+        VolumeExtent extent,
+        CancellationToken cancellationToken
+    )
+    {
+        for (long done = 0; done < extent.Length; done += TransferChunks.MaxBytes)
+        {
+            long length = Math.Min(TransferChunks.MaxBytes, extent.Length - done);
+            VolumeExtent chunk = new(extent.Offset + done, length, IsData: true);
+            byte[] before = await TransferChunks.ReadAsync(baseline, chunk, cancellationToken).NoContext();
+            byte[] now = await TransferChunks.ReadAsync(current, chunk, cancellationToken).NoContext();
+            if (!before.AsSpan().SequenceEqual(now))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static VolumeException CreateMismatchError(VolumeInfo volume, string? from, ulong fromId)
+    {
+        if (from is null)
+        {
+            return new VolumeException(
+                ErrorCode.DiffMismatch,
+                $"cannot import a full diff into volume {volume}: it already contains data; specify a new volume"
+            );
+        }
+
+        // A snapshot with a generated name may be unnamed in this volume, so the hint refers to it by its ID.
+        bool isGeneratedName = from.StartsWith(DiffSnapshotNames.Prefix, StringComparison.Ordinal);
+        string snapshot = isGeneratedName ? $"{fromId}" : from;
+        return new VolumeException(
+            ErrorCode.DiffMismatch,
+            $"volume {volume} has changed since the diff's base snapshot '{from}'; "
+                + $"run 'cairn volume restore {volume}@{snapshot}' to discard those changes"
+        );
     }
 
     /// <summary>Whether the input is at fault, so that repeating the import would not help.</summary>
-    private static bool IsBadInput(Exception error) =>
-        error
-            is (IOException and not CairnException)
-                or VolumeException
-                {
-                    Reason: ErrorCode.FileTruncated
-                        or ErrorCode.FileCorrupt
-                        or ErrorCode.InvalidArgument
-                        or ErrorCode.DiffMismatch
-                        or ErrorCode.VolumeSplitBrain
-                        or ErrorCode.ConcurrentChange,
-                };
+    private static bool IsBadInput(Exception error)
+    {
+        if (error is VolumeException refusal)
+        {
+            return refusal.Reason
+                is ErrorCode.FileTruncated
+                    or ErrorCode.FileCorrupt
+                    or ErrorCode.InvalidArgument
+                    or ErrorCode.DiffMismatch
+                    or ErrorCode.VolumeSplitBrain
+                    or ErrorCode.ConcurrentChange;
+        }
 
+        return error is IOException and not CairnException;
+    }
+
+    /// <summary>Returns the ID of a diff's base snapshot in a volume, or 0 for a full diff.</summary>
+    private static ulong FindBaseId(VolumeDescription description, VolumeInfo volume, DiffHeader header)
+    {
+        if (header.From is null)
+        {
+            return 0;
+        }
+
+        SnapshotDescription? snapshot = DiffSnapshotNames.Find(description, header.From);
+        if (snapshot is null)
+        {
+            throw new VolumeException(
+                ErrorCode.DiffMismatch,
+                $"the diff is based on snapshot '{header.From}', which volume {volume} does not have; "
+                    + "import the earlier diffs first, starting with a full diff from 'cairn volume export-diff'"
+            );
+        }
+
+        return snapshot.Id;
+    }
+
+    /// <summary>Begins the job for a diff, which either creates the volume or changes the existing one.</summary>
     private async Task<RunningJob> BeginDiffAsync(
         string name,
         DiffHeader header,
@@ -261,29 +325,37 @@ internal sealed class VolumeImporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
+        bool isFullDiff = header.From is null;
         VolumeDescription? found = null;
         try
         {
-            found = VolumePool.GetDescription(
-                await pool.SendAsync(
-                        name,
-                        new() { Describe = new VolumeDescribe { Snapshots = true } },
-                        cancellationToken
-                    )
-                    .NoContext()
-            );
+            VolumeCommand describe = new() { Describe = new VolumeDescribe { Snapshots = true } };
+            VolumeReply reply = await pool.SendAsync(name, describe, cancellationToken).NoContext();
+            found = VolumePool.GetDescription(reply);
         }
-        catch (VolumeNotFoundException) when (header.From is null)
+        catch (VolumeNotFoundException) when (isFullDiff)
         {
             // A full diff creates the volume.
         }
 
-        if (found is null || (header.From is null && found.Record.Job?.Kind == VolumeJobKind.Import))
+        bool replacesUnfinishedImport = isFullDiff && found?.Record.Job?.Kind == VolumeJobKind.Import;
+        if (found is null || replacesUnfinishedImport)
         {
-            return await pool.BeginJobAsync(name, CreateCommand(header.Size, 0, header.To, force), cancellationToken)
-                .NoContext();
+            VolumeCommand create = CreateCommand(header.Size, objectSize: 0, header.To, force);
+            return await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         }
 
+        return await BeginDiffOnExistingAsync(found, header, force, cancellationToken).NoContext();
+    }
+
+    /// <summary>Checks that a diff continues the snapshots of an existing volume, and begins the job.</summary>
+    private async Task<RunningJob> BeginDiffOnExistingAsync(
+        VolumeDescription found,
+        DiffHeader header,
+        bool force,
+        CancellationToken cancellationToken
+    )
+    {
         VolumeInfo volume = VolumeInfo.From(pool.Context, found.Record);
         if (header.To is not null && DiffSnapshotNames.Find(found, header.To) is not null)
         {
@@ -293,21 +365,14 @@ internal sealed class VolumeImporter(VolumePool pool)
             );
         }
 
-        ulong fromId = 0;
-        if (header.From is not null)
-        {
-            fromId = DiffSnapshotNames.Find(found, header.From)?.Id
-                ?? throw new VolumeException(
-                    ErrorCode.DiffMismatch,
-                    $"the diff is based on snapshot '{header.From}', which volume {volume} does not have; import the earlier diffs first, "
-                        + "starting with a full diff from 'cairn volume export-diff'"
-                );
-        }
-
+        ulong fromId = FindBaseId(found, volume, header);
         await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
-        if (force && found is { Record.Job: null, Handles.Count: > 0 })
+
+        bool willEvictUsers = force && found.Record.Job is null && found.Handles.Count > 0;
+        if (willEvictUsers)
         {
-            // The job would disconnect the volume's users before it could find out that the diff does not apply.
+            // The job would disconnect the volume's users before it could find out that the diff does not apply, so the
+            // base is verified in advance.
             Volume current = await pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken).NoContext();
             await using (current.NoContext())
             {
@@ -315,24 +380,19 @@ internal sealed class VolumeImporter(VolumePool pool)
             }
         }
 
-        string from = fromId == 0 ? "" : $"{fromId}";
         VolumeBeginJob begin = new()
         {
             Kind = VolumeJobKind.ImportDiff,
             Size = (ulong)header.Size,
             NewSnapshot = header.To ?? "",
         };
-        return await pool.BeginJobAsync(
-                volume,
-                new()
-                {
-                    BeginJob = begin,
-                    Snapshot = from,
-                    Force = force,
-                },
-                cancellationToken
-            )
-            .NoContext();
+        VolumeCommand command = new()
+        {
+            BeginJob = begin,
+            Snapshot = fromId == 0 ? "" : $"{fromId}",
+            Force = force,
+        };
+        return await pool.BeginJobAsync(volume, command, cancellationToken).NoContext();
     }
 
     /// <summary>Performs and completes a job, or undoes it if the input turns out to be bad.</summary>
@@ -354,35 +414,47 @@ internal sealed class VolumeImporter(VolumePool pool)
                 catch (Exception error) when (IsBadInput(error))
                 {
                     // If the job has been superseded while its input stalled, an undo would affect another process's
-                    // job.
+                    // job. In that case the refresh throws, which prevents the undo.
                     await job.Volume.RefreshAsync().NoContext();
                     throw;
                 }
 
                 isApplied = true;
-                return pool.ToInfo(await job.FinishAsync(cancellationToken).NoContext());
+                VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
+                return pool.ToInfo(reply);
             }
         }
         catch (Exception error) when (!isApplied && IsBadInput(error))
         {
-            try
-            {
-                await (
-                    job.Job.Kind == VolumeJobKind.Import
-                        ? pool.RemoveAsync(job.Volume.Info, cancellationToken: cancellationToken)
-                        : pool.Snapshots.RestoreAsync(job.Volume.Info, "", cancellationToken: cancellationToken)
-                ).NoContext();
-            }
-            catch (CairnException undoError)
-            {
-                throw new VolumeException(
-                    (error as VolumeException)?.Reason ?? ErrorCode.IoError,
-                    $"{error.Message}. The import could not be undone: {undoError.Message}",
-                    error
-                );
-            }
-
+            await UndoFailedImportAsync(job, error, cancellationToken).NoContext();
             throw;
         }
     }
+
+    /// <summary>Removes the volume that an import has created, or restores the one that it has changed.</summary>
+    /// <param name="error">Why the import failed. If the undo fails too, the exception reports both errors.</param>
+    private async Task UndoFailedImportAsync(RunningJob job, Exception error, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (job.Job.Kind == VolumeJobKind.Import)
+            {
+                await pool.RemoveAsync(job.Volume.Info, cancellationToken: cancellationToken).NoContext();
+            }
+            else
+            {
+                await UndoJobAsync(job.Volume.Info, force: false, cancellationToken).NoContext();
+            }
+        }
+        catch (CairnException undoError)
+        {
+            ErrorCode reason = (error as VolumeException)?.Reason ?? ErrorCode.IoError;
+            string message = $"{error.Message}. The import could not be undone: {undoError.Message}";
+            throw new VolumeException(reason, message, error);
+        }
+    }
+
+    /// <summary>Undoes the volume's unfinished job, which is what a restore without a snapshot does.</summary>
+    private Task<VolumeSnapshot?> UndoJobAsync(VolumeInfo volume, bool force, CancellationToken cancellationToken) =>
+        pool.Snapshots.RestoreAsync(volume, snapshot: "", force, progress: null, cancellationToken);
 }

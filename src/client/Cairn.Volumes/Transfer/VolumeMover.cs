@@ -7,6 +7,10 @@ namespace Cairn.Volumes.Transfer;
 /// Moves a volume like the live migration of a virtual machine's memory. Each round copies what changed during the
 /// previous one. Once a round is short, the volume is paused for a last one, and the monitors replace it by the copy.
 /// </summary>
+/// <remarks>
+/// The source remains the volume until a single command commits the move. The pause and the rate limits belong to the
+/// pacer's handle, so they end with that handle even if this process is killed.
+/// </remarks>
 /// <param name="pacer">The handle that restrains the clients of the source.</param>
 internal sealed class VolumeMover(
     VolumePool pool,
@@ -18,13 +22,23 @@ internal sealed class VolumeMover(
     CancellationToken token
 )
 {
+    /// <summary>The move is converging if a round takes less than this fraction of the previous one.</summary>
+    private const double ConvergenceRatio = 0.7;
+
+    // The clients of the volume are never slowed down below these rates.
+    private const ulong MinOperationsPerSecond = 50;
+    private const ulong MinBytesPerSecond = 1 << 20;
+
     /// <summary>After a round this short, another would hardly shorten the pause.</summary>
     private static readonly TimeSpan ShortRound = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The longest round after which a pause is attempted.</summary>
     private static readonly TimeSpan LongRound = TimeSpan.FromSeconds(3);
 
-    /// <summary>Less than clients wait to open a busy volume, and far less than the I/O timeouts of guests.</summary>
+    /// <summary>
+    /// The longest pause. It is less than clients wait to open a busy volume, and far less than the I/O timeouts of
+    /// guests.
+    /// </summary>
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(8);
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(3);
@@ -32,7 +46,11 @@ internal sealed class VolumeMover(
     private readonly TimeProvider _time = pool.Catalog.Time;
     private readonly VolumeCopier _copier = new(options.Progress);
     private VolumeMovePace _pace = new();
-    private string _notice = "";
+    private string _lastNotice = "";
+
+    /// <summary>
+    /// Whether I/O had to wait during this round. Its duration is then no reason to slow the clients.
+    /// </summary>
     private bool _wasBlocked;
 
     /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
@@ -47,9 +65,16 @@ internal sealed class VolumeMover(
     )
     {
         VolumeInfo source = await pool.GetAsync(volume, token).NoContext();
-        VolumeCommand pace = new() { Volumes = { pool.GetTarget(source), into.GetTarget(default) }, MovePace = new() };
-        OpenHandle pacer = (await pool.Catalog.OpenAsync(pace, token).NoContext()).Handle;
-        (VolumeMover? mover, RunningJob? job, VolumeInfo? moved) = (null, null, null);
+        VolumeCommand openPacer = new()
+        {
+            Volumes = { pool.GetTarget(source), into.GetTarget(default) },
+            MovePace = new VolumeMovePace(),
+        };
+        (OpenHandle pacer, _) = await pool.Catalog.OpenAsync(openPacer, token).NoContext();
+
+        VolumeMover? mover = null;
+        RunningJob? job = null;
+        VolumeInfo? moved = null;
         try
         {
             VolumeCommand begin = new()
@@ -60,24 +85,64 @@ internal sealed class VolumeMover(
             };
             job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
             mover = new VolumeMover(pool, source, into, pacer, job.Volume, options, token);
-            return moved = await mover.RunAsync().NoContext();
+            moved = await mover.RunAsync().NoContext();
+            return moved;
         }
         finally
         {
             await pacer.CloseAsync().NoContext();
-            await (mover?._copied?.DisposeAsync() ?? default).NoContext();
-            await (job?.DisposeAsync() ?? default).NoContext();
-            await (
-                job is null || moved is not null ? Task.CompletedTask : RemoveCopyAsync(into, job.Volume.Info)
-            ).NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            if (mover?._copied is not null)
+            {
+                await mover._copied.DisposeAsync().NoContext();
+            }
+
+            if (job is not null)
+            {
+                await job.DisposeAsync().NoContext();
+                if (moved is null)
+                {
+                    await TryRemoveCopyAsync(into, job.Volume.Info).NoContext();
+                }
+            }
         }
     }
 
     /// <summary>
-    /// The copy is found by name. If the commit was applied without a reply, it has kept its ID but changed its name.
+    /// Removes the copy after a failed move, ignoring errors. The copy is removed by name: if the commit was applied
+    /// without a reply, the copy has become the volume, and has kept its ID but changed its name.
     /// </summary>
-    private static Task RemoveCopyAsync(VolumePool into, VolumeInfo copy) =>
-        copy.Operation == VolumeOperation.Import ? into.RemoveAsync(copy.Name) : Task.CompletedTask;
+    private static async Task TryRemoveCopyAsync(VolumePool into, VolumeInfo copy)
+    {
+        if (copy.Operation == VolumeOperation.Import)
+        {
+            Task removal = into.RemoveAsync(copy.Name);
+            await removal.NoContext(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>
+    /// Returns half of the current limit or of the copy's rate, whichever is lower, but at least the minimum.
+    /// </summary>
+    /// <param name="limit">The current limit, or 0 if there is none.</param>
+    private static ulong HalveLimit(ulong limit, double copyRate, ulong minimum)
+    {
+        ulong effectiveLimit = limit > 0 ? limit : long.MaxValue;
+        ulong lower = Math.Min(effectiveLimit, (ulong)copyRate);
+        return Math.Max(minimum, lower / 2);
+    }
+
+    /// <summary>
+    /// Whether a round was short enough to attempt the pause, given whether later ones would be shorter.
+    /// </summary>
+    private static bool ShouldSwitch(Round round, bool isConverging)
+    {
+        if (round.Duration < ShortRound)
+        {
+            return true;
+        }
+
+        return round.Duration < LongRound && !isConverging;
+    }
 
     /// <summary>Whether the move can continue once a client has finished, or an administrator has acted.</summary>
     private static bool IsObstacle(VolumeException error) =>
@@ -90,85 +155,124 @@ internal sealed class VolumeMover(
                 or ErrorCode.VolumeExists
                 or ErrorCode.QuotaExceeded;
 
+    /// <summary>Copies in rounds until the switch to the copy succeeds.</summary>
     private async Task<VolumeInfo> RunAsync()
     {
-        for (TimeSpan previous = TimeSpan.MaxValue, quotaDelay = options.QuotaDelay; ; )
+        TimeSpan previousDuration = TimeSpan.MaxValue;
+        bool mustWaitForQuota = options.QuotaDelay > TimeSpan.Zero;
+        while (true)
         {
             try
             {
-                (long extents, long bytes, TimeSpan took) = await CatchUpAsync().NoContext();
-                bool isConverging = took < previous * 0.7 || _wasBlocked;
-                (previous, _wasBlocked) = (took, false);
-                if (quotaDelay > TimeSpan.Zero)
+                Round round = await CatchUpAsync().NoContext();
+                bool isConverging = round.Duration < previousDuration * ConvergenceRatio || _wasBlocked;
+                previousDuration = round.Duration;
+                _wasBlocked = false;
+
+                if (mustWaitForQuota)
                 {
-                    await Task.Delay(quotaDelay, _time, token).NoContext();
-                    (previous, quotaDelay) = (TimeSpan.MaxValue, TimeSpan.Zero);
+                    await Task.Delay(options.QuotaDelay, _time, token).NoContext();
+                    previousDuration = TimeSpan.MaxValue;
+                    mustWaitForQuota = false;
                     continue;
                 }
 
-                if (
-                    (took < ShortRound || (took < LongRound && !isConverging))
-                    && await TrySwitchAsync().NoContext() is { } moved
-                )
+                VolumeInfo? moved = await SwitchOrSlowDownAsync(round, isConverging).NoContext();
+                if (moved is not null)
                 {
                     return moved;
                 }
-
-                double seconds = took.TotalSeconds;
-                await (
-                    isConverging || took < ShortRound
-                        ? Task.CompletedTask
-                        : SlowDownAsync(extents / seconds, bytes / seconds)
-                ).NoContext();
             }
             catch (VolumeException e) when (IsObstacle(e))
             {
+                // The clients run without restrictions while the move waits.
                 Notify($"waiting: {e.Message}");
-                await SetPaceAsync(_pace = new()).NoContext();
+                _pace = new VolumeMovePace();
+                await SetPaceAsync(_pace).NoContext();
                 await Task.Delay(RetryDelay, _time, token).NoContext();
             }
         }
     }
 
+    /// <summary>Acts on the result of a round.</summary>
+    /// <returns>The moved volume, or null if another round is needed.</returns>
+    private async Task<VolumeInfo?> SwitchOrSlowDownAsync(Round round, bool isConverging)
+    {
+        if (ShouldSwitch(round, isConverging))
+        {
+            VolumeInfo? moved = await TrySwitchAsync().NoContext();
+            if (moved is not null)
+            {
+                return moved;
+            }
+        }
+
+        if (!isConverging && round.Duration >= ShortRound)
+        {
+            await SlowDownAsync(round).NoContext();
+        }
+
+        return null;
+    }
+
     /// <summary>Copies the snapshots that are new, and then the present content.</summary>
     /// <returns>The size and the duration of that last step.</returns>
-    private async Task<(long Extents, long Bytes, TimeSpan Took)> CatchUpAsync()
+    private async Task<Round> CatchUpAsync()
     {
-        Volume now = await pool.Snapshots.OpenTemporaryAsync(source, token).NoContext();
+        Volume present = await pool.Snapshots.OpenTemporaryAsync(source, token).NoContext();
         try
         {
-            VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
-            bool IsPending(ulong id) => (long)id > (_copied?.Info.SnapshotId ?? 0) && (long)id < now.Info.SnapshotId;
-
-            // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
-            if (state.Handles.FirstOrDefault(h => h.OwnsSnapshot && IsPending(h.Snapshot)) is { } user)
-            {
-                throw new VolumeException(
-                    ErrorCode.VolumeInUse,
-                    $"{user.Client.Process} on {user.Client.Host} has a temporary snapshot"
-                );
-            }
-
-            foreach (ulong id in state.Snapshots.Select(static s => s.Id).Where(IsPending))
-            {
-                if (await TryOpenAsync(id).NoContext() is { } snapshot)
-                {
-                    await CopyAsync(snapshot).NoContext();
-                    await SendStepAsync(new() { Snapshot = id }).NoContext();
-                }
-            }
+            await CopySnapshotsBeforeAsync(present).NoContext();
         }
         catch
         {
-            await now.DisposeAsync().NoContext();
+            await present.DisposeAsync().NoContext();
             throw;
         }
 
         long started = _time.GetTimestamp();
-        (long extents, long bytes) = await CopyAsync(now).NoContext();
-        return (extents, bytes, _time.GetElapsedTime(started));
+        (long extents, long bytes) = await CopyAsync(present).NoContext();
+        return new Round(extents, bytes, _time.GetElapsedTime(started));
     }
 
+    /// <summary>Copies the snapshots that are newer than the copy and older than the given one, in order.</summary>
+    private async Task CopySnapshotsBeforeAsync(Volume present)
+    {
+        VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
+
+        // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
+        VolumeHandle? user = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && IsPending(h.Snapshot));
+        if (user is not null)
+        {
+            throw new VolumeException(
+                ErrorCode.VolumeInUse,
+                $"{user.Client.Process} on {user.Client.Host} has a temporary snapshot"
+            );
+        }
+
+        foreach (SnapshotDescription description in state.Snapshots)
+        {
+            if (!IsPending(description.Id))
+            {
+                continue;
+            }
+
+            Volume? snapshot = await TryOpenAsync(description.Id).NoContext();
+            if (snapshot is not null)
+            {
+                await CopyAsync(snapshot).NoContext();
+                await SendStepAsync(new VolumeMoveStep { Snapshot = description.Id }).NoContext();
+            }
+        }
+
+        bool IsPending(ulong id)
+        {
+            long copiedId = _copied?.Info.SnapshotId ?? 0;
+            return (long)id > copiedId && (long)id < present.Info.SnapshotId;
+        }
+    }
+
+    /// <returns>Null if the snapshot has been removed.</returns>
     private async Task<Volume?> TryOpenAsync(ulong snapshot)
     {
         try
@@ -181,31 +285,24 @@ internal sealed class VolumeMover(
         }
     }
 
+    /// <summary>
+    /// Makes the copy equal to a snapshot, by copying the changes since the snapshot that it equals now.
+    /// </summary>
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
     private async Task<(long Extents, long Bytes)> CopyAsync(Volume snapshot)
     {
-        (Volume? previous, _copied) = (_copied, snapshot);
+        Volume? previous = _copied;
+        _copied = snapshot;
         try
         {
             if (snapshot.Size > copy.Size)
             {
-                await SendStepAsync(new() { Size = (ulong)snapshot.Size }).NoContext();
+                await SendStepAsync(new VolumeMoveStep { Size = (ulong)snapshot.Size }).NoContext();
                 await copy.RefreshAsync(token).NoContext();
             }
 
             Task<(long, long)> copying = _copier.CopyAsync(snapshot, previous?.Info.SnapshotId, copy, token);
-            while (
-                await Task.WhenAny(copying, Task.Delay(RetryDelay, _time, CancellationToken.None)).NoContext()
-                != copying
-            )
-            {
-                if ((copy.WaitReason ?? snapshot.WaitReason) is { } reason)
-                {
-                    _wasBlocked = true;
-                    Notify($"waiting: {reason}");
-                }
-            }
-
+            await ReportWaitReasonsAsync(copying, snapshot).NoContext();
             return await copying.NoContext();
         }
         catch (VolumeException e) when (IsObstacle(e))
@@ -215,14 +312,39 @@ internal sealed class VolumeMover(
         }
         finally
         {
-            await (previous?.DisposeAsync() ?? default).NoContext();
+            if (previous is not null)
+            {
+                await previous.DisposeAsync().NoContext();
+            }
         }
     }
 
+    /// <summary>Periodically reports why the I/O of a transfer is blocked, if it is, until the transfer ends.</summary>
+    private async Task ReportWaitReasonsAsync(Task copying, Volume snapshot)
+    {
+        while (true)
+        {
+            Task delay = Task.Delay(RetryDelay, _time, CancellationToken.None);
+            Task first = await Task.WhenAny(copying, delay).NoContext();
+            if (first == copying)
+            {
+                return;
+            }
+
+            string? reason = copy.WaitReason ?? snapshot.WaitReason;
+            if (reason is not null)
+            {
+                _wasBlocked = true;
+                Notify($"waiting: {reason}");
+            }
+        }
+    }
+
+    /// <summary>Pauses the volume, copies its last changes, and commits the move.</summary>
     /// <returns>Null if the last round took too long. The volume has then been resumed.</returns>
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
-        VolumeReply paused = await SetPaceAsync(new(_pace) { Paused = true }).NoContext();
+        VolumeReply paused = await SetPaceAsync(new VolumeMovePace(_pace) { Paused = true }).NoContext();
         Task copying = CopyLastChangesAsync();
         await copying
             .WaitAsync(MaxPause, _time, CancellationToken.None)
@@ -230,17 +352,22 @@ internal sealed class VolumeMover(
         if (!copying.IsCompleted)
         {
             Notify(
-                "the last changes took too long to copy, so the volume has been resumed; if this continues, run 'cairn health'"
+                "the last changes took too long to copy, so the volume has been resumed; "
+                    + "if this continues, run 'cairn health'"
             );
-            await Task.WhenAll(SetPaceAsync(_pace), copying).NoContext();
+            Task resuming = SetPaceAsync(_pace);
+            await Task.WhenAll(resuming, copying).NoContext();
             return null;
         }
 
+        // The wait above has suppressed any error, so the task is awaited again to throw it.
         await copying.NoContext();
+
         VolumeCommand commit = copy.Handle!.CreateCommand();
         commit.Volumes.Add(pool.GetTarget(source));
         commit.MoveCommit = new VolumeMoveCommit { LockEpoch = (uint)copy.ExclusiveLock.AcquiredEpoch };
-        return into.ToInfo(await pool.Catalog.SendAsync(commit, token).NoContext());
+        VolumeReply reply = await pool.Catalog.SendAsync(commit, token).NoContext();
+        return into.ToInfo(reply);
 
         async Task CopyLastChangesAsync()
         {
@@ -252,41 +379,46 @@ internal sealed class VolumeMover(
     /// <summary>
     /// Limits the clients to half the rate of the copy, and halves that each time, but never stops them.
     /// </summary>
-    private Task<VolumeReply> SlowDownAsync(double extentsPerSecond, double bytesPerSecond)
+    private Task<VolumeReply> SlowDownAsync(Round round)
     {
-        static ulong Halve(ulong limit, double rate, ulong min) =>
-            Math.Max(min, Math.Min(limit > 0 ? limit : long.MaxValue, (ulong)rate) / 2);
         Notify("the volume is changing as fast as it can be copied, so its clients are being slowed down");
-        return SetPaceAsync(
-            _pace = new()
-            {
-                OperationsPerSecond = Halve(_pace.OperationsPerSecond, extentsPerSecond, min: 50),
-                BytesPerSecond = Halve(_pace.BytesPerSecond, bytesPerSecond, min: 1 << 20),
-            }
-        );
+        double seconds = round.Duration.TotalSeconds;
+        _pace = new VolumeMovePace
+        {
+            OperationsPerSecond = HalveLimit(
+                _pace.OperationsPerSecond,
+                round.Extents / seconds,
+                MinOperationsPerSecond
+            ),
+            BytesPerSecond = HalveLimit(_pace.BytesPerSecond, round.Bytes / seconds, MinBytesPerSecond),
+        };
+        return SetPaceAsync(_pace);
     }
 
-    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace) =>
-        pool.SendAsync(
-            source,
-            new()
-            {
-                Volumes = { into.GetTarget(options.NewName ?? source.Name) },
-                Handle = pacer.Number,
-                MovePace = pace,
-            },
-            token
-        );
+    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace)
+    {
+        VolumeCommand command = new()
+        {
+            Volumes = { into.GetTarget(options.NewName ?? source.Name) },
+            Handle = pacer.Number,
+            MovePace = pace,
+        };
+        return pool.SendAsync(source, command, token);
+    }
 
     private Task<VolumeReply> SendStepAsync(VolumeMoveStep step) =>
-        into.SendAsync(copy.Info, new() { MoveStep = step }, token);
+        into.SendAsync(copy.Info, new VolumeCommand { MoveStep = step }, token);
 
+    /// <summary>Reports a notice to the caller, unless it is the same as the last one.</summary>
     private void Notify(string notice)
     {
-        if (notice != _notice)
+        if (notice != _lastNotice)
         {
             options.Notices?.Report(notice);
-            _notice = notice;
+            _lastNotice = notice;
         }
     }
+
+    /// <summary>How much a round copied of the volume's present content, and how long that took.</summary>
+    private readonly record struct Round(long Extents, long Bytes, TimeSpan Duration);
 }
