@@ -6,14 +6,14 @@ namespace Cairn.Monitor.Hosting;
 /// <summary>The balancer's options and its evaluation interval.</summary>
 internal sealed record BalancerSettings(BalancerOptions Options, TimeSpan Interval)
 {
-    public static BalancerSettings From(CairnConfig config) =>
-        new(
-            new BalancerOptions
-            {
-                Enabled = config.GetText("balancer_mode") != "off",
-                MaxMisplacedRatio = config.GetRatio("target_max_misplaced_ratio"),
-                MaxDeviation = config.GetRatio("upmap_max_deviation"),
-            },
-            config.GetDuration("balancer_interval")
-        );
+    public static BalancerSettings From(CairnConfig config)
+    {
+        BalancerOptions options = new()
+        {
+            Enabled = config.GetText("balancer_mode") != "off",
+            MaxMisplacedRatio = config.GetRatio("target_max_misplaced_ratio"),
+            MaxDeviation = config.GetRatio("upmap_max_deviation"),
+        };
+        return new BalancerSettings(options, config.GetDuration("balancer_interval"));
+    }
 }

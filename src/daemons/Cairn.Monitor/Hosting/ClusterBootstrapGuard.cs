@@ -26,13 +26,23 @@ internal sealed class ClusterBootstrapGuard(
     /// Advice for the administrator if all monitors are new but the cluster is not, or null if that does not appear to
     /// be the case.
     /// </summary>
-    public string? Advice =>
-        !_hasWarned || feed.State.Map is not null || MonitorDirectory.CanBootstrap(settings.DataDirectory)
-            ? null
-            : $"the monitors have no map for cluster {settings.Fsid}. If the cluster already existed, run 'cairn-mon restore --id "
-                + $"{settings.Name} FILE' to restore a backup, or 'cairn-mon rebuild --id {settings.Name}' to rebuild the state from the OSDs. "
-                + $"If this is a new cluster, run 'cairn-mon mkfs --id {settings.Name} --new-cluster'";
+    public string? Advice
+    {
+        get
+        {
+            if (!_hasWarned || feed.State.Map is not null || MonitorDirectory.CanBootstrap(settings.DataDirectory))
+            {
+                return null;
+            }
 
+            return $"the monitors have no map for cluster {settings.Fsid}. If the cluster already existed, "
+                + $"run 'cairn-mon restore --id {settings.Name} FILE' to restore a backup, "
+                + $"or 'cairn-mon rebuild --id {settings.Name}' to rebuild the state from the OSDs. "
+                + $"If this is a new cluster, run 'cairn-mon mkfs --id {settings.Name} --new-cluster'";
+        }
+    }
+
+    /// <summary>Removes the declaration that the cluster is new, as soon as the cluster has a map.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         await WaitForMapAsync(stop);
@@ -46,17 +56,22 @@ internal sealed class ClusterBootstrapGuard(
     /// Checks whether the first map can be created, also querying the other monitors. It is enough if one of them was
     /// initialized for a new cluster.
     /// </summary>
-    public async Task<bool> IsBootstrapAllowedAsync(CancellationToken stop) =>
-        IsBootstrapAllowed(
-            (
-                await Task.WhenAll(members.Others.Select(m => gateway.TryProbeAsync(m, confirm: false, stop)))
-            ).OfType<ProbeReply>()
+    public async Task<bool> IsBootstrapAllowedAsync(CancellationToken stop)
+    {
+        ProbeReply?[] replies = await Task.WhenAll(
+            members.Others.Select(peer => gateway.TryProbeAsync(peer, confirm: false, stop))
         );
+        return IsBootstrapAllowed(replies.OfType<ProbeReply>());
+    }
 
+    /// <summary>
+    /// Checks whether this monitor or one of those that replied was initialized for a new cluster. The first refusal
+    /// logs the <see cref="Advice"/>.
+    /// </summary>
     public bool IsBootstrapAllowed(IEnumerable<ProbeReply> others)
     {
         bool isAllowed =
-            MonitorDirectory.CanBootstrap(settings.DataDirectory) || others.Any(static o => o.CanBootstrap);
+            MonitorDirectory.CanBootstrap(settings.DataDirectory) || others.Any(static reply => reply.CanBootstrap);
         if (!isAllowed && !_hasWarned)
         {
             _hasWarned = true;

@@ -17,9 +17,8 @@ internal sealed class DataDirectoryLock : IDisposable
         try
         {
             string path = Path.Combine(directory, Name);
-            return new DataDirectoryLock(
-                new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None)
-            );
+            FileStream file = new(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            return new DataDirectoryLock(file);
         }
         catch (IOException e)
         {

@@ -6,6 +6,10 @@ namespace Cairn.Monitor.Hosting;
 /// Replaces the contents of a monitor's data directory. All work is done inside the directory, which may be a mount
 /// point.
 /// </summary>
+/// <remarks>
+/// The fsid file is moved out first and moved in last. A monitor does not start without it, so it never starts from a
+/// directory that an interrupted replacement has left incomplete.
+/// </remarks>
 internal static class DataDirectoryReplacer
 {
     private const string OldPrefix = "old-";
@@ -20,20 +24,28 @@ internal static class DataDirectoryReplacer
     public static string? Replace(string directory, string staged, DateTimeOffset? backupTime)
     {
         string[] existing = [.. GetEntries(directory)];
-        string? old = backupTime is { } now
-            ? Path.Combine(directory, $"{OldPrefix}{now.UtcDateTime:yyyyMMdd-HHmmss}")
-            : null;
-        string oldContentsPath = old ?? GetScratchPath(directory, "left");
+        string? backupPath = null;
+        if (backupTime is not null)
+        {
+            backupPath = Path.Combine(directory, $"{OldPrefix}{backupTime.Value.UtcDateTime:yyyyMMdd-HHmmss}");
+        }
+
+        string oldContentsPath = backupPath ?? GetScratchPath(directory, "left");
         Directory.CreateDirectory(oldContentsPath);
-        MoveEntries(existing, oldContentsPath, isIncoming: false);
-        MoveEntries(GetEntries(staged), directory, isIncoming: true);
+
+        string[] outgoingFsidFirst = [.. existing.OrderByDescending(MonitorDirectory.IsFsidFile)];
+        MoveEntries(outgoingFsidFirst, oldContentsPath);
+
+        string[] incomingFsidLast = [.. GetEntries(staged).OrderBy(MonitorDirectory.IsFsidFile)];
+        MoveEntries(incomingFsidLast, directory);
+
         DeleteDirectoryIfExists(staged);
-        if (old is null)
+        if (backupPath is null)
         {
             DeleteDirectoryIfExists(oldContentsPath);
         }
 
-        return old;
+        return backupPath;
     }
 
     /// <summary>
@@ -72,15 +84,12 @@ internal static class DataDirectoryReplacer
         return !isScratch && !name.StartsWith(OldPrefix, StringComparison.Ordinal);
     }
 
-    /// <summary>
-    /// Moves entries. The fsid file is moved out first and moved in last, so that a monitor never starts from an
-    /// incomplete directory.
-    /// </summary>
-    private static void MoveEntries(IEnumerable<string> paths, string to, bool isIncoming)
+    private static void MoveEntries(string[] paths, string targetDirectory)
     {
-        foreach (string entry in paths.OrderBy(e => MonitorDirectory.IsFsidFile(e) == isIncoming).ToArray())
+        foreach (string path in paths)
         {
-            Directory.Move(entry, Path.Combine(to, Path.GetFileName(entry)));
+            string target = Path.Combine(targetDirectory, Path.GetFileName(path));
+            Directory.Move(path, target);
         }
     }
 }

@@ -37,52 +37,8 @@ internal static class MonitorCommandLine
             Recursive = true,
         };
 
-        Option<bool> newCluster = new("--new-cluster")
-        {
-            Description =
-                "Create a new cluster. Without this option, the monitor waits to receive the map from the existing monitors.",
-        };
-        Command mkfs = new("mkfs", "Create the data directory of a new monitor.") { newCluster };
-        mkfs.SetAction(
-            (parsed, _) =>
-                RunWithErrorHandlingAsync(() =>
-                {
-                    MonitorSettings settings = MonitorSettings.From(LoadConfig(parsed));
-                    MonitorDirectory.Create(
-                        settings.DataDirectory,
-                        settings.Fsid,
-                        settings.Name,
-                        parsed.GetValue(newCluster)
-                    );
-                    return Task.CompletedTask;
-                })
-        );
-        Argument<string> hosts = new("addresses")
-        {
-            Description = "The new hosts of the monitors, such as a=10.9.0.1,b=10.9.0.2.",
-        };
-        Command setAddresses = new(
-            "set-addresses",
-            "Give a stopped monitor the new addresses of all monitors after they have changed."
-        )
-        {
-            hosts,
-        };
-        setAddresses.SetAction(
-            (parsed, stop) =>
-                RunWithErrorHandlingAsync(async () =>
-                {
-                    MonitorRelocation saved = await MonitorRelocation.SaveAsync(
-                        MonitorSettings.From(LoadConfig(parsed)),
-                        parsed.GetRequiredValue(hosts),
-                        stop
-                    );
-                    string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
-                    Console.WriteLine(
-                        $"stored the addresses {list}; run this command for the other monitors too, and then start them all"
-                    );
-                })
-        );
+        Command mkfs = CreateMkfsCommand(LoadConfig);
+        Command setAddresses = CreateSetAddressesCommand(LoadConfig);
         Command run = new("run", "Run the monitor (default command).");
         RootCommand root = new("Run the Cairn monitor daemon, which maintains the cluster map.")
         {
@@ -110,6 +66,55 @@ internal static class MonitorCommandLine
             LoadConfigWithOverrides(parsed.GetValue(id)!, parsed.GetValue(conf)!, parsed.GetValue(set) ?? []);
     }
 
+    private static Command CreateMkfsCommand(Func<ParseResult, CairnConfig> loadConfig)
+    {
+        Option<bool> newCluster = new("--new-cluster")
+        {
+            Description =
+                "Create a new cluster. "
+                + "Without this option, the monitor waits to receive the map from the existing monitors.",
+        };
+        Command command = new("mkfs", "Create the data directory of a new monitor.") { newCluster };
+        command.SetAction((parsed, _) => RunWithErrorHandlingAsync(() => CreateDirectoryAsync(parsed)));
+        return command;
+
+        Task CreateDirectoryAsync(ParseResult parsed)
+        {
+            MonitorSettings settings = MonitorSettings.From(loadConfig(parsed));
+            bool isNewCluster = parsed.GetValue(newCluster);
+            MonitorDirectory.Create(settings.DataDirectory, settings.Fsid, settings.Name, isNewCluster);
+            return Task.CompletedTask;
+        }
+    }
+
+    private static Command CreateSetAddressesCommand(Func<ParseResult, CairnConfig> loadConfig)
+    {
+        Argument<string> hosts = new("addresses")
+        {
+            Description = "The new hosts of the monitors, such as a=10.9.0.1,b=10.9.0.2.",
+        };
+        Command command = new(
+            "set-addresses",
+            "Give a stopped monitor the new addresses of all monitors after they have changed."
+        )
+        {
+            hosts,
+        };
+        command.SetAction((parsed, stop) => RunWithErrorHandlingAsync(() => SetAddressesAsync(parsed, stop)));
+        return command;
+
+        async Task SetAddressesAsync(ParseResult parsed, CancellationToken stop)
+        {
+            MonitorSettings settings = MonitorSettings.From(loadConfig(parsed));
+            MonitorRelocation saved = await MonitorRelocation.SaveAsync(settings, parsed.GetRequiredValue(hosts), stop);
+
+            string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
+            Console.WriteLine(
+                $"stored the addresses {list}; run this command for the other monitors too, and then start them all"
+            );
+        }
+    }
+
     private static CairnConfig LoadConfigWithOverrides(string id, string conf, string[] set)
     {
         Dictionary<string, string> overrides = [];
@@ -124,14 +129,18 @@ internal static class MonitorCommandLine
                 );
             }
 
-            overrides[option[..equals]] = option[(equals + 1)..];
+            string name = option[..equals];
+            string value = option[(equals + 1)..];
+            overrides[name] = value;
         }
 
         return KnownOptions.LoadConfig(conf, EntityName.Monitor(id).ToString(), overrides);
     }
 
-    // Prints a problem that an administrator can fix as a one-line message. Anything else is a bug and prints its stack
-    // trace.
+    /// <summary>
+    /// Runs a command and returns its exit code. A problem that an administrator can fix is printed as a one-line
+    /// message. Any other exception is a bug and prints its stack trace.
+    /// </summary>
     private static async Task<int> RunWithErrorHandlingAsync(Func<Task> action)
     {
         try
@@ -141,7 +150,8 @@ internal static class MonitorCommandLine
         }
         catch (Exception e) when (IsOperationalError(e))
         {
-            await Console.Error.WriteLineAsync(ErrorCodeMapper.FromException(e).Format($"cairn-mon: {e.Message}"));
+            ErrorCode code = ErrorCodeMapper.FromException(e);
+            await Console.Error.WriteLineAsync(code.Format($"cairn-mon: {e.Message}"));
             return MonitorExitCode.Failed;
         }
         catch (Exception e) when (e.GetBaseException() is UnsupportedFeatureLevelException newer)

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Hosting;
@@ -46,10 +47,13 @@ internal sealed class MonitorDaemon(
     private LeaderGateway? _gateway;
     private LeaderTracker? _leaders;
     private ClusterClock? _clock;
+
+    /// <summary>Whether Raft has been started. Until then, applied entries are being replayed from the log.</summary>
     private volatile bool _started;
+
     private volatile bool _hasFailed;
-    private Task[] _loops = [];
-    private Func<CancellationToken, Task>[] _work = [];
+    private Func<CancellationToken, Task>[] _backgroundTasks = [];
+    private Task[] _runningTasks = [];
 
     public MonitorRpcService Rpc { get; private set; } = null!;
 
@@ -60,14 +64,31 @@ internal sealed class MonitorDaemon(
     public async Task InitializeAsync(CancellationToken cancellationToken)
     {
         MonitorDiskWatchdog.CheckDisk(settings);
-        ClusterClock clock = _clock = new(feed, time);
-        RaftNode node = _node = await CreateRaftNodeAsync(cancellationToken);
-        LeaderGateway gateway = _gateway = new(node, identity, settings, members, time);
+
+        // The clock must exist before the log is replayed, because OnApplied notifies it of each entry.
+        ClusterClock clock = new(feed, time);
+        _clock = clock;
+        RaftNode node = await CreateRaftNodeAsync(cancellationToken);
+        _node = node;
+
+        CreateComponents(node, clock);
+    }
+
+    /// <summary>
+    /// Creates the components in the order of their dependencies, and sets <see cref="Rpc"/> and the background tasks.
+    /// </summary>
+    private void CreateComponents(RaftNode node, ClusterClock clock)
+    {
+        // These components route requests to the leader and commit its changes.
+        LeaderGateway gateway = new(node, identity, settings, members, time);
+        _gateway = gateway;
         FeatureLevelNegotiator featureLevels = new(node, gateway, members, settings, feed, time);
         MapHistoryGuard historyGuard = new(node, feed, identity, settingsProvider, time, _logger);
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);
         ClusterBootstrapGuard bootstrap = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => bootstrap.Advice;
+
+        // These components do the leader's background work.
         VolumeDirectoryTask directories = new(
             node,
             proposer,
@@ -94,8 +115,11 @@ internal sealed class MonitorDaemon(
 
         // A new leader reports no status until it has started its tasks.
         node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
+
         BalancerTask balancer = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
+
+        // These components observe the monitors and the cluster, and report status, health and metrics.
         LeaderTracker leaders = new(node, events, time, _logger);
         _leaders = leaders;
         MonitorDiskWatchdog disk = new(settings, ReportExitAsync, time);
@@ -154,20 +178,23 @@ internal sealed class MonitorDaemon(
         HealthRecorder recorder = new(proposer, feed, clock);
         HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);
         MuteExpiryTask mutes = new(node, proposer, feed, leaderState, status, time, _logger);
+
+        // The gRPC service passes each call to one of the handlers.
         MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings, time);
+        CommandRpcHandler commands = new(
+            proposer,
+            feed,
+            settingsProvider,
+            status,
+            safety,
+            membershipRpcHandler,
+            volumes,
+            identity,
+            _logger
+        );
         Rpc = new MonitorRpcService(
             gateway,
-            new CommandRpcHandler(
-                proposer,
-                feed,
-                settingsProvider,
-                status,
-                safety,
-                membershipRpcHandler,
-                volumes,
-                identity,
-                _logger
-            ),
+            commands,
             new OsdRpcHandler(proposer, feed, leaderState, historyGuard, leaderTasks, settings, time),
             new MapRpcHandler(feed, settings),
             status,
@@ -186,7 +213,8 @@ internal sealed class MonitorDaemon(
             leaders,
             lifetime
         );
-        _work =
+
+        _backgroundTasks =
         [
             disk.RunAsync,
             node.WatchForLogFailureAsync,
@@ -220,24 +248,15 @@ internal sealed class MonitorDaemon(
     {
         _started = true;
         await _node!.StartAsync(cancellationToken);
-        _loops = [.. _work.Select(RunBackgroundTaskAsync)];
-        lifetime.ApplicationStarted.Register(() =>
-            MonitorLog.Started(
-                _logger,
-                settings.Name,
-                settings.Fsid,
-                settings.Self.Address.ToString(),
-                settings.Members.Count,
-                feed.State.Epoch.ToString()
-            )
-        );
+        _runningTasks = [.. _backgroundTasks.Select(RunBackgroundTaskAsync)];
+        lifetime.ApplicationStarted.Register(LogStarted);
     }
 
     public async Task StopAsync(CancellationToken cancellationToken)
     {
         MonitorLog.Stopping(_logger);
         await _stop.CancelAsync();
-        await Task.WhenAll(_loops);
+        await Task.WhenAll(_runningTasks);
     }
 
     public async ValueTask DisposeAsync()
@@ -252,41 +271,44 @@ internal sealed class MonitorDaemon(
         _stop.Dispose();
     }
 
-    private CairnClient CreateClient() =>
-        new(
-            CairnClientOptions.ForMonitor(settingsProvider.Config, identity, settings.Self.Address) with
-            {
-                LoggerFactory = logs,
-            }
+    private void LogStarted()
+    {
+        string address = settings.Self.Address.ToString();
+        string epoch = feed.State.Epoch.ToString();
+        MonitorLog.Started(_logger, settings.Name, settings.Fsid, address, settings.Members.Count, epoch);
+    }
+
+    private CairnClient CreateClient()
+    {
+        CairnClientOptions options = CairnClientOptions.ForMonitor(
+            settingsProvider.Config,
+            identity,
+            settings.Self.Address
         );
+        return new CairnClient(options with { LoggerFactory = logs });
+    }
 
     private Task<RaftNode> CreateRaftNodeAsync(CancellationToken cancellationToken)
     {
-        MonitorStateMachine machine = new(
-            Directory.CreateDirectory(MonitorStateMachine.GetSnapshotDirectory(settings.DataDirectory)),
-            OnApplied,
-            OnApplyFailed
-        )
+        string snapshotPath = MonitorStateMachine.GetSnapshotDirectory(settings.DataDirectory);
+        DirectoryInfo snapshots = Directory.CreateDirectory(snapshotPath);
+        MonitorStateMachine machine = new(snapshots, OnApplied, OnApplyFailed)
         {
             SupportedFeatureLevel = settings.SupportedFeatureLevel,
         };
-        return RaftNode.CreateAsync(
-            new RaftSettings(
-                settings.Self,
-                settings.DataDirectory,
-                settings.Members,
-                settings.ElectionTimeoutMs,
-                MonitorDirectory.IsNewMonitor(settings.DataDirectory)
-            )
-            {
-                Relocate = settings.Relocation.Apply,
-                IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.GetRejectionReason(peer) is null,
-            },
-            identity,
-            machine,
-            logs,
-            cancellationToken
-        );
+
+        RaftSettings raftSettings = new(
+            settings.Self,
+            settings.DataDirectory,
+            settings.Members,
+            settings.ElectionTimeoutMs,
+            IsNew: MonitorDirectory.IsNewMonitor(settings.DataDirectory)
+        )
+        {
+            Relocate = settings.Relocation.Apply,
+            IsPeer = peer => peer.Name.Type == EntityType.Monitor && members.GetRejectionReason(peer) is null,
+        };
+        return RaftNode.CreateAsync(raftSettings, identity, machine, logs, cancellationToken);
     }
 
     private Proposer CreateProposer(
@@ -294,14 +316,15 @@ internal sealed class MonitorDaemon(
         FeatureLevelNegotiator featureLevels,
         MapHistoryGuard historyGuard,
         ClusterClock clock
-    ) =>
-        new(
+    )
+    {
+        return new Proposer(
             node.Cluster,
-            () => node.LeaderTerm,
+            leadTerm: () => node.LeaderTerm,
             feed,
-            () => settingsProvider.Current.Limits,
-            () => featureLevels.NegotiatedLevel,
-            settings.ClientTimeout,
+            limits: () => settingsProvider.Current.Limits,
+            featureLevel: () => featureLevels.NegotiatedLevel,
+            timeout: settings.ClientTimeout,
             clock,
             _logger
         )
@@ -311,39 +334,47 @@ internal sealed class MonitorDaemon(
             WaitForStableMembershipAsync = node.WaitForStableMembershipAsync,
             Name = identity.Name.ToString(),
         };
+    }
 
-    /// <param name="getHandler">Resolved on each request, because it depends on the endpoint.</param>
-    private MetricsEndpoint CreateMetricsEndpoint(Func<MonitorMetricsHandler> getHandler) =>
-        new(
-            settings.Self.Address.Host,
+    /// <param name="getHandler">
+    /// Returns the handler. It is called on each request, because the handler depends on the endpoint and is created
+    /// later.
+    /// </param>
+    private MetricsEndpoint CreateMetricsEndpoint(Func<MonitorMetricsHandler> getHandler)
+    {
+        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> routes = new()
+        {
+            ["/metrics"] = _ => Task.FromResult(getHandler().Collect()),
+            ["/sd"] = stop => getHandler().ListScrapeTargetsAsync(stop),
+        };
+        HostPort self = settings.Self.Address;
+        return new MetricsEndpoint(
+            self.Host,
             () =>
-                MetricsEndpoint.GetConfiguredAddress(
-                    settingsProvider.Options.Config,
-                    settings.Self.Address,
-                    MonitorMetricsHandler.Port
-                ),
-            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
-            {
-                ["/metrics"] = _ => Task.FromResult(getHandler().Collect()),
-                ["/sd"] = stop => getHandler().ListScrapeTargetsAsync(stop),
-            },
+                MetricsEndpoint.GetConfiguredAddress(settingsProvider.Options.Config, self, MonitorMetricsHandler.Port),
+            routes,
             time,
             _logger
         );
+    }
 
     /// <summary>
     /// Keeps this monitor's own connections consistent with the revocations and CAs in the latest map.
     /// </summary>
     private async Task TrackRevocationsAsync(CancellationToken stop)
     {
-        for (OsdMap? map = null; ; )
+        Epoch nextEpoch = new(1);
+        while (true)
         {
-            map = (await feed.WaitForEpochAsync(map?.Epoch.Next ?? new Epoch(1), stop)).Map!;
+            MonitorState state = await feed.WaitForEpochAsync(nextEpoch, stop);
+            OsdMap map = state.Map!;
             identity.ApplyMap(map);
             await _node!.DisconnectRevokedPeersAsync(map);
+            nextEpoch = map.Epoch.Next;
         }
     }
 
+    /// <summary>Runs one of the background tasks, and stops the monitor if the task fails.</summary>
     private async Task RunBackgroundTaskAsync(Func<CancellationToken, Task> loop)
     {
         try
@@ -359,9 +390,11 @@ internal sealed class MonitorDaemon(
             if (!_hasFailed)
             {
                 MonitorLog.BackgroundTaskFailed(_logger, e);
+
+                // After an IOException the disk is at fault, and writing a crash report to it could block.
                 if (e is not IOException)
                 {
-                    crashes.Write(e); // After an IOException the disk is at fault, and writing to it could block.
+                    crashes.Write(e);
                 }
             }
 
@@ -379,42 +412,50 @@ internal sealed class MonitorDaemon(
 
         feed.Publish(applied.State);
         _clock?.OnEntryApplied();
-        foreach (StateEvent item in applied.Events)
+
+        foreach (StateEvent stateEvent in applied.Events)
         {
+            // The events of entries that are replayed at startup are not logged again.
             if (_started)
             {
-                // Entries replayed at startup are not logged again.
-                MonitorLog.ClusterEvent(_logger, item.Message);
+                MonitorLog.ClusterEvent(_logger, stateEvent.Message);
             }
 
-            events.Publish(
-                new ClusterEvent
-                {
-                    UnixMs = item.UnixMs,
-                    Kind = (EventKind)item.Kind,
-                    Severity = item.Severity,
-                    Message = item.Message,
-                    Epoch = item.Epoch.Value,
-                    Osd = item.Osd.Value,
-                }
-            );
+            events.Publish(ToClusterEvent(stateEvent));
         }
     }
 
+    private static ClusterEvent ToClusterEvent(StateEvent stateEvent) =>
+        new()
+        {
+            UnixMs = stateEvent.UnixMs,
+            Kind = (EventKind)stateEvent.Kind,
+            Severity = stateEvent.Severity,
+            Message = stateEvent.Message,
+            Epoch = stateEvent.Epoch.Value,
+            Osd = stateEvent.Osd.Value,
+        };
+
+    /// <summary>Stops the monitor because it cannot apply a committed entry.</summary>
     private void OnApplyFailed(Exception exception)
     {
         _hasFailed = true; // Further failures follow from this one, and are not logged.
-        _ = ReportExitAsync(exception.Message); // This runs while the monitor stops.
-        if (exception is not UnsupportedFeatureLevelException)
+        _ = ReportExitAsync(exception.Message); // The report is sent while the monitor stops.
+
+        if (exception is UnsupportedFeatureLevelException)
         {
-            MonitorLog.EntryApplyFailed(_logger, exception);
-            crashes.Write(exception);
-            StopWithExitCode(MonitorExitCode.Failed);
+            // During startup, the exception reaches MonitorCommandLine, which reports it and sets the exit code.
+            if (_started)
+            {
+                ExitWithoutRestart(ErrorCodeMapper.FromException(exception), exception.Message);
+            }
+
+            return;
         }
-        else if (_started)
-        {
-            ExitWithoutRestart(ErrorCodeMapper.FromException(exception), exception.Message);
-        }
+
+        MonitorLog.EntryApplyFailed(_logger, exception);
+        crashes.Write(exception);
+        StopWithExitCode(MonitorExitCode.Failed);
     }
 
     /// <summary>Reports this monitor's exit reason to the other monitors.</summary>
@@ -428,12 +469,16 @@ internal sealed class MonitorDaemon(
         StopWithExitCode(MonitorExitCode.NoRestart);
     }
 
+    /// <summary>Stops the monitor. If several failures call this, the first one determines the exit code.</summary>
     private void StopWithExitCode(int exitCode)
     {
-        Environment.ExitCode = Environment.ExitCode == 0 ? exitCode : Environment.ExitCode;
+        if (Environment.ExitCode == 0)
+        {
+            Environment.ExitCode = exitCode;
+        }
 
-        // Stopping the host while it starts would end the process with an exception and another exit code. After that,
-        // this runs at once.
+        // Stopping the host while it starts would end the process with an exception and another exit code. If the host
+        // has already started, the callback runs immediately.
         lifetime.ApplicationStarted.Register(lifetime.StopApplication);
     }
 }

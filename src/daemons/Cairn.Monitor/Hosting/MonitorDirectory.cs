@@ -29,15 +29,10 @@ internal static class MonitorDirectory
     {
         try
         {
-            bool isInitialized = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
-            IEnumerable<string?> files = Directory.Exists(path)
-                ? Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName)
-                : [];
-            // An interrupted attempt leaves only these files, and can simply be repeated.
-            if (
-                !isInitialized
-                && files.Any(static f => f is not (NameFile or NewFile or NewClusterFile or LostAndFound))
-            )
+            // An existing monitor that has no state yet can still be declared to belong to a new cluster.
+            bool isLateDeclaration = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
+            bool isEmpty = IsEmptyExceptForLeftovers(path);
+            if (!isLateDeclaration && !isEmpty)
             {
                 throw new MonitorStartupException(
                     ErrorCode.NotEmpty,
@@ -50,11 +45,12 @@ internal static class MonitorDirectory
             {
                 WriteDurably(
                     Path.Combine(path, NewClusterFile),
-                    "This file allows the monitor to create the first map of a new cluster. It is removed automatically."
+                    "This file allows the monitor to create the first map of a new cluster. "
+                        + "It is removed automatically."
                 );
             }
 
-            if (isInitialized)
+            if (isLateDeclaration)
             {
                 return;
             }
@@ -150,6 +146,21 @@ internal static class MonitorDirectory
     public static bool CanBootstrap(string path) => File.Exists(Path.Combine(path, NewClusterFile));
 
     public static void ClearNewClusterMarker(string path) => File.Delete(Path.Combine(path, NewClusterFile));
+
+    /// <summary>
+    /// Whether the directory is missing, or holds only lost+found and the files that an interrupted
+    /// <see cref="Create"/> leaves. Such an attempt can simply be repeated.
+    /// </summary>
+    private static bool IsEmptyExceptForLeftovers(string path)
+    {
+        if (!Directory.Exists(path))
+        {
+            return true;
+        }
+
+        IEnumerable<string?> names = Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName);
+        return names.All(static name => name is NameFile or NewFile or NewClusterFile or LostAndFound);
+    }
 
     private static void WriteDurably(string path, string line)
     {

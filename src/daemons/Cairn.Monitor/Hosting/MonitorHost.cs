@@ -3,6 +3,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Hosting;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
@@ -42,19 +43,16 @@ internal static class MonitorHost
         );
         try
         {
-            await RunAsync(config, settings, identity, cancellationToken);
+            await RunDaemonAsync(config, settings, identity, cancellationToken);
         }
         catch (Exception e) when (e is not (OperationCanceledException or DataDirectoryInUseException))
         {
-            await ExitReasonReporter.ReportAsync(
-                settings.Members.Where(m => m.Name != settings.Name).Select(m => m.Address),
-                identity,
-                e.Message
-            );
-            if (
-                !MonitorCommandLine.IsOperationalError(e)
-                && e.GetBaseException() is not UnsupportedFeatureLevelException
-            )
+            IEnumerable<MonitorPeer> others = settings.Members.Where(member => member.Name != settings.Name);
+            await ExitReasonReporter.ReportAsync(others.Select(static member => member.Address), identity, e.Message);
+
+            bool isExpected =
+                MonitorCommandLine.IsOperationalError(e) || e.GetBaseException() is UnsupportedFeatureLevelException;
+            if (!isExpected)
             {
                 CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
             }
@@ -63,7 +61,7 @@ internal static class MonitorHost
         }
     }
 
-    private static async Task RunAsync(
+    private static async Task RunDaemonAsync(
         CairnConfig config,
         MonitorSettings settings,
         EntityIdentity identity,
@@ -87,59 +85,22 @@ internal static class MonitorHost
             HostPort.From(address),
             identity,
             clientLimiter,
-            static services => new PeerAuthInterceptor(
-                services.GetRequiredService<MonitorMembership>().GetRejectionReason,
-                nameof(MonitorRpcService.Probe),
-                nameof(CertificateIssuer.Renew),
-                nameof(CertificateIssuer.Redeem)
-            )
-            {
-                // The service rejects it too, but first records that the process is alive and that its volumes are
-                // blocked.
-                IsExemptClientRequest = static request =>
-                    request is Maps.Commands.Command { Volume.Heartbeat: not null },
-            },
+            CreateAuthInterceptor,
             allowAnonymous: true
         );
         DaemonHost.SetMinimumLevel(config);
         MonitorDaemon? daemon = null;
         builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
-        builder.Services.AddSystemdNotifications();
-        builder.Services.Configure<HostOptions>(o => o.ShutdownTimeout = StopTimeout);
-        builder.Services.AddSingleton(identity.Time);
-        builder.Services.AddSingleton(config);
-        builder.Services.AddSingleton(settings);
-        builder.Services.AddSingleton<MonitorSettingsProvider>();
-        builder.Services.AddSingleton(identity);
-        builder.Services.AddSingleton(crashes);
-        builder.Services.AddSingleton<StateFeed>();
-        builder.Services.AddSingleton<MonitorMembership>();
-        builder.Services.AddSingleton<CertificateIssuer>();
-        builder.Services.AddSingleton<EventFeed>();
-        builder.Services.AddSingleton<LeaderState>();
-        builder.Services.AddSingleton<MonitorDaemon>();
-        builder.Services.AddSingleton(services => services.GetRequiredService<MonitorDaemon>().Rpc);
-        builder.Services.AddHostedService(services => services.GetRequiredService<MonitorDaemon>());
+        AddServices(builder.Services, config, settings, identity, crashes);
 
         await using WebApplication app = builder.Build();
         daemon = app.Services.GetRequiredService<MonitorDaemon>();
         await daemon.InitializeAsync(cancellationToken);
+
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
-        clientLimiter.HasCapabilities = peer =>
-            RpcAuthorizer.GetDenialReason(new RpcCaller(peer), feed.State.Map, Access.Read, static caps =>
-                caps.CanReadMaps
-            )
-                is null;
-        // CRUSH maps and statistics need large requests.
-        clientLimiter.AllowsLargeRequests = peer =>
-            RpcAuthorizer.GetDenialReason(
-                new RpcCaller(peer),
-                feed.State.Map,
-                Access.Read | Access.Write,
-                static caps => caps.Has(Role.Operator | Role.Gateway)
-            )
-                is null;
+        clientLimiter.HasCapabilities = peer => CanReadMaps(peer, feed.State.Map);
+        clientLimiter.AllowsLargeRequests = peer => CanSendLargeRequests(peer, feed.State.Map);
         app.Use(clientLimiter.ServeAsync);
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
@@ -147,12 +108,80 @@ internal static class MonitorHost
         await app.RunAsync(cancellationToken);
     }
 
+    private static void AddServices(
+        IServiceCollection services,
+        CairnConfig config,
+        MonitorSettings settings,
+        EntityIdentity identity,
+        CrashReporter crashes
+    )
+    {
+        services.AddSystemdNotifications();
+        services.Configure<HostOptions>(options => options.ShutdownTimeout = StopTimeout);
+        services.AddSingleton(identity.Time);
+        services.AddSingleton(config);
+        services.AddSingleton(settings);
+        services.AddSingleton<MonitorSettingsProvider>();
+        services.AddSingleton(identity);
+        services.AddSingleton(crashes);
+        services.AddSingleton<StateFeed>();
+        services.AddSingleton<MonitorMembership>();
+        services.AddSingleton<CertificateIssuer>();
+        services.AddSingleton<EventFeed>();
+        services.AddSingleton<LeaderState>();
+        services.AddSingleton<MonitorDaemon>();
+        services.AddSingleton(provider => provider.GetRequiredService<MonitorDaemon>().Rpc);
+        services.AddHostedService(provider => provider.GetRequiredService<MonitorDaemon>());
+    }
+
+    private static PeerAuthInterceptor CreateAuthInterceptor(IServiceProvider services)
+    {
+        MonitorMembership members = services.GetRequiredService<MonitorMembership>();
+        return new PeerAuthInterceptor(
+            members.GetRejectionReason,
+            nameof(MonitorRpcService.Probe),
+            nameof(CertificateIssuer.Renew),
+            nameof(CertificateIssuer.Redeem)
+        )
+        {
+            // A volume heartbeat from a rejected client is passed on. The service rejects it too, but first records
+            // that the process is alive and that its volumes are blocked.
+            IsExemptClientRequest = IsVolumeHeartbeat,
+        };
+    }
+
+    private static bool IsVolumeHeartbeat(object request) =>
+        request is Maps.Commands.Command command && command.Volume?.Heartbeat is not null;
+
+    private static bool CanReadMaps(Credential peer, OsdMap? map)
+    {
+        RpcCaller caller = new(peer);
+        string? denialReason = RpcAuthorizer.GetDenialReason(caller, map, Access.Read, static caps => caps.CanReadMaps);
+        return denialReason is null;
+    }
+
+    /// <summary>Whether the peer may send large requests, which CRUSH maps and statistics need.</summary>
+    private static bool CanSendLargeRequests(Credential peer, OsdMap? map)
+    {
+        RpcCaller caller = new(peer);
+        string? denialReason = RpcAuthorizer.GetDenialReason(caller, map, Access.Read | Access.Write, static caps =>
+            caps.Has(Role.Operator | Role.Gateway)
+        );
+        return denialReason is null;
+    }
+
     /// <summary>
-    /// DotNext logs a warning for every failed heartbeat to a monitor that is down, and a stack trace for every
-    /// heartbeat from a leader whose log has diverged. A health check reports either once.
+    /// Filters DotNext's messages, unless debug logging is enabled. DotNext logs a warning for every failed heartbeat
+    /// to a monitor that is down, and a stack trace for every heartbeat from a leader whose log has diverged. A health
+    /// check reports either once.
     /// </summary>
-    private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon) =>
-        DaemonHost.MinimumLevel <= LogLevel.Debug
-            ? level >= DaemonHost.MinimumLevel
-            : level >= LogLevel.Error && daemon is not { HasDiverged: true };
+    private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon)
+    {
+        if (DaemonHost.MinimumLevel <= LogLevel.Debug)
+        {
+            return level >= DaemonHost.MinimumLevel;
+        }
+
+        return level >= LogLevel.Error && daemon is not { HasDiverged: true };
+    }
 }

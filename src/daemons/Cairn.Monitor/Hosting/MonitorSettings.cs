@@ -66,50 +66,62 @@ internal sealed record MonitorSettings(
         MonitorPeer self = Array.Find(members, m => m.Name == config.Entity.Id)
             ?? throw new ConfigException(ErrorCode.OptionMissing, $"{config.Path} has no [{config.Entity}] section");
         return new MonitorSettings(
-            self.Name,
-            config.Fsid,
-            config.GetText("mon_data"),
-            self,
-            members,
-            (int)GetMilliseconds(config, "mon_election_timeout"),
-            config.GetDuration("mon_client_timeout"),
-            config.GetDuration("mon_disk_timeout"),
-            config.GetBytes("mon_data_avail_min"),
-            GetMilliseconds(config, "mon_pg_stale_after"),
-            GetMilliseconds(config, "mon_clock_drift_allowed"),
-            new LivenessOptions
-            {
-                MinDownReporters = config.GetInt("mon_osd_min_down_reporters"),
-                ReporterSubtreeType = config.GetText("mon_osd_reporter_subtree_level"),
-                DownOutIntervalMs = GetMilliseconds(config, "mon_osd_down_out_interval"),
-                DownOutSubtreeLimit = config.GetText("mon_osd_down_out_subtree_limit"),
-                MinInRatio = config.GetRatio("mon_osd_min_in_ratio"),
-                MinUpRatio = config.GetRatio("mon_osd_min_up_ratio"),
-                StatsTimeoutMs = GetMilliseconds(config, "mon_osd_report_timeout"),
-                MaxFlapCount = config.GetInt("mon_osd_max_markdown_count"),
-                FlapPeriodMs = GetMilliseconds(config, "mon_osd_max_markdown_period"),
-                FlapDelayMs = GetMilliseconds(config, "mon_osd_markdown_backoff"),
-            },
-            new PoolDefaults(
-                config.GetInt("osd_pool_default_size"),
-                config.GetInt("osd_pool_default_min_size"),
-                (uint)config.GetInt64("osd_pool_default_pg_num"),
-                config.GetText("osd_pool_default_pg_autoscale_mode") == "on"
-            ),
-            (uint)config.GetInt64("mon_max_pg_per_osd"),
-            config.GetBytes("mon_cluster_log_size"),
-            GetMilliseconds(config, "mon_cluster_log_age"),
-            config.GetBool("mon_debug_test_feature_level") ? FeatureLevel.TestOnly : FeatureLevel.Latest,
-            config.GetDuration("mon_warn_older_version_delay"),
-            AutoscaleSettings.From(config),
-            BalancerSettings.From(config)
+            Name: self.Name,
+            Fsid: config.Fsid,
+            DataDirectory: config.GetText("mon_data"),
+            Self: self,
+            Members: members,
+            ElectionTimeoutMs: (int)GetMilliseconds(config, "mon_election_timeout"),
+            ClientTimeout: config.GetDuration("mon_client_timeout"),
+            DiskTimeout: config.GetDuration("mon_disk_timeout"),
+            MinAvailableBytes: config.GetBytes("mon_data_avail_min"),
+            PgStaleAfterMs: GetMilliseconds(config, "mon_pg_stale_after"),
+            ClockDriftAllowedMs: GetMilliseconds(config, "mon_clock_drift_allowed"),
+            Liveness: GetLivenessOptions(config),
+            Pools: GetPoolDefaults(config),
+            MaxPgsPerOsd: (uint)config.GetInt64("mon_max_pg_per_osd"),
+            MaxLogBytes: config.GetBytes("mon_cluster_log_size"),
+            MaxLogAgeMs: GetMilliseconds(config, "mon_cluster_log_age"),
+            SupportedFeatureLevel: GetSupportedFeatureLevel(config),
+            OlderVersionDelay: config.GetDuration("mon_warn_older_version_delay"),
+            Autoscale: AutoscaleSettings.From(config),
+            Balancer: BalancerSettings.From(config)
         )
         {
             Hosts = config.IsSet("mon_host") ? config.MonitorHosts : [],
-            Mode =
-                config.GetText("ms_mode") == "secure" ? Maps.Wire.ConnectionMode.Secure : Maps.Wire.ConnectionMode.Crc,
+            Mode = GetConnectionMode(config),
         };
     }
+
+    private static LivenessOptions GetLivenessOptions(CairnConfig config) =>
+        new()
+        {
+            MinDownReporters = config.GetInt("mon_osd_min_down_reporters"),
+            ReporterSubtreeType = config.GetText("mon_osd_reporter_subtree_level"),
+            DownOutIntervalMs = GetMilliseconds(config, "mon_osd_down_out_interval"),
+            DownOutSubtreeLimit = config.GetText("mon_osd_down_out_subtree_limit"),
+            MinInRatio = config.GetRatio("mon_osd_min_in_ratio"),
+            MinUpRatio = config.GetRatio("mon_osd_min_up_ratio"),
+            StatsTimeoutMs = GetMilliseconds(config, "mon_osd_report_timeout"),
+            MaxFlapCount = config.GetInt("mon_osd_max_markdown_count"),
+            FlapPeriodMs = GetMilliseconds(config, "mon_osd_max_markdown_period"),
+            FlapDelayMs = GetMilliseconds(config, "mon_osd_markdown_backoff"),
+        };
+
+    private static PoolDefaults GetPoolDefaults(CairnConfig config)
+    {
+        int size = config.GetInt("osd_pool_default_size");
+        int minSize = config.GetInt("osd_pool_default_min_size");
+        uint pgNum = (uint)config.GetInt64("osd_pool_default_pg_num");
+        bool isAutoscaled = config.GetText("osd_pool_default_pg_autoscale_mode") == "on";
+        return new PoolDefaults(size, minSize, pgNum, isAutoscaled);
+    }
+
+    private static uint GetSupportedFeatureLevel(CairnConfig config) =>
+        config.GetBool("mon_debug_test_feature_level") ? FeatureLevel.TestOnly : FeatureLevel.Latest;
+
+    private static Maps.Wire.ConnectionMode GetConnectionMode(CairnConfig config) =>
+        config.GetText("ms_mode") == "secure" ? Maps.Wire.ConnectionMode.Secure : Maps.Wire.ConnectionMode.Crc;
 
     private static long GetMilliseconds(CairnConfig config, string option) =>
         (long)config.GetDuration(option).TotalMilliseconds;

@@ -33,37 +33,39 @@ internal sealed class MonitorSettingsProvider(
     /// <summary>The effective configuration.</summary>
     public EffectiveConfig Options => Latest.Options;
 
+    /// <summary>The cached settings, which are recomputed if the central configuration has changed.</summary>
     private CachedSettings Latest
     {
         get
         {
-            CachedSettings cachedSettings = _cachedSettings;
+            CachedSettings cached = _cachedSettings;
             ImmutableSortedDictionary<ConfigKey, string> central = feed.State.Config;
-            if (!ReferenceEquals(central, cachedSettings.Central))
+            if (ReferenceEquals(central, cached.Central))
             {
-                _cachedSettings = cachedSettings = ApplyCentralConfig(cachedSettings, central)
-                    ?? cachedSettings with
-                    {
-                        Central = central,
-                    };
+                return cached;
             }
 
-            return cachedSettings;
+            CachedSettings updated = ApplyCentralConfig(cached, central);
+            _cachedSettings = updated;
+            return updated;
         }
     }
 
-    private CachedSettings? ApplyCentralConfig(
+    /// <summary>
+    /// Computes the settings for a new central configuration. If it is invalid, the previous settings stay in effect.
+    /// </summary>
+    private CachedSettings ApplyCentralConfig(
         CachedSettings before,
         ImmutableSortedDictionary<ConfigKey, string> central
     )
     {
         try
         {
-            EffectiveConfig options = before.Options.WithUpdatedOptions(
-                CentralOptionResolver
-                    .GetOptionsForEntity(central, config.Entity.ToString())
-                    .Select(static o => KeyValuePair.Create(o.Key.Name, o.Value))
-            );
+            IEnumerable<KeyValuePair<string, string>> ownOptions = CentralOptionResolver
+                .GetOptionsForEntity(central, config.Entity.ToString())
+                .Select(static option => KeyValuePair.Create(option.Key.Name, option.Value));
+            EffectiveConfig options = before.Options.WithUpdatedOptions(ownOptions);
+
             DaemonHost.SetMinimumLevel(options.Config);
             foreach (string name in options.UnknownOptions)
             {
@@ -76,7 +78,7 @@ internal sealed class MonitorSettingsProvider(
         {
             // Options are validated before they are stored, so these were set by another release.
             MonitorLog.CentralOptionsIgnored(logger, e.Message);
-            return null;
+            return before with { Central = central };
         }
     }
 

@@ -12,6 +12,10 @@ namespace Cairn.Monitor.Hosting;
 /// reinitialize the cluster. A single one could help elect a leader that lacks entries which only the failed leader and
 /// the lost disk had.
 /// </summary>
+/// <remarks>
+/// A marker file in the data directory records that the monitor is new. It is removed only after the monitor has caught
+/// up, so a monitor that restarts earlier is restricted again.
+/// </remarks>
 internal sealed class NewMonitorGuard(
     RaftNode node,
     LeaderGateway gateway,
@@ -32,7 +36,7 @@ internal sealed class NewMonitorGuard(
     /// <summary>The delay before warning about unreachable monitors, which may just be starting later.</summary>
     private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(5);
 
-    private readonly long _since = time.GetTimestamp();
+    private readonly long _startedAt = time.GetTimestamp();
     private bool _hasWarned;
 
     public async Task RunAsync(CancellationToken stop)
@@ -42,20 +46,21 @@ internal sealed class NewMonitorGuard(
             return;
         }
 
-        long? committed = 0;
+        long? commitIndex = 0;
         if (members.Members.Count == 1 && node.IsMember)
         {
             await clusterBootstrapGuard.WaitForMapAsync(stop); // A single monitor is already the leader.
         }
         else
         {
-            committed = await QueryCommitIndexAsync(null, stop);
+            commitIndex = await QueryCommitIndexAsync(knownIndex: null, stop);
         }
 
-        while (!(node.LastEntryIndex >= committed && node.IsMember && node.MembersVersion == members.Local.Version))
+        while (!HasCaughtUp(commitIndex))
         {
-            await Task.Delay(node.IsMember ? PollInterval : NonMemberPollInterval, time, stop);
-            committed = await QueryCommitIndexAsync(committed, stop);
+            TimeSpan interval = node.IsMember ? PollInterval : NonMemberPollInterval;
+            await Task.Delay(interval, time, stop);
+            commitIndex = await QueryCommitIndexAsync(commitIndex, stop);
         }
 
         MonitorDirectory.ClearNewMonitorMarker(settings.DataDirectory);
@@ -63,24 +68,74 @@ internal sealed class NewMonitorGuard(
         MonitorLog.CaughtUp(logger, settings.Name);
     }
 
-    /// <param name="committed">The index that the leader reported earlier, if any.</param>
+    /// <summary>Whether this monitor has all committed entries, and Raft uses a membership that includes it.</summary>
+    /// <param name="commitIndex">The cluster's commit index, or null if it is unknown.</param>
+    private bool HasCaughtUp(long? commitIndex)
+    {
+        if (commitIndex is null || node.LastEntryIndex < commitIndex.Value)
+        {
+            return false;
+        }
+
+        return node.IsMember && node.MembersVersion == members.Local.Version;
+    }
+
+    /// <summary>Determines up to which log entry this monitor must catch up.</summary>
+    /// <param name="knownIndex">The index that the leader reported earlier, if any.</param>
     /// <returns>
     /// The index of the last committed log entry, 0 if the cluster does not exist yet, or null if it cannot be
     /// determined.
     /// </returns>
-    private async Task<long?> QueryCommitIndexAsync(long? committed, CancellationToken stop)
+    private async Task<long?> QueryCommitIndexAsync(long? knownIndex, CancellationToken stop)
     {
-        if (node.Leader is not { } leader)
+        MonitorPeer? leader = node.Leader;
+        if (leader is null)
         {
             return await ProbePeersAndRestrictVotesAsync(stop);
         }
 
-        return committed
-            ?? (
-                await gateway.TryProbeAsync(leader, confirm: true, stop) is { Committed: > 0 } reply
-                    ? (long)reply.Committed
-                    : null
-            );
+        if (knownIndex is not null)
+        {
+            return knownIndex;
+        }
+
+        ProbeReply? reply = await gateway.TryProbeAsync(leader, confirm: true, stop);
+        if (reply is null || reply.Committed == 0)
+        {
+            return null;
+        }
+
+        return (long)reply.Committed;
+    }
+
+    /// <summary>Queries the other monitors while there is no leader, and decides which of them to vote for.</summary>
+    /// <returns>0 if all monitors confirm that the cluster is yet to be created, and otherwise null.</returns>
+    private async Task<long?> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
+    {
+        MonitorPeer[] others = [.. members.Others];
+        ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
+        ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
+        foreach (ProbeReply reply in received)
+        {
+            members.UpdateFromProbe(reply);
+        }
+
+        RestrictVotes(others, replies);
+
+        if (received.Length < others.Length)
+        {
+            WarnAboutUnreachablePeers(others, replies);
+            return null;
+        }
+
+        bool areAllLogsEmpty =
+            node.LastEntryIndex == 0 && received.All(static reply => reply is { LastEntry: 0, Epoch: 0 });
+        if (!areAllLogsEmpty)
+        {
+            return null;
+        }
+
+        return clusterBootstrapGuard.IsBootstrapAllowed(received) ? 0 : null;
     }
 
     /// <summary>
@@ -88,52 +143,65 @@ internal sealed class NewMonitorGuard(
     /// as when a second monitor joins the first, it votes for those with the newest log. It first waits for enough
     /// replies that one of them must have every acknowledged entry.
     /// </summary>
-    private async Task<long?> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
+    /// <param name="others">The other members.</param>
+    /// <param name="replies">The reply of each of them, or null if it did not respond.</param>
+    private void RestrictVotes(MonitorPeer[] others, ProbeReply?[] replies)
     {
-        MonitorPeer[] others = [.. members.Others];
-        ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
-        Array.ForEach(received, members.UpdateFromProbe);
-        ProbeReply[] established = [.. received.Where(static r => !r.IsNew)];
-        int all = members.Members.Count;
-        if (received.Length > 0 && (received.Length == others.Length || established.Length >= all - (all / 2)))
+        ProbeReply[] established = [.. received.Where(static reply => !reply.IsNew)];
+        int memberCount = members.Members.Count;
+        int half = memberCount / 2;
+
+        bool haveAllReplied = received.Length == others.Length;
+        bool overlapsEveryQuorum = established.Length >= memberCount - half;
+        bool hasEnoughReplies = haveAllReplied || overlapsEveryQuorum;
+        if (received.Length == 0 || !hasEnoughReplies)
         {
-            (ulong, ulong) newest = received.Max(GetLastLogPosition);
-            // A monitor that is behind may always be the first candidate. Abstaining occasionally gives the newest one
-            // a chance.
-            bool isNeeded =
-                established.Length <= all / 2
-                && (established.All(r => GetLastLogPosition(r) == newest) || Random.Shared.Next(2) == 0);
-            node.RestrictVotesTo(
-                others.Where((_, i) => isNeeded && replies[i] is { } reply && GetLastLogPosition(reply) == newest)
-            );
+            return;
         }
 
-        if (received.Length < others.Length)
+        bool othersHaveQuorum = established.Length > half;
+        if (othersHaveQuorum)
         {
-            if (!_hasWarned && time.GetElapsedTime(_since) > WarningDelay)
+            node.RestrictVotesTo([]);
+            return;
+        }
+
+        // A monitor that is behind may always be the first candidate. Abstaining half of the time gives the newest one
+        // a chance.
+        (ulong Term, ulong Index) newest = received.Max(GetLastLogPosition);
+        bool isAnyBehind = established.Any(reply => GetLastLogPosition(reply) != newest);
+        if (isAnyBehind && Random.Shared.Next(2) != 0)
+        {
+            node.RestrictVotesTo([]);
+            return;
+        }
+
+        List<MonitorPeer> candidates = [];
+        foreach ((MonitorPeer peer, ProbeReply? reply) in others.Zip(replies))
+        {
+            if (reply is not null && GetLastLogPosition(reply) == newest)
             {
-                _hasWarned = true;
-                string unreachable = string.Join(
-                    ", ",
-                    others.Where((_, i) => replies[i] is null).Select(static o => $"mon.{o.Name}")
-                );
-                MonitorLog.WaitingForPeers(
-                    logger,
-                    unreachable,
-                    MonitorDirectory.GetNewMonitorMarkerPath(settings.DataDirectory)
-                );
+                candidates.Add(peer);
             }
-
-            return null;
         }
 
-        return
-            node.LastEntryIndex == 0
-            && received.All(static r => r is { LastEntry: 0, Epoch: 0 })
-            && clusterBootstrapGuard.IsBootstrapAllowed(received)
-            ? 0
-            : null;
+        node.RestrictVotesTo(candidates);
+    }
+
+    /// <summary>Logs which monitors did not reply, once, after <see cref="WarningDelay"/>.</summary>
+    private void WarnAboutUnreachablePeers(MonitorPeer[] others, ProbeReply?[] replies)
+    {
+        if (_hasWarned || time.GetElapsedTime(_startedAt) <= WarningDelay)
+        {
+            return;
+        }
+
+        _hasWarned = true;
+        IEnumerable<MonitorPeer> unreachable = others.Where((_, i) => replies[i] is null);
+        string names = string.Join(", ", unreachable.Select(static peer => $"mon.{peer.Name}"));
+        string markerPath = MonitorDirectory.GetNewMonitorMarkerPath(settings.DataDirectory);
+        MonitorLog.WaitingForPeers(logger, names, markerPath);
     }
 
     private static (ulong Term, ulong Index) GetLastLogPosition(ProbeReply reply) => (reply.LastTerm, reply.LastEntry);

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
@@ -8,6 +9,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
 
@@ -31,13 +33,12 @@ internal sealed class AutoscalerTask(
         OsdMap map,
         LeaderState leaderState,
         MonitorSettings settings
-    ) =>
-        PgAutoscaler.CreatePlans(
-            map,
-            leaderState.GetPgViews(map, settings.PgStaleAfterMs),
-            leaderState.ReadStats((stats, _) => stats.GetFullestOsd(map)),
-            settings.Autoscale.Options
-        );
+    )
+    {
+        PgView[] pgs = leaderState.GetPgViews(map, settings.PgStaleAfterMs);
+        (OsdId Osd, double Used) fullestOsd = leaderState.ReadStats((stats, _) => stats.GetFullestOsd(map));
+        return PgAutoscaler.CreatePlans(map, pgs, fullestOsd, settings.Autoscale.Options);
+    }
 
     public Task RunAsync(CancellationToken stop) =>
         LeaderTaskLoop.RunAsync(
@@ -50,21 +51,32 @@ internal sealed class AutoscalerTask(
 
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
-        if (
-            !node.IsLeader
-            || leaderState.Term != node.Term
-            || feed.State.Map is not { } map
-            || !map.Pools.Values.Any(PoolOptions.IsAutoscaled)
-            || GetPlans(map, leaderState, settingsProvider.Current).FirstOrDefault(static p => p.IsDue)
-                is not { } duePlan
-        )
+        if (!node.IsLeader || leaderState.Term != node.Term)
+        {
+            return;
+        }
+
+        OsdMap? map = feed.State.Map;
+        if (map is null || !map.Pools.Values.Any(PoolOptions.IsAutoscaled))
+        {
+            return;
+        }
+
+        ImmutableArray<PoolScalingPlan> plans = GetPlans(map, leaderState, settingsProvider.Current);
+        PoolScalingPlan? duePlan = plans.FirstOrDefault(static plan => plan.IsDue);
+        if (duePlan is null)
         {
             return;
         }
 
         Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(duePlan) };
         Change change = new() { Command = step };
-        ChangeResult result = SafetyPolicy.CheckMove(feed.State, change) ?? await proposer.ProposeAsync(change, stop);
+        ChangeResult? result = SafetyPolicy.CheckMove(feed.State, change);
+        if (result is null)
+        {
+            result = await proposer.ProposeAsync(change, stop);
+        }
+
         MonitorLog.AutoscalerStepProposed(logger, result.Message, step.PoolSet.AutoscalerReason);
     }
 }

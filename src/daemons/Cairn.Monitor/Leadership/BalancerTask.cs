@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -33,7 +34,13 @@ internal sealed class BalancerTask(
     {
         MonitorSettings settings = settingsProvider.Current;
         BalancerOptions options = settings.Balancer.Options;
-        if (!node.IsLeader || leaderState.Term != node.Term || !options.Enabled || feed.State.Map is not { } map)
+        if (!node.IsLeader || leaderState.Term != node.Term || !options.Enabled)
+        {
+            return;
+        }
+
+        OsdMap? map = feed.State.Map;
+        if (map is null)
         {
             return;
         }
@@ -45,11 +52,15 @@ internal sealed class BalancerTask(
             return;
         }
 
-        Change change = new()
+        Command command = new() { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) };
+        Change change = new() { Command = command };
+        ChangeResult? refusal = SafetyPolicy.CheckMove(feed.State, change);
+        if (refusal is not null)
         {
-            Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) },
-        };
-        ChangeResult result = SafetyPolicy.CheckMove(feed.State, change) ?? await proposer.ProposeAsync(change, stop);
+            return;
+        }
+
+        ChangeResult result = await proposer.ProposeAsync(change, stop);
         if (result.Status == CommandStatus.Ok)
         {
             MonitorLog.BalancerPlanApplied(logger, plan.Moves, plan.DeviationBefore, plan.DeviationAfter);

@@ -32,23 +32,37 @@ internal sealed class ClockSkewTracker(
         using PeriodicTimer timer = new(PollInterval, time);
         while (await timer.WaitForNextTickAsync(stop))
         {
-            _aheadMs = node.IsLeader
-                ? (await Task.WhenAll(members.Others.Select(m => MeasureSkewAsync(m, stop))))
-                    .Where(static a => a.AheadMs is not null)
-                    .ToImmutableDictionary(static a => a.Name, static a => a.AheadMs!.Value)
-                : ImmutableDictionary<string, long>.Empty;
+            if (node.IsLeader)
+            {
+                _aheadMs = await MeasureAllAsync(stop);
+            }
+            else
+            {
+                _aheadMs = ImmutableDictionary<string, long>.Empty;
+            }
         }
     }
 
-    private async Task<(string Name, long? AheadMs)> MeasureSkewAsync(MonitorPeer other, CancellationToken stop)
+    private async Task<ImmutableDictionary<string, long>> MeasureAllAsync(CancellationToken stop)
+    {
+        Measurement?[] measurements = await Task.WhenAll(members.Others.Select(peer => MeasureSkewAsync(peer, stop)));
+        return measurements.OfType<Measurement>().ToImmutableDictionary(static m => m.Name, static m => m.AheadMs);
+    }
+
+    /// <returns>The monitor's skew, or null if it did not report its time.</returns>
+    private async Task<Measurement?> MeasureSkewAsync(MonitorPeer other, CancellationToken stop)
     {
         long sentMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         ProbeReply? reply = await gateway.TryProbeAsync(other, confirm: false, stop);
-        return (
-            other.Name,
-            reply is { UnixMs: > 0 }
-                ? ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, time.GetUtcNow().ToUnixTimeMilliseconds())
-                : null
-        );
+        if (reply is null || reply.UnixMs <= 0)
+        {
+            return null;
+        }
+
+        long receivedMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        long aheadMs = ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, receivedMs);
+        return new Measurement(other.Name, aheadMs);
     }
+
+    private sealed record Measurement(string Name, long AheadMs);
 }

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Monitors;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -28,6 +29,7 @@ internal sealed class FeatureLevelNegotiator(
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>The timestamp at which mixed versions were first seen, or 0 if all versions are the same.</summary>
     private long _mixedSince;
     private volatile ProbeCache _probeCache = new(0, ImmutableDictionary<string, ProbeReply>.Empty);
 
@@ -37,14 +39,9 @@ internal sealed class FeatureLevelNegotiator(
         get
         {
             ImmutableDictionary<string, ProbeReply> replies = GetReplies(node.LeaderTerm);
-            return FeatureLevel.Negotiate(
-                feed.State.ActiveFeatureLevel,
-                members.Members.Select(m =>
-                    m.Name == settings.Name
-                        ? settings.SupportedFeatureLevel
-                        : replies.GetValueOrDefault(m.Name)?.FeatureLevel ?? 0
-                )
-            );
+            uint activeLevel = feed.State.ActiveFeatureLevel;
+            IEnumerable<uint> supportedLevels = members.Members.Select(member => GetSupportedLevel(member, replies));
+            return FeatureLevel.Negotiate(activeLevel, supportedLevels);
         }
     }
 
@@ -58,15 +55,22 @@ internal sealed class FeatureLevelNegotiator(
         {
             MonitorMap own = MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()));
             ImmutableDictionary<string, ProbeReply> replies = GetReplies(node.LeaderTerm);
-            return settings.Members.All(m =>
-                m.Name == settings.Name
-                || MonitorMap
-                    .FromWire(replies.GetValueOrDefault(m.Name)?.Monitors)
-                    .Members.AsSpan()
-                    .SequenceEqual(own.Members.AsSpan())
-            )
-                ? own
-                : null;
+            foreach (MonitorPeer member in settings.Members)
+            {
+                if (member.Name == settings.Name)
+                {
+                    continue;
+                }
+
+                ProbeReply? reply = replies.GetValueOrDefault(member.Name);
+                MonitorMap reported = MonitorMap.FromWire(reply?.Monitors);
+                if (!reported.Members.AsSpan().SequenceEqual(own.Members.AsSpan()))
+                {
+                    return null;
+                }
+            }
+
+            return own;
         }
     }
 
@@ -76,22 +80,17 @@ internal sealed class FeatureLevelNegotiator(
     /// </summary>
     public IReadOnlyList<string> GetMixedVersions(ClusterStats stats)
     {
-        var versions = GetReplies(node.LeaderTerm)
-            .Select(static m => (Name: $"mon.{m.Key}", m.Value.Version))
-            .Append((Name: $"mon.{settings.Name}", Version: ReleaseVersion.Text))
-            .Concat(stats.Osds.Select(static o => (Name: $"osd.{o.Osd}", o.Version)))
-            .GroupBy(static d => d.Version, static d => d.Name, StringComparer.Ordinal)
-            .OrderBy(static v => v.Key, StringComparer.Ordinal)
-            .Select(static v => $"{v.Key}: {string.Join(", ", v.Order(StringComparer.Ordinal))}")
-            .ToArray();
+        string[] versions = DescribeVersions(stats);
         if (versions.Length < 2)
         {
             Volatile.Write(ref _mixedSince, 0);
             return [];
         }
 
-        Interlocked.CompareExchange(ref _mixedSince, time.GetTimestamp(), 0);
-        return time.GetElapsedTime(Volatile.Read(ref _mixedSince)) >= settings.OlderVersionDelay ? versions : [];
+        // Only the first call that sees the mix records the time.
+        Interlocked.CompareExchange(ref _mixedSince, time.GetTimestamp(), comparand: 0);
+        TimeSpan mixedFor = time.GetElapsedTime(Volatile.Read(ref _mixedSince));
+        return mixedFor >= settings.OlderVersionDelay ? versions : [];
     }
 
     public async Task RunAsync(CancellationToken stop)
@@ -106,6 +105,7 @@ internal sealed class FeatureLevelNegotiator(
         }
     }
 
+    /// <summary>Queries the other monitors, and records their replies for the current term.</summary>
     public async Task ProbeAllAsync(CancellationToken stop)
     {
         long term = node.LeaderTerm;
@@ -113,24 +113,60 @@ internal sealed class FeatureLevelNegotiator(
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         foreach (ProbeReply reply in replies.OfType<ProbeReply>())
         {
-            // If one was promoted in the meantime, it is the leader of a cluster that this monitor no longer belongs
-            // to.
+            // A monitor that was promoted in the meantime is the leader of a cluster that this monitor no longer
+            // belongs to.
             members.UpdateFromProbe(reply);
         }
 
-        _probeCache = new ProbeCache(
-            term,
-            GetReplies(term)
-                .SetItems(
-                    others
-                        .Zip(replies)
-                        .Where(static o => o.Second is not null)
-                        .Select(static o => KeyValuePair.Create(o.First.Name, o.Second!))
-                )
-        );
+        ImmutableDictionary<string, ProbeReply> latestReplies = GetReplies(term);
+        foreach ((MonitorPeer peer, ProbeReply? reply) in others.Zip(replies))
+        {
+            if (reply is not null)
+            {
+                latestReplies = latestReplies.SetItem(peer.Name, reply);
+            }
+        }
+
+        _probeCache = new ProbeCache(term, latestReplies);
     }
 
-    // Replies from earlier terms are ignored, because a monitor may have been downgraded under another leader.
+    /// <summary>Returns the highest feature level that a monitor supports, or 0 if it has not replied.</summary>
+    private uint GetSupportedLevel(MonitorPeer member, ImmutableDictionary<string, ProbeReply> replies)
+    {
+        if (member.Name == settings.Name)
+        {
+            return settings.SupportedFeatureLevel;
+        }
+
+        return replies.GetValueOrDefault(member.Name)?.FeatureLevel ?? 0;
+    }
+
+    /// <summary>Returns a line such as "1.2.0: mon.a, osd.3" for each version that is running.</summary>
+    private string[] DescribeVersions(ClusterStats stats)
+    {
+        List<(string Name, string Version)> daemons = [];
+        foreach ((string name, ProbeReply reply) in GetReplies(node.LeaderTerm))
+        {
+            daemons.Add(($"mon.{name}", reply.Version));
+        }
+
+        daemons.Add(($"mon.{settings.Name}", ReleaseVersion.Text));
+        foreach (OsdStat osd in stats.Osds)
+        {
+            daemons.Add(($"osd.{osd.Osd}", osd.Version));
+        }
+
+        return daemons
+            .GroupBy(static daemon => daemon.Version, static daemon => daemon.Name, StringComparer.Ordinal)
+            .OrderBy(static names => names.Key, StringComparer.Ordinal)
+            .Select(static names => $"{names.Key}: {string.Join(", ", names.Order(StringComparer.Ordinal))}")
+            .ToArray();
+    }
+
+    /// <summary>
+    /// Returns the last reply of each monitor in the term. Replies from earlier terms are ignored, because a monitor
+    /// may have been downgraded under another leader.
+    /// </summary>
     private ImmutableDictionary<string, ProbeReply> GetReplies(long term)
     {
         ProbeCache probeCache = _probeCache;

@@ -35,6 +35,7 @@ internal sealed class LeaderState(TimeProvider time)
     /// </summary>
     public ulong LeadershipId { get; private set; }
 
+    /// <summary>Starts a period of leadership, without the statistics and reports of any earlier one.</summary>
     public void BeginTerm(long term)
     {
         lock (_gate)
@@ -43,7 +44,7 @@ internal sealed class LeaderState(TimeProvider time)
             _stats.Clear();
             _failures.Clear();
             _reportTimeouts.Clear();
-            _leaderSinceMs = NowMs;
+            _leaderSinceMs = SampleClockMs();
             Term = term;
         }
     }
@@ -56,31 +57,30 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
+    /// <summary>How long this monitor has been the leader, without the time during which it stalled.</summary>
     public long LeaderForMs
     {
         get
         {
             lock (_gate)
             {
-                return NowMs - _leaderSinceMs;
+                return SampleClockMs() - _leaderSinceMs;
             }
         }
     }
 
     /// <summary>
-    /// A clock that counts only the time during which this monitor could receive reports. The wall clock may jump by
-    /// hours, and a monitor may stall because it is suspended or its host is overloaded. OSDs whose reports are merely
-    /// waiting to be read would then all appear silent.
+    /// Advances and returns a clock that counts only the time during which this monitor could receive reports. The wall
+    /// clock may jump by hours, and a monitor may stall because it is suspended or its host is overloaded. OSDs whose
+    /// reports are merely waiting to be read would then all appear silent.
     /// </summary>
-    private long NowMs
+    /// <remarks>The caller holds <see cref="_gate"/>.</remarks>
+    private long SampleClockMs()
     {
-        get
-        {
-            long elapsedMs = (long)time.GetElapsedTime(0).TotalMilliseconds;
-            _activeMs += Math.Min(elapsedMs - _sampledAtMs, MaxStallMs);
-            _sampledAtMs = elapsedMs;
-            return _activeMs;
-        }
+        long elapsedMs = (long)time.GetElapsedTime(0).TotalMilliseconds;
+        _activeMs += Math.Min(elapsedMs - _sampledAtMs, MaxStallMs);
+        _sampledAtMs = elapsedMs;
+        return _activeMs;
     }
 
     public void RecordStats(
@@ -92,7 +92,7 @@ internal sealed class LeaderState(TimeProvider time)
     {
         lock (_gate)
         {
-            _stats.Record(map, osd, pgStats, NowMs, load);
+            _stats.Record(map, osd, pgStats, SampleClockMs(), load);
         }
     }
 
@@ -100,19 +100,24 @@ internal sealed class LeaderState(TimeProvider time)
     {
         lock (_gate)
         {
-            _failures.Add(map, failure, NowMs);
+            _failures.Add(map, failure, SampleClockMs());
         }
     }
 
+    /// <summary>Returns the OSDs to mark down, because of failure reports or because they stopped reporting.</summary>
     public ImmutableArray<OsdMarkDown> EvaluateFailures(OsdMap map, LivenessOptions options)
     {
         lock (_gate)
         {
-            return
-            [
-                .. _failures.Evaluate(map, options, NowMs),
-                .. _reportTimeouts.Evaluate(map, _stats, _failures, options, NowMs),
-            ];
+            ImmutableArray<OsdMarkDown> reported = _failures.Evaluate(map, options, SampleClockMs());
+            ImmutableArray<OsdMarkDown> silent = _reportTimeouts.Evaluate(
+                map,
+                _stats,
+                _failures,
+                options,
+                SampleClockMs()
+            );
+            return [.. reported, .. silent];
         }
     }
 
@@ -124,7 +129,7 @@ internal sealed class LeaderState(TimeProvider time)
     {
         lock (_gate)
         {
-            return read(_stats, NowMs);
+            return read(_stats, SampleClockMs());
         }
     }
 
@@ -143,18 +148,27 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
-    // Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not
-    // wait for it.
+    /// <summary>
+    /// Maps all PGs, under a separate lock. With many PGs this takes seconds after a CRUSH change, and reports must not
+    /// wait for it. The cache keeps the mapping of the newest epoch.
+    /// </summary>
     private ClusterMapping GetMapping(OsdMap map)
     {
         lock (_mappingGate)
         {
-            if (_cachedMapping is { } cached && cached.Map.Epoch >= map.Epoch)
+            ClusterMapping? cached = _cachedMapping;
+            if (cached is not null && ReferenceEquals(cached.Map, map))
             {
-                return ReferenceEquals(cached.Map, map) ? cached : ClusterMapping.Compute(map, cached);
+                return cached;
             }
 
-            return _cachedMapping = ClusterMapping.Compute(map, _cachedMapping);
+            ClusterMapping mapping = ClusterMapping.Compute(map, cached);
+            if (cached is null || map.Epoch > cached.Map.Epoch)
+            {
+                _cachedMapping = mapping;
+            }
+
+            return mapping;
         }
     }
 }

@@ -1,5 +1,8 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
+using Cairn.Maps.Namespaces;
 using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -11,6 +14,7 @@ using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Microsoft.Extensions.Logging;
@@ -20,6 +24,10 @@ namespace Cairn.Monitor.Leadership;
 /// <summary>
 /// Runs the leader's background work: creating the cluster, marking OSDs down and out, and expiring timed state.
 /// </summary>
+/// <remarks>
+/// Each iteration derives the changes that are needed from the current state and statistics, and proposes them. A
+/// change that is not committed is derived again by a later iteration, or by the next leader.
+/// </remarks>
 internal sealed class LeaderTaskRunner(
     RaftNode node,
     Proposer proposer,
@@ -34,7 +42,7 @@ internal sealed class LeaderTaskRunner(
     ILogger logger
 )
 {
-    // This also bounds how late a silent OSD is noticed. Failure reports are evaluated as they arrive.
+    // The interval also bounds how late a silent OSD is noticed. Failure reports are evaluated as they arrive.
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
     // The first iterations are short, because clients are waiting for a new leader to start, or for the first leader to
@@ -52,21 +60,27 @@ internal sealed class LeaderTaskRunner(
     private const long SnapshotRetryIntervalMs = 5_000;
 
     private readonly SemaphoreSlim _wake = new(0, 1);
-    private long _snapshotsDueAt;
 
-    /// <summary>Requests an immediate iteration, because a failure report has arrived.</summary>
+    /// <summary>The cluster time at which due snapshots were last proposed.</summary>
+    private long _snapshotsProposedAtMs;
+
+    /// <summary>
+    /// Requests an immediate iteration, because a failure report has arrived or the leader has changed.
+    /// </summary>
     public void Wake()
     {
-        if (_wake.CurrentCount == 0)
+        if (_wake.CurrentCount != 0)
         {
-            try
-            {
-                _wake.Release();
-            }
-            catch (SemaphoreFullException)
-            {
-                // Another report has already triggered the iteration.
-            }
+            return;
+        }
+
+        try
+        {
+            _wake.Release();
+        }
+        catch (SemaphoreFullException)
+        {
+            // Another caller has already requested the iteration.
         }
     }
 
@@ -74,12 +88,8 @@ internal sealed class LeaderTaskRunner(
     {
         while (!stop.IsCancellationRequested)
         {
-            await _wake.WaitAsync(
-                feed.State.Map is null || (node.LeaderTerm != 0 && leaderState.Term != node.LeaderTerm)
-                    ? InitialInterval
-                    : Interval,
-                stop
-            );
+            TimeSpan interval = IsStarting() ? InitialInterval : Interval;
+            await _wake.WaitAsync(interval, stop);
             try
             {
                 await RunOnceAsync(stop);
@@ -89,6 +99,17 @@ internal sealed class LeaderTaskRunner(
                 MonitorLog.LeaderTaskFailed(logger, e.Message);
             }
         }
+    }
+
+    /// <summary>Whether the cluster has no map yet, or this monitor was elected but has not begun its term.</summary>
+    private bool IsStarting()
+    {
+        if (feed.State.Map is null)
+        {
+            return true;
+        }
+
+        return node.LeaderTerm != 0 && leaderState.Term != node.LeaderTerm;
     }
 
     private async Task RunOnceAsync(CancellationToken stop)
@@ -105,154 +126,243 @@ internal sealed class LeaderTaskRunner(
 
         if (leaderState.Term != node.Term)
         {
-            // Everything that the previous leader committed must be applied before this one makes any decision.
-            long term = node.Term;
-            using TimeoutSource limit = new(settings.Current.ClientTimeout, clock.Time, stop);
-            try
-            {
-                await node.ConfirmLeadershipAsync(limit.Token);
-            }
-            catch (OperationCanceledException) when (!stop.IsCancellationRequested)
-            {
-                throw new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership");
-            }
-
-            leaderState.BeginTerm(term);
+            await BeginTermAsync(stop);
         }
 
-        if (feed.State.Map is not { } map)
+        OsdMap? map = feed.State.Map;
+        if (map is null)
         {
-            if (!await bootstrap.IsBootstrapAllowedAsync(stop))
-            {
-                return;
-            }
-
-            // This lets a new cluster use the latest feature level from the start.
-            await featureLevels.ProbeAllAsync(stop);
-            await proposer.ProposeAsync(
-                new Change
-                {
-                    Genesis = new Genesis
-                    {
-                        Fsid = WireGuid.Write(settings.Current.Fsid),
-                        Monitors = featureLevels.InitialMonitors?.ToWire(),
-                    },
-                },
-                stop
-            );
+            await CreateClusterIfAllowedAsync(stop);
             return;
         }
 
-        await ProposeAllAsync(CollectChanges(feed.State, map), stop);
+        List<Change> changes = CollectChanges(feed.State, map);
+        await ProposeAllAsync(changes, stop);
     }
 
+    private async Task BeginTermAsync(CancellationToken stop)
+    {
+        // Everything that the previous leader committed must be applied before this one makes any decision.
+        long term = node.Term;
+        using TimeoutSource limit = new(settings.Current.ClientTimeout, clock.Time, stop);
+        try
+        {
+            await node.ConfirmLeadershipAsync(limit.Token);
+        }
+        catch (OperationCanceledException) when (!stop.IsCancellationRequested)
+        {
+            throw new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership");
+        }
+
+        leaderState.BeginTerm(term);
+    }
+
+    private async Task CreateClusterIfAllowedAsync(CancellationToken stop)
+    {
+        bool isAllowed = await bootstrap.IsBootstrapAllowedAsync(stop);
+        if (!isAllowed)
+        {
+            return;
+        }
+
+        // The other monitors are probed first, so that a new cluster can use the latest feature level from the start.
+        await featureLevels.ProbeAllAsync(stop);
+
+        Genesis genesis = new()
+        {
+            Fsid = WireGuid.Write(settings.Current.Fsid),
+            Monitors = featureLevels.InitialMonitors?.ToWire(),
+        };
+        await proposer.ProposeAsync(new Change { Genesis = genesis }, stop);
+    }
+
+    /// <summary>Returns the changes that the leader should propose now.</summary>
     private List<Change> CollectChanges(MonitorState state, OsdMap map)
     {
-        long now = clock.NowMs;
+        long nowMs = clock.NowMs;
         leaderState.PruneStats(map);
-        List<Change> changes =
-        [
-            .. leaderState.EvaluateFailures(map, settings.Current.Liveness).Select(v => new Change { OsdMarkDown = v }),
-        ];
-        changes.AddRange(
-            AutoOutPolicy
-                .Evaluate(state, settings.Current.Liveness, now, leaderState.LeaderForMs)
-                .Select(v => new Change { OsdMarkOut = v })
-        );
-        if (NeedsClockUpdate(state, map, now) || featureLevels.NegotiatedLevel > state.ActiveFeatureLevel)
+
+        List<Change> changes = [];
+        AddLivenessChanges(changes, state, map, nowMs);
+        AddMonitorChanges(changes, state, map, nowMs);
+        AddPgpNumChanges(changes, map);
+        AddOsdFeatureLevelChanges(changes, state, map);
+        AddPoolChanges(changes, map);
+        changes.AddRange(volumes.Evaluate(state));
+        changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
+        AddDueSnapshots(changes, state, map, nowMs);
+        AddMapTrim(changes, state, map);
+        return changes;
+    }
+
+    private void AddLivenessChanges(List<Change> changes, MonitorState state, OsdMap map, long nowMs)
+    {
+        foreach (OsdMarkDown markDown in leaderState.EvaluateFailures(map, settings.Current.Liveness))
+        {
+            changes.Add(new Change { OsdMarkDown = markDown });
+        }
+
+        LivenessOptions options = settings.Current.Liveness;
+        foreach (OsdMarkOut markOut in AutoOutPolicy.Evaluate(state, options, nowMs, leaderState.LeaderForMs))
+        {
+            changes.Add(new Change { OsdMarkOut = markOut });
+        }
+    }
+
+    /// <summary>Adds the changes that record the cluster time, the feature level, and the initial monitors.</summary>
+    private void AddMonitorChanges(List<Change> changes, MonitorState state, OsdMap map, long nowMs)
+    {
+        // Every entry carries the time and the feature level, so an otherwise empty change is enough to record them.
+        if (NeedsClockUpdate(state, map, nowMs) || featureLevels.NegotiatedLevel > state.ActiveFeatureLevel)
         {
             changes.Add(new Change { Expire = new Expire() });
         }
 
-        if (map.Monitors.Version == 0 && featureLevels.InitialMonitors is { } found)
+        if (map.Monitors.Version != 0)
         {
-            changes.Add(new Change { MonitorMapInit = new MonitorMapInit { Monitors = found.ToWire() } });
+            return;
         }
 
-        changes.AddRange(
-            PgpNumPolicy
-                .Evaluate(map, () => GetPgViews(map))
-                .Select(set => new Change
-                {
-                    Command = new Command { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = set },
-                })
-        );
-        changes.AddRange(
-            leaderState
-                .ReadStats((stats, _) => OsdFeatureLevelDetector.FindChanges(state, map, stats))
-                .Select(update => new Change { OsdFeatureLevel = update })
-        );
-        changes.AddRange(OsdFeatureLevelDetector.FindRequiredLevel(state, map) is { } level ? [level] : []);
-        changes.AddRange(
-            QuotaEvaluator.Evaluate(map, () => GetPgViews(map)).Select(full => new Change { PoolFull = full })
-        );
-        changes.AddRange(
-            PurgeCompletionDetector
-                .Evaluate(map, () => GetPgViews(map))
-                .Select(purged => new Change { NamespacesRemoved = purged })
-        );
-        changes.AddRange(
-            TrimCompletionDetector
-                .Evaluate(map, () => GetPgViews(map))
-                .Select(trimmed => new Change { SnapshotsTrimmed = trimmed })
-        );
-        changes.AddRange(volumes.Evaluate(state));
-        changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
-        if (
-            SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any()
-            && now - _snapshotsDueAt >= SnapshotRetryIntervalMs
-        )
+        MonitorMap? initialMonitors = featureLevels.InitialMonitors;
+        if (initialMonitors is not null)
         {
-            _snapshotsDueAt = now;
+            MonitorMapInit init = new() { Monitors = initialMonitors.ToWire() };
+            changes.Add(new Change { MonitorMapInit = init });
+        }
+    }
+
+    private void AddPgpNumChanges(List<Change> changes, OsdMap map)
+    {
+        foreach (PoolSet poolSet in PgpNumPolicy.Evaluate(map, () => GetPgViews(map)))
+        {
+            Command command = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = poolSet };
+            changes.Add(new Change { Command = command });
+        }
+    }
+
+    private void AddOsdFeatureLevelChanges(List<Change> changes, MonitorState state, OsdMap map)
+    {
+        ImmutableArray<OsdFeatureLevel> updates = leaderState.ReadStats(
+            (stats, _) => OsdFeatureLevelDetector.FindChanges(state, map, stats)
+        );
+        foreach (OsdFeatureLevel update in updates)
+        {
+            changes.Add(new Change { OsdFeatureLevel = update });
+        }
+
+        Change? requiredLevel = OsdFeatureLevelDetector.FindRequiredLevel(state, map);
+        if (requiredLevel is not null)
+        {
+            changes.Add(requiredLevel);
+        }
+    }
+
+    /// <summary>Adds the changes for pool quotas, and for completed namespace purges and snapshot trimming.</summary>
+    private void AddPoolChanges(List<Change> changes, OsdMap map)
+    {
+        foreach (PoolFull full in QuotaEvaluator.Evaluate(map, () => GetPgViews(map)))
+        {
+            changes.Add(new Change { PoolFull = full });
+        }
+
+        foreach (NamespacesRemoved purged in PurgeCompletionDetector.Evaluate(map, () => GetPgViews(map)))
+        {
+            changes.Add(new Change { NamespacesRemoved = purged });
+        }
+
+        foreach (SnapshotsTrimmed trimmed in TrimCompletionDetector.Evaluate(map, () => GetPgViews(map)))
+        {
+            changes.Add(new Change { SnapshotsTrimmed = trimmed });
+        }
+    }
+
+    private void AddDueSnapshots(List<Change> changes, MonitorState state, OsdMap map, long nowMs)
+    {
+        bool isAnyDue = SnapshotScheduleEvaluator.FindDueSchedules(map, state.Volumes, clock.WallMs).Any();
+        if (isAnyDue && nowMs - _snapshotsProposedAtMs >= SnapshotRetryIntervalMs)
+        {
+            _snapshotsProposedAtMs = nowMs;
             changes.Add(new Change { SnapshotsDue = new SnapshotsDue() });
         }
-
-        if (GetTrimEpoch(state, map) is { } oldest)
-        {
-            changes.Add(new Change { TrimMaps = new TrimMaps { OldestEpoch = oldest.Value } });
-        }
-
-        return changes;
     }
 
-    // Whether to write the time to the log. That is needed when something expires. It is also done periodically while
-    // an expiry is pending, because time that was not logged is lost if the monitors stop.
-    private static bool NeedsClockUpdate(MonitorState state, OsdMap map, long now)
+    /// <summary>Adds a change that trims the oldest batch of maps, if enough maps remain and no PG needs it.</summary>
+    private void AddMapTrim(List<Change> changes, MonitorState state, OsdMap map)
     {
-        long[] expiries =
-        [
-            .. map.Blocklist.Values,
-            .. state.Volumes.Pools.Values.Where(static p => !p.Trash.IsEmpty).Select(static p => p.Trash.Min.PurgeAtMs),
-            .. state.Volumes.Released.Take(1).Select(static _ => long.MaxValue), // Any entry removes those that are no longer needed.
-            .. state.Mutes.Values.Select(static m => m.UntilUnixMs).Where(static until => until > 0),
-            .. map
-                .Namespaces.Values.Select(static n => n.Removal)
-                .Where(static r => r is { IsBeingDeleted: false })
-                .Select(static r => r!.PurgeAtMs),
-        ];
-        return expiries.Any(until => until <= now)
-            || (expiries.Length > 0 && now - state.ClockMs >= ClockUpdateIntervalMs);
-    }
-
-    // A PG that is not clean needs all maps since it was last clean, to determine which OSDs may have its writes.
-    private Epoch? GetTrimEpoch(MonitorState state, OsdMap map)
-    {
-        uint kept = state.History.Newest.Value - state.History.Oldest.Value;
-        if (kept < MapHistory.MinEpochs + TrimBatchEpochs)
+        uint keptEpochs = state.History.Newest.Value - state.History.Oldest.Value;
+        if (keptEpochs < MapHistory.MinEpochs + TrimBatchEpochs)
         {
-            return null;
+            return;
         }
 
-        uint needed = GetPgViews(map)
-            .Select(v =>
-                v.Stat is { LastEpochClean: > 0 } stat ? stat.LastEpochClean
-                : v.Stat is { CreatedEpoch: > 0 } created ? created.CreatedEpoch
-                : 0
-            )
-            .DefaultIfEmpty(map.Epoch.Value)
-            .Min();
-        uint batchEnd = state.History.Oldest.Value + TrimBatchEpochs;
-        return needed >= batchEnd ? new Epoch(batchEnd) : null;
+        uint oldestNeeded = GetPgViews(map).Select(GetOldestNeededEpoch).DefaultIfEmpty(map.Epoch.Value).Min();
+        uint oldestAfterTrim = state.History.Oldest.Value + TrimBatchEpochs;
+        if (oldestNeeded >= oldestAfterTrim)
+        {
+            TrimMaps trim = new() { OldestEpoch = oldestAfterTrim };
+            changes.Add(new Change { TrimMaps = trim });
+        }
+    }
+
+    /// <summary>
+    /// Returns the oldest epoch that a PG needs, or 0 if that is unknown. A PG that is not clean needs all maps since
+    /// it was last clean, to determine which OSDs may have its writes.
+    /// </summary>
+    private static uint GetOldestNeededEpoch(PgView pg)
+    {
+        if (pg.Stat is null)
+        {
+            return 0;
+        }
+
+        return pg.Stat.LastEpochClean > 0 ? pg.Stat.LastEpochClean : pg.Stat.CreatedEpoch;
+    }
+
+    /// <summary>
+    /// Whether to write the time to the log. That is needed when something expires. It is also done periodically while
+    /// an expiry is pending, because time that was not logged is lost if the monitors stop.
+    /// </summary>
+    private static bool NeedsClockUpdate(MonitorState state, OsdMap map, long nowMs)
+    {
+        List<long> expiries = GetPendingExpiries(state, map);
+        if (expiries.Exists(expiryMs => expiryMs <= nowMs))
+        {
+            return true;
+        }
+
+        return expiries.Count > 0 && nowMs - state.ClockMs >= ClockUpdateIntervalMs;
+    }
+
+    /// <summary>Returns the times at which blocklist entries, mutes, and items in the trash expire.</summary>
+    private static List<long> GetPendingExpiries(MonitorState state, OsdMap map)
+    {
+        List<long> expiries = [.. map.Blocklist.Values];
+        foreach (PoolCatalog pool in state.Volumes.Pools.Values)
+        {
+            if (!pool.Trash.IsEmpty)
+            {
+                expiries.Add(pool.Trash.Min.PurgeAtMs);
+            }
+        }
+
+        // Released snapshots have no expiry time, but they need the periodic entry: any entry removes those that are no
+        // longer needed.
+        if (!state.Volumes.Released.IsEmpty)
+        {
+            expiries.Add(long.MaxValue);
+        }
+
+        expiries.AddRange(state.Mutes.Values.Select(static mute => mute.UntilUnixMs).Where(static until => until > 0));
+
+        foreach (NamespaceState namespaceState in map.Namespaces.Values)
+        {
+            if (namespaceState.Removal is { IsBeingDeleted: false } removal)
+            {
+                expiries.Add(removal.PurgeAtMs);
+            }
+        }
+
+        return expiries;
     }
 
     private PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);

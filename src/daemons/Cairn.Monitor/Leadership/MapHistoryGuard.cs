@@ -56,9 +56,13 @@ internal sealed class MapHistoryGuard(
         {
             lock (_gate)
             {
-                return feed.State.Map is { } map
-                    ? _detector.Evaluate(map, settings.Current.Liveness.ReporterSubtreeType, NowMs)
-                    : null;
+                OsdMap? map = feed.State.Map;
+                if (map is null)
+                {
+                    return null;
+                }
+
+                return _detector.Evaluate(map, settings.Current.Liveness.ReporterSubtreeType, NowMs);
             }
         }
     }
@@ -82,7 +86,8 @@ internal sealed class MapHistoryGuard(
         {
             lock (_gate)
             {
-                return feed.State.Map is { } map && _detector.IsConfirmedByMajority(map);
+                OsdMap? map = feed.State.Map;
+                return map is not null && _detector.IsConfirmedByMajority(map);
             }
         }
     }
@@ -93,11 +98,12 @@ internal sealed class MapHistoryGuard(
     /// </exception>
     public async ValueTask RecordOsdMapAsync(OsdId osd, MapVersion? newest, CancellationToken cancellationToken)
     {
-        if (newest is not { } reported)
+        if (newest is null)
         {
             return; // The request does not identify the OSD's map.
         }
 
+        MapVersion reported = newest.Value;
         if (HistoryLossDetector.IsUnknownMap(feed.State, reported))
         {
             // The map may be committed but not yet applied here, or another monitor may have become the leader.
@@ -116,11 +122,14 @@ internal sealed class MapHistoryGuard(
         Task query;
         lock (_gate)
         {
-            query = _initialQuery ??= QueryNewestMapAsync();
+            _initialQuery ??= QueryOsdsAsync();
+            query = _initialQuery;
         }
 
         await query.WaitAsync(cancellationToken);
-        if (LostHistory is not { IsConfirmed: true } lost)
+
+        LostHistory? lost = LostHistory;
+        if (lost is null || !lost.IsConfirmed)
         {
             return null;
         }
@@ -139,27 +148,43 @@ internal sealed class MapHistoryGuard(
     /// <summary>
     /// Queries OSDs for their newest map. Completes when at least half of them have replied or reported, or on timeout.
     /// </summary>
-    private async Task QueryNewestMapAsync()
+    private async Task QueryOsdsAsync()
     {
-        OsdId[] up = feed.State.Map is { } map
-            ? [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(map.IsUp)]
-            : [];
-        OsdId[] queried = [.. up.Where((_, i) => i % ((up.Length + MaxQueriedOsds - 1) / MaxQueriedOsds) == 0)];
+        OsdId[] queried = ChooseOsdsToQuery();
         using CancellationTokenSource deadline = new(QueryTimeout, time);
-        Task[] queries =
-        [
-            .. queried.Select(osd =>
-                QueryNewestMapAsync(osd, HostPort.Parse(feed.State.Map!.GetOsd(osd)!.AdminAddress), deadline.Token)
-            ),
-        ];
+        List<Task> queries = [];
+        foreach (OsdId osd in queried)
+        {
+            HostPort address = HostPort.Parse(feed.State.Map!.GetOsd(osd)!.AdminAddress);
+            queries.Add(QueryNewestMapAsync(osd, address, deadline.Token));
+        }
+
         while (CountReportingOsds(queried) * 2 < queried.Length && !deadline.IsCancellationRequested)
         {
-            await Task.WhenAny(Task.Delay(RetryDelay, time, deadline.Token));
+            await WaitBeforeRetryAsync(deadline.Token);
         }
 
         await deadline.CancelAsync();
         await Task.WhenAll(queries);
     }
+
+    /// <summary>Chooses at most <see cref="MaxQueriedOsds"/> of the OSDs that are up, evenly spaced by ID.</summary>
+    private OsdId[] ChooseOsdsToQuery()
+    {
+        OsdMap? map = feed.State.Map;
+        if (map is null)
+        {
+            return [];
+        }
+
+        OsdId[] up = [.. Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i)).Where(map.IsUp)];
+        int stride = (up.Length + MaxQueriedOsds - 1) / MaxQueriedOsds;
+        return [.. up.Where((_, i) => i % stride == 0)];
+    }
+
+    /// <summary>Waits for the retry delay. At the deadline, the wait ends early without an exception.</summary>
+    private Task WaitBeforeRetryAsync(CancellationToken deadline) =>
+        Task.WhenAny(Task.Delay(RetryDelay, time, deadline));
 
     private int CountReportingOsds(OsdId[] osds)
     {
@@ -169,6 +194,7 @@ internal sealed class MapHistoryGuard(
         }
     }
 
+    /// <summary>Queries one OSD and records its newest map, retrying until the deadline.</summary>
     private async Task QueryNewestMapAsync(OsdId osd, HostPort address, CancellationToken deadline)
     {
         using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, EntityType.Osd);
@@ -181,13 +207,14 @@ internal sealed class MapHistoryGuard(
                     new GetNewestMapRequest { IdOnly = true },
                     cancellationToken: deadline
                 );
-                await RecordOsdMapAsync(osd, new MapVersion(new Epoch(reply.Epoch), reply.Digest), deadline);
+                MapVersion newest = new(new Epoch(reply.Epoch), reply.Digest);
+                await RecordOsdMapAsync(osd, newest, deadline);
                 return;
             }
             catch (Exception e) when (e is RpcException or NotRaftLeaderException or OperationCanceledException)
             {
                 // The OSD is not running, or is not listening yet.
-                await Task.WhenAny(Task.Delay(RetryDelay, time, deadline));
+                await WaitBeforeRetryAsync(deadline);
             }
         }
     }

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Stats;
+using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
@@ -37,19 +38,37 @@ internal sealed class MonitorStatPoller(
         {
             if (node.IsLeader)
             {
-                IReadOnlyList<MonitorPeer> peers = members.Members;
-                MonitorStat?[] replies = await Task.WhenAll(peers.Select(peer => QueryStatAsync(peer, stop)));
-                _stats = peers
-                    .Zip(replies)
-                    .Aggregate(_stats, static (stats, m) =>
-                        m.Second is { } stat ? stats.SetItem(m.First.Name, stat) : stats
-                    );
+                await PollAsync(stop);
             }
         }
     }
 
-    private async Task<MonitorStat?> QueryStatAsync(MonitorPeer peer, CancellationToken stop) =>
-        peer.Name == settings.Current.Name
-            ? statCollector.Collect()
-            : (await gateway.TryProbeAsync(peer, confirm: false, stop))?.Stat;
+    private async Task PollAsync(CancellationToken stop)
+    {
+        IReadOnlyList<MonitorPeer> peers = members.Members;
+        MonitorStat?[] replies = await Task.WhenAll(peers.Select(peer => QueryStatAsync(peer, stop)));
+
+        ImmutableSortedDictionary<string, MonitorStat> stats = _stats;
+        foreach ((MonitorPeer peer, MonitorStat? stat) in peers.Zip(replies))
+        {
+            if (stat is not null)
+            {
+                stats = stats.SetItem(peer.Name, stat);
+            }
+        }
+
+        _stats = stats;
+    }
+
+    /// <returns>The monitor's statistics, or null if it did not report any.</returns>
+    private async Task<MonitorStat?> QueryStatAsync(MonitorPeer peer, CancellationToken stop)
+    {
+        if (peer.Name == settings.Current.Name)
+        {
+            return statCollector.Collect();
+        }
+
+        ProbeReply? reply = await gateway.TryProbeAsync(peer, confirm: false, stop);
+        return reply?.Stat;
+    }
 }

@@ -4,6 +4,7 @@ using Cairn.Configuration;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -33,78 +34,126 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     /// <summary>The OSDs that are being asked to stop, each with the reason if that has failed.</summary>
     private readonly ConcurrentDictionary<OsdId, string?> _stopping = [];
 
-    private volatile Dictionary<ulong, Observed> _latest = [];
+    /// <summary>
+    /// The last evaluation of each active operation, by ID. The dictionary is replaced, never modified.
+    /// </summary>
+    private volatile Dictionary<ulong, Evaluation> _latest = [];
 
     /// <summary>Returns the steps that are due, and asks OSDs to stop.</summary>
     public IEnumerable<Change> Evaluate(MonitorState state, Func<PgView[]> getPgs)
     {
-        Dictionary<ulong, Observed> latest = [];
-        ClusterObservation? seen = null;
+        Dictionary<ulong, Evaluation> latest = [];
+        ClusterObservation? cluster = null;
         foreach (OperationRecord operation in state.Operations.Active)
         {
-            seen ??= new ClusterObservation(
-                getPgs(),
-                leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray()),
-                []
-            );
-            OperationPlan plan = OperationPolicy.Plan(state, operation, seen, osd =>
-                _stopping.TryGetValue(osd, out string? e) && e is null
-            );
-            foreach (OsdId osd in plan.OsdsToStop.Where(osd => _stopping.TryAdd(osd, null)))
-            {
-                _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
-            }
-
-            string? failure = plan
-                .OsdsToStop.Select(_stopping.GetValueOrDefault)
-                .FirstOrDefault(static e => e is not null);
-            (double, OperationPhase, long) mark = (
-                plan.Progress,
-                operation.Phase,
-                seen.Pgs.Sum(static v => (long)(v.Stat?.RecoveredBytes ?? 0))
-            );
-            long since =
-                _latest.GetValueOrDefault(operation.Id) is { } last && last.Mark == mark
-                    ? last.Since
-                    : time.GetTimestamp();
-            bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(since) > StallTime;
-            latest[operation.Id] = new Observed(
-                plan with
-                {
-                    Blocker = failure ?? plan.Blocker,
-                },
-                mark,
-                since,
-                isStalled
-            );
+            cluster ??= ObserveCluster(getPgs());
+            latest[operation.Id] = EvaluateOperation(state, operation, cluster);
         }
 
         _latest = latest;
-        return latest.Values.Select(static o => o.Plan.Step).OfType<Change>();
+        return latest.Values.Select(static evaluation => evaluation.Plan.Step).OfType<Change>();
     }
 
-    public ListOperationsReply List(MonitorState state) =>
-        new()
+    public ListOperationsReply List(MonitorState state)
+    {
+        ListOperationsReply reply = new();
+        foreach (OperationRecord operation in state.Operations.Records.Values)
         {
-            Operations =
-            {
-                from r in state.Operations.Records.Values
-                let plan = r.Phase < OperationPhase.Completed ? _latest.GetValueOrDefault(r.Id)?.Plan : null
-                select new OperationStatus
-                {
-                    Record = r,
-                    Progress = plan?.Progress ?? (r.Phase == OperationPhase.Completed ? 1 : 0),
-                    Message = plan?.Blocker ?? r.Outcome,
-                },
-            },
-        };
+            reply.Operations.Add(GetStatus(operation));
+        }
 
-    public IReadOnlyList<(ulong Id, string Blocker)> GetStalled() =>
-        [.. _latest.Where(static o => o.Value.IsStalled).Select(static o => (o.Key, o.Value.Plan.Blocker))];
+        return reply;
+    }
+
+    /// <summary>Returns the operations that have made no progress for a long time, each with what blocks it.</summary>
+    public IReadOnlyList<(ulong Id, string Blocker)> GetStalled()
+    {
+        List<(ulong Id, string Blocker)> stalled = [];
+        foreach ((ulong id, Evaluation evaluation) in _latest)
+        {
+            if (evaluation.IsStalled)
+            {
+                stalled.Add((id, evaluation.Plan.Blocker));
+            }
+        }
+
+        return stalled;
+    }
+
+    private ClusterObservation ObserveCluster(PgView[] pgs)
+    {
+        OsdStat[] osds = leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray());
+        return new ClusterObservation(pgs, osds, Monitors: []);
+    }
 
     /// <summary>
-    /// An OSD is marked down before it closes its store, and responds until then. Only afterwards can its disk be
-    /// wiped.
+    /// Plans the operation's next step, starts stopping the OSDs that it needs stopped, and tracks its progress.
+    /// </summary>
+    private Evaluation EvaluateOperation(MonitorState state, OperationRecord operation, ClusterObservation cluster)
+    {
+        OperationPlan plan = OperationPolicy.Plan(state, operation, cluster, IsShuttingDown);
+        foreach (OsdId osd in plan.OsdsToStop)
+        {
+            if (_stopping.TryAdd(osd, null))
+            {
+                _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
+            }
+        }
+
+        string? stopFailure = plan
+            .OsdsToStop.Select(_stopping.GetValueOrDefault)
+            .FirstOrDefault(static failure => failure is not null);
+        if (stopFailure is not null)
+        {
+            plan = plan with { Blocker = stopFailure };
+        }
+
+        long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
+        ProgressMark mark = new(plan.Progress, operation.Phase, recoveredBytes);
+        long lastProgressAt = GetLastProgressTimestamp(operation.Id, mark);
+        bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(lastProgressAt) > StallTime;
+        return new Evaluation(plan, mark, lastProgressAt, isStalled);
+    }
+
+    /// <summary>Whether the OSD is being asked to stop, and that request has not failed.</summary>
+    private bool IsShuttingDown(OsdId osd) => _stopping.TryGetValue(osd, out string? failure) && failure is null;
+
+    /// <summary>Returns the timestamp since which the operation has had this mark.</summary>
+    private long GetLastProgressTimestamp(ulong operationId, ProgressMark mark)
+    {
+        Evaluation? previous = _latest.GetValueOrDefault(operationId);
+        if (previous is not null && previous.Mark == mark)
+        {
+            return previous.LastProgressAt;
+        }
+
+        return time.GetTimestamp();
+    }
+
+    private OperationStatus GetStatus(OperationRecord operation)
+    {
+        bool isActive = operation.Phase < OperationPhase.Completed;
+        if (isActive && _latest.TryGetValue(operation.Id, out Evaluation? evaluation))
+        {
+            return new OperationStatus
+            {
+                Record = operation,
+                Progress = evaluation.Plan.Progress,
+                Message = evaluation.Plan.Blocker,
+            };
+        }
+
+        return new OperationStatus
+        {
+            Record = operation,
+            Progress = operation.Phase == OperationPhase.Completed ? 1 : 0,
+            Message = operation.Outcome,
+        };
+    }
+
+    /// <summary>
+    /// Asks an OSD to stop, and repeats the request until the OSD no longer responds. An OSD is marked down before it
+    /// closes its store, and responds until then. Only afterward can its disk be wiped.
     /// </summary>
     private async Task StopAsync(OsdId osd, string address)
     {
@@ -113,25 +162,26 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         {
             using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
             OsdAdmin.OsdAdminClient admin = new(channel);
-            for (
-                long start = time.GetTimestamp();
-                time.GetElapsedTime(start) < StallTime;
-                await Task.Delay(PollInterval, time)
-            )
+            long start = time.GetTimestamp();
+            while (time.GetElapsedTime(start) < StallTime)
             {
-                await admin.StopOsdAsync(
-                    new StopOsdRequest { Osd = osd.Value },
-                    deadline: time.GetDeadline(CallTimeout)
-                );
+                StopOsdRequest request = new() { Osd = osd.Value };
+                await admin.StopOsdAsync(request, deadline: time.GetDeadline(CallTimeout));
                 isAccepted = true;
+                await Task.Delay(PollInterval, time);
             }
+        }
+        catch (RpcException) when (isAccepted)
+        {
+            // The OSD accepted the request and no longer responds, so it has stopped.
+            _stopping[osd] = null;
         }
         catch (RpcException e)
         {
-            _stopping[osd] = isAccepted
-                ? null
-                : $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
-            await Task.Delay(isAccepted ? TimeSpan.Zero : RetryInterval, time);
+            // The failure is shown as the operation's blocker during the delay. After it, an evaluation tries again.
+            _stopping[osd] =
+                $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
+            await Task.Delay(RetryInterval, time);
         }
         finally
         {
@@ -139,6 +189,9 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         }
     }
 
-    /// <param name="Mark">Values that change while the operation makes progress.</param>
-    private sealed record Observed(OperationPlan Plan, (double, OperationPhase, long) Mark, long Since, bool IsStalled);
+    /// <summary>The values that change while an operation makes progress.</summary>
+    private readonly record struct ProgressMark(double Progress, OperationPhase Phase, long RecoveredBytes);
+
+    /// <summary>An operation's plan, and the timestamp at which its mark last changed.</summary>
+    private sealed record Evaluation(OperationPlan Plan, ProgressMark Mark, long LastProgressAt, bool IsStalled);
 }

@@ -20,15 +20,26 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, Time
     /// </summary>
     private readonly ConcurrentDictionary<OsdId, bool> _inProgress = new();
 
+    /// <summary>Connects to the reported OSD, and records its exit as confirmed if the connection is refused.</summary>
     public async Task VerifyAsync(OsdMap map, FailureReport report)
     {
-        if (
-            !map.IsUp(report.Reporter)
-            || map.GetOsd(report.Osd) is not { Up: true } osd
-            || osd.UpFrom != report.UpFrom
-            || !HostPort.TryParse(osd.HeartbeatAddress, out HostPort address)
-            || !_inProgress.TryAdd(report.Osd, true)
-        )
+        if (!map.IsUp(report.Reporter))
+        {
+            return;
+        }
+
+        OsdState? osd = map.GetOsd(report.Osd);
+        if (osd is null || !osd.Up || osd.UpFrom != report.UpFrom)
+        {
+            return;
+        }
+
+        if (!HostPort.TryParse(osd.HeartbeatAddress, out HostPort address))
+        {
+            return;
+        }
+
+        if (!_inProgress.TryAdd(report.Osd, true))
         {
             return;
         }
@@ -46,7 +57,7 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, Time
         }
         catch (Exception e) when (e is SocketException or OperationCanceledException)
         {
-            // This does not show whether the process is running.
+            // A timeout or any other socket error does not show whether the process is running.
         }
         finally
         {

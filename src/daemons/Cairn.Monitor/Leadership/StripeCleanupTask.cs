@@ -1,6 +1,7 @@
 using Cairn.Client;
 using Cairn.Client.Striping;
 using Cairn.Configuration;
+using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Monitor.Raft;
 using Microsoft.Extensions.Logging;
@@ -8,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Removes the stripe units that dead writers of striped objects have left. Only the leader does, but only to save
-/// work: the writers' locks make it safe for anyone.
+/// Removes the stripe units that dead writers of striped objects have left. Only the leader runs the cleanup, to avoid
+/// duplicate work. The writers' locks would make it safe on any monitor.
 /// </summary>
 internal sealed class StripeCleanupTask(
     RaftNode node,
@@ -21,41 +22,49 @@ internal sealed class StripeCleanupTask(
 {
     private static readonly TimeSpan Tick = TimeSpan.FromSeconds(1);
 
-    /// <summary>A pool with a PG that is down delays the next pass over the others by this much.</summary>
+    /// <summary>The time limit of a pass. A pool with a PG that is down delays the next pass by this much.</summary>
     private static readonly TimeSpan PassTimeout = TimeSpan.FromMinutes(10);
 
     public async Task RunAsync(CancellationToken stop)
     {
-        for (long last = time.GetTimestamp(); !stop.IsCancellationRequested; )
+        long lastPass = time.GetTimestamp();
+        while (!stop.IsCancellationRequested)
         {
-            if (node.IsLeader && time.GetElapsedTime(last) >= config().GetDuration("mon_stripe_cleanup_interval"))
+            if (node.IsLeader && time.GetElapsedTime(lastPass) >= config().GetDuration("mon_stripe_cleanup_interval"))
             {
                 using TimeoutSource limit = new(PassTimeout, time, stop);
-                await RunLoggedAsync("the pools", () => CollectAsync(limit.Token));
-                last = time.GetTimestamp();
+                await RunLoggedAsync("the pools", () => CleanAllPoolsAsync(limit.Token));
+                lastPass = time.GetTimestamp();
             }
 
             await Task.Delay(Tick, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    private async Task CollectAsync(CancellationToken cancellationToken)
+    private async Task CleanAllPoolsAsync(CancellationToken cancellationToken)
     {
-        await using CairnClient client = createClient(); // It connects to every OSD, so it is not kept.
+        // The client connects to every OSD, so it is not kept between passes.
+        await using CairnClient client = createClient();
         await client.ConnectAsync(cancellationToken);
-        await Task.WhenAll(
-            from pool in client.Map.Pools.Values
-            select RunLoggedAsync($"pool '{pool.Name}'", () =>
+
+        List<Task> cleanups = [];
+        foreach (Pool pool in client.Map.Pools.Values)
+        {
+            Task CleanPoolAsync() =>
                 StripeCollector.CollectAsync(
                     client.OpenPool(pool.Id),
                     intent => MonitorLog.StripesRemoved(logger, intent, pool.Name),
                     cancellationToken
-                )
-            )
-        );
+                );
+
+            cleanups.Add(RunLoggedAsync($"pool '{pool.Name}'", CleanPoolAsync));
+        }
+
+        await Task.WhenAll(cleanups);
     }
 
-    private async Task RunLoggedAsync(string what, Func<Task> run)
+    /// <summary>Runs a cleanup, and logs its failure instead of throwing.</summary>
+    private async Task RunLoggedAsync(string place, Func<Task> run)
     {
         try
         {
@@ -64,7 +73,7 @@ internal sealed class StripeCleanupTask(
         catch (Exception e)
         {
             // Clients write the intents, so nothing in them may stop a monitor.
-            MonitorLog.StripeCleanupFailed(logger, what, e.Message);
+            MonitorLog.StripeCleanupFailed(logger, place, e.Message);
         }
     }
 }

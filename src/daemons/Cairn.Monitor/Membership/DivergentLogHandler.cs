@@ -36,40 +36,67 @@ internal sealed class DivergentLogHandler(
         using PeriodicTimer timer = new(PollInterval, time);
         while (await timer.WaitForNextTickAsync(stop))
         {
-            if (node.HasDiverged && node.Leader is { } leader && leader.Name != settings.Name)
+            if (!node.HasDiverged)
             {
-                node.DenyVotesTo(leader);
-                leaders.DisconnectSubscribers();
-                ResolveDivergence(leader, await gateway.TryProbeAsync(leader, confirm: true, stop));
+                continue;
+            }
+
+            MonitorPeer? leader = node.Leader;
+            if (leader is null || leader.Name == settings.Name)
+            {
+                continue;
+            }
+
+            node.DenyVotesTo(leader);
+            leaders.DisconnectSubscribers();
+
+            ProbeReply? reply = await gateway.TryProbeAsync(leader, confirm: true, stop);
+            if (OsdsConfirmLeaderHistory(leader, reply))
+            {
+                ResetAndRestart(leader);
+            }
+            else if (_logThrottle.ShouldLog(time))
+            {
+                MonitorLog.RaftLogDiverged(logger, leader.Name, GetAdvice(reply));
             }
         }
     }
 
-    private void ResolveDivergence(MonitorPeer leader, ProbeReply? reply)
+    /// <summary>Whether the reply proves that the OSDs have the leader's history and not this monitor's.</summary>
+    private bool OsdsConfirmLeaderHistory(MonitorPeer leader, ProbeReply? reply)
     {
-        // Check which monitor replied: the request is forwarded to the current leader, which by now may be another
-        // monitor, or this one.
-        if (
-            reply?.Name == leader.Name
-            && HistoryLossDetector.HasDiverged(feed.State, reply.HistoryLoss, reply.LatestConfirmedMap.ToMapVersion())
-        )
+        // The probe is forwarded to the current leader, which by now may be another monitor, or this one.
+        if (reply is null || reply.Name != leader.Name)
         {
-            string old = MonitorDirectory.Reset(settings.DataDirectory, settings.Fsid, settings.Name, time.GetUtcNow());
-            MonitorLog.StateReset(logger, leader.Name, old);
-            CurrentProcess.Reexecute();
-            throw new IOException("cannot restart the monitor process");
+            return false;
         }
 
-        if (_logThrottle.ShouldLog(time))
+        return HistoryLossDetector.HasDiverged(feed.State, reply.HistoryLoss, reply.LatestConfirmedMap.ToMapVersion());
+    }
+
+    /// <summary>
+    /// Moves this monitor's state aside, and restarts the process as a new monitor. It never returns.
+    /// </summary>
+    private void ResetAndRestart(MonitorPeer leader)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        string backupPath = MonitorDirectory.Reset(settings.DataDirectory, settings.Fsid, settings.Name, now);
+        MonitorLog.StateReset(logger, leader.Name, backupPath);
+
+        CurrentProcess.Reexecute();
+        throw new IOException("cannot restart the monitor process");
+    }
+
+    private static string GetAdvice(ProbeReply? reply)
+    {
+        string? leaderHistoryLoss = reply?.HistoryLoss;
+        if (!string.IsNullOrEmpty(leaderHistoryLoss))
         {
-            MonitorLog.RaftLogDiverged(
-                logger,
-                leader.Name,
-                reply?.HistoryLoss is { Length: > 0 } lost
-                    ? $"Not resetting this monitor, because the leader's map history is incomplete: {lost}"
-                    : "Cannot determine from the OSDs' maps which history is correct. To re-add this monitor as a new member, stop it, "
-                        + "remove its data directory, and run 'cairn host add HOST --monitor'"
-            );
+            return $"Not resetting this monitor, because the leader's map history is incomplete: {leaderHistoryLoss}";
         }
+
+        return "Cannot determine from the OSDs' maps which history is correct. "
+            + "To re-add this monitor as a new member, stop it, "
+            + "remove its data directory, and run 'cairn host add HOST --monitor'";
     }
 }

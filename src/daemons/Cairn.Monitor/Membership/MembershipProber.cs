@@ -30,6 +30,8 @@ internal sealed class MembershipProber(
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     private string _lastWarning = "";
+
+    /// <summary>Whether a monitor map has listed this monitor as joining since the process started.</summary>
     private bool _wasJoining;
 
     public async Task RunAsync(CancellationToken stop)
@@ -44,6 +46,9 @@ internal sealed class MembershipProber(
         }
     }
 
+    /// <summary>
+    /// Queries the other monitors, and acts if the newest monitor map does not list this one as a member.
+    /// </summary>
     private async Task CheckMembershipAsync(CancellationToken stop)
     {
         MonitorPeer[] peers = [.. members.KnownPeers];
@@ -60,59 +65,130 @@ internal sealed class MembershipProber(
             return;
         }
 
-        // While a monitor moves, it is briefly only listed as joining.
-        MonitorEntry? elsewhere = newest.FindMember(settings.Name)
-            ?? (node.IsNew ? null : newest.FindJoining(settings.Name));
+        // This is the entry with this monitor's name and another address, if any. While a monitor moves, it is briefly
+        // listed only as joining.
+        MonitorEntry? elsewhere = newest.FindMember(settings.Name);
+        if (elsewhere is null && !node.IsNew)
+        {
+            elsewhere = newest.FindJoining(settings.Name);
+        }
+
         MonitorEntry? stored = members.Local.FindMember(settings.Name);
-        _wasJoining |= node.IsNew && members.Local.FindJoining(settings.Name) == self;
+        if (node.IsNew && members.Local.FindJoining(settings.Name) == self)
+        {
+            _wasJoining = true;
+        }
+
         if (newest.FindJoining(settings.Name) == self)
         {
             _wasJoining = true;
-            int leader = Array.FindIndex(replies, static r => r is { IsLeader: true });
-            if (
-                leader >= 0 && replies[leader]!.Committed > (ulong)node.LastEntryIndex + MaxLag / 2
-                || (leader >= 0 && node.LastEntryIndex == 0)
-            )
-            {
-                await FetchStateAsync(peers[leader] with { Name = replies[leader]!.Name }, stop);
-            }
+            await FetchStateIfBehindAsync(peers, replies, stop);
         }
-        else if (elsewhere is not null && (_wasJoining || (!node.IsNew && (stored is null || stored == self))))
+        else if (elsewhere is null)
         {
-            exit(
-                ErrorCode.MonitorRemoved,
-                $"mon.{settings.Name} is now at {elsewhere.Address}, so this monitor at {self.Address} is no longer part of the cluster; "
-                    + $"disable its service and delete its data directory {settings.DataDirectory}"
-            );
+            HandleNotListed(newest, self);
         }
-        else if (elsewhere is not null)
+        else if (WasReplaced(stored, self))
         {
-            WarnOnce(
-                $"the monitor map lists mon.{settings.Name} at {elsewhere.Address}, but it is listening on {self.Address}; "
-                    + (
-                        replies.Any(static r => r is { HasLeader: true })
-                            ? $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address"
-                            : $"there is no quorum that could update the map; {QuorumProbeResult.ChangedAddressesAdvice}"
-                    )
-            );
-        }
-        else if (!node.IsNew || _wasJoining)
-        {
-            exit(
-                ErrorCode.MonitorRemoved,
-                $"mon.{settings.Name} {(node.IsNew ? "is no longer joining" : "was removed from")} the cluster (current monitors: "
-                    + $"{string.Join(", ", newest.Members.Select(static m => m.Name))}); delete its data directory {settings.DataDirectory}, "
-                    + $"or re-add it with 'cairn auth issue mon.{settings.Name}' and 'cairn mon add {settings.Name} {self.Address}'"
-            );
+            ExitAsReplaced(elsewhere, self);
         }
         else
         {
-            WarnOnce(
-                $"mon.{settings.Name} is not in the monitor map; run 'cairn mon add {settings.Name} {self.Address}' to add it"
-            );
+            bool hasQuorum = replies.Any(static reply => reply is { HasLeader: true });
+            WarnAboutAddressMismatch(elsewhere, self, hasQuorum);
         }
     }
 
+    /// <summary>
+    /// Given that the newest map lists this monitor's name at another address, determines whether another monitor has
+    /// taken its place. If not, the map has yet to learn of this monitor's address.
+    /// </summary>
+    /// <param name="stored">The member with this monitor's name in its own state, if any.</param>
+    /// <param name="self">This monitor, with the addresses that it listens on.</param>
+    private bool WasReplaced(MonitorEntry? stored, MonitorEntry self)
+    {
+        if (_wasJoining)
+        {
+            return true;
+        }
+
+        if (node.IsNew)
+        {
+            return false;
+        }
+
+        return stored is null || stored == self;
+    }
+
+    private void ExitAsReplaced(MonitorEntry replacement, MonitorEntry self)
+    {
+        exit(
+            ErrorCode.MonitorRemoved,
+            $"mon.{settings.Name} is now at {replacement.Address}, "
+                + $"so this monitor at {self.Address} is no longer part of the cluster; "
+                + $"disable its service and delete its data directory {settings.DataDirectory}"
+        );
+    }
+
+    private void WarnAboutAddressMismatch(MonitorEntry listed, MonitorEntry self, bool hasQuorum)
+    {
+        string advice = hasQuorum
+            ? $"run 'cairn mon replace {settings.Name} {self.Address}' to update the address"
+            : $"there is no quorum that could update the map; {QuorumProbeResult.ChangedAddressesAdvice}";
+        WarnOnce(
+            $"the monitor map lists mon.{settings.Name} at {listed.Address}, "
+                + $"but it is listening on {self.Address}; {advice}"
+        );
+    }
+
+    /// <summary>Waits to be added if this monitor has never been listed, and otherwise exits.</summary>
+    private void HandleNotListed(MonitorMap newest, MonitorEntry self)
+    {
+        if (node.IsNew && !_wasJoining)
+        {
+            WarnOnce(
+                $"mon.{settings.Name} is not in the monitor map; "
+                    + $"run 'cairn mon add {settings.Name} {self.Address}' to add it"
+            );
+            return;
+        }
+
+        string whatHappened = node.IsNew ? "is no longer joining" : "was removed from";
+        string memberNames = string.Join(", ", newest.Members.Select(static member => member.Name));
+        exit(
+            ErrorCode.MonitorRemoved,
+            $"mon.{settings.Name} {whatHappened} the cluster (current monitors: {memberNames}); "
+                + $"delete its data directory {settings.DataDirectory}, "
+                + $"or re-add it with 'cairn auth issue mon.{settings.Name}' "
+                + $"and 'cairn mon add {settings.Name} {self.Address}'"
+        );
+    }
+
+    /// <summary>
+    /// Fetches the leader's state if this joining monitor has none, or lags by over half of the limit.
+    /// </summary>
+    /// <param name="peers">The monitors that were probed.</param>
+    /// <param name="replies">The reply of each of them, or null if it did not respond.</param>
+    /// <param name="stop">Cancels the fetch.</param>
+    private async Task FetchStateIfBehindAsync(MonitorPeer[] peers, ProbeReply?[] replies, CancellationToken stop)
+    {
+        int leaderIndex = Array.FindIndex(replies, static reply => reply is { IsLeader: true });
+        if (leaderIndex < 0)
+        {
+            return;
+        }
+
+        ProbeReply leaderReply = replies[leaderIndex]!;
+        bool isFarBehind = leaderReply.Committed > (ulong)node.LastEntryIndex + (MaxLag / 2);
+        if (isFarBehind || node.LastEntryIndex == 0)
+        {
+            // A peer from mon_host is known only by its address, so the name is taken from the reply.
+            MonitorPeer leader = peers[leaderIndex] with { Name = leaderReply.Name };
+            await FetchStateAsync(leader, stop);
+        }
+    }
+
+    /// <summary>Downloads the leader's applied state, and installs it as a snapshot.</summary>
     private async Task FetchStateAsync(MonitorPeer leader, CancellationToken stop)
     {
         try
@@ -141,6 +217,7 @@ internal sealed class MembershipProber(
         }
     }
 
+    /// <summary>Logs a warning, unless it is the same as the previous one.</summary>
     private void WarnOnce(string message)
     {
         if (message != _lastWarning)

@@ -5,6 +5,7 @@ using Cairn.Common;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -31,6 +32,9 @@ internal sealed class MonitorJoinTask(
     ILogger logger
 )
 {
+    /// <summary>The maximum length at which a name from a probe reply is shown in a message.</summary>
+    private const int MaxShownNameLength = 64;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
@@ -46,16 +50,22 @@ internal sealed class MonitorJoinTask(
         while (await timer.WaitForNextTickAsync(stop))
         {
             MonitorMap monitors = members.Local;
-            bool isRelocated =
-                feed.State.Map?.Monitors is { } stored && !ReferenceEquals(settings.Relocation.Apply(stored), stored);
-            if (!node.IsLeader || (monitors.Joining.IsEmpty && !isRelocated))
+            bool isRelocated = HasUncommittedAddresses();
+            if (!node.IsLeader)
             {
                 continue;
             }
 
             try
             {
-                await (isRelocated ? CommitAddressesAsync(monitors, stop) : AdmitAsync(monitors, stop));
+                if (isRelocated)
+                {
+                    await CommitAddressesAsync(monitors, stop);
+                }
+                else if (!monitors.Joining.IsEmpty)
+                {
+                    await AdmitFirstReadyAsync(monitors, stop);
+                }
             }
             catch (Exception e) when (e is NotRaftLeaderException or TimeoutException)
             {
@@ -64,93 +74,137 @@ internal sealed class MonitorJoinTask(
         }
     }
 
+    /// <summary>Whether the relocation has addresses that the monitor map in the state does not have yet.</summary>
+    private bool HasUncommittedAddresses()
+    {
+        MonitorMap? stored = feed.State.Map?.Monitors;
+        if (stored is null)
+        {
+            return false;
+        }
+
+        MonitorMap relocated = settings.Relocation.Apply(stored);
+        return !ReferenceEquals(relocated, stored);
+    }
+
     /// <summary>
-    /// This does not wait for monitors that are down, because 'cairn mon replace' can correct their addresses later.
+    /// Commits the monitors' new addresses, unless a different monitor responds at one of them. This does not wait for
+    /// monitors that are down, because 'cairn mon replace' can correct their addresses later.
     /// </summary>
     private async Task CommitAddressesAsync(MonitorMap monitors, CancellationToken stop)
     {
         foreach (MonitorPeer peer in members.Others)
         {
-            if (await gateway.TryProbeAsync(peer, confirm: false, stop) is { } reply && reply.Name != peer.Name)
+            ProbeReply? reply = await gateway.TryProbeAsync(peer, confirm: false, stop);
+            if (reply is not null && reply.Name != peer.Name)
             {
-                if (_logThrottle.ShouldLog(time))
-                {
-                    MonitorLog.MembershipWarning(
-                        logger,
-                        $"another monitor is at the new address of mon.{peer.Name}; run 'cairn-mon set-addresses' again"
-                    );
-                }
-
+                WarnAboutWrongAddress(peer);
                 return;
             }
         }
 
         MonitorMap next = MonitorMap.Create(monitors.Members, monitors.Version + 1);
-        await proposer.ProposeAsync(
-            new Change { MonitorMapInit = new MonitorMapInit { Monitors = next.ToWire() } },
-            stop
-        );
+        MonitorMapInit init = new() { Monitors = next.ToWire() };
+        await proposer.ProposeAsync(new Change { MonitorMapInit = init }, stop);
     }
 
-    private async Task AdmitAsync(MonitorMap monitors, CancellationToken stop)
+    private void WarnAboutWrongAddress(MonitorPeer peer)
+    {
+        if (_logThrottle.ShouldLog(time))
+        {
+            MonitorLog.MembershipWarning(
+                logger,
+                $"another monitor is at the new address of mon.{peer.Name}; run 'cairn-mon set-addresses' again"
+            );
+        }
+    }
+
+    /// <summary>Admits the first joining monitor that is ready, and records why those before it must wait.</summary>
+    private async Task AdmitFirstReadyAsync(MonitorMap monitors, CancellationToken stop)
     {
         Dictionary<string, string> pendingReasons = [];
         foreach (MonitorEntry joiner in monitors.Joining)
         {
-            if (
-                (await GetNotReadyReasonAsync(MonitorPeer.From(joiner), stop) ?? ValidateQuorum(joiner, monitors)) is
-                { } reason
-            )
+            string? reason = await GetNotReadyReasonAsync(MonitorPeer.From(joiner), stop);
+            reason ??= ValidateQuorum(joiner, monitors);
+            if (reason is not null)
             {
                 pendingReasons[joiner.Name] = reason;
                 continue;
             }
 
             await AdmitAsync(joiner, monitors, stop);
-            break; // The next one must be checked against the new membership.
+            break; // The next joining monitor must be checked against the new membership.
         }
 
         PendingReasons = pendingReasons;
     }
 
     /// <returns>The reason why the monitor cannot join yet, or null if it is running and has caught up.</returns>
-    private async Task<string?> GetNotReadyReasonAsync(MonitorPeer joiner, CancellationToken stop) =>
-        await gateway.TryProbeAsync(joiner, confirm: false, stop) is not { } reply
-            ? $"it is not responding at that address; start it with 'cairn-bootstrap-mon --id {joiner.Name}'"
-        : reply.Name != joiner.Name
-            ? $"a different monitor, mon.{PrintableText.Truncate(reply.Name, 64)}, is running at that address"
-        : WireGuid.Read(reply.Fsid) != settings.Fsid ? "a monitor from another cluster is running at that address"
-        : reply.FeatureLevel < feed.State.ActiveFeatureLevel
-            ? "its release does not support the cluster's feature level; upgrade it"
-        : reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex
-            ? "it is still synchronizing"
-        : !await IsRaftReachableAsync(joiner, stop)
-            ? $"its Raft address {joiner.RaftAddress} is unreachable; check that no firewall blocks that port"
-        : null;
+    private async Task<string?> GetNotReadyReasonAsync(MonitorPeer joiner, CancellationToken stop)
+    {
+        ProbeReply? reply = await gateway.TryProbeAsync(joiner, confirm: false, stop);
+        if (reply is null)
+        {
+            return $"it is not responding at that address; start it with 'cairn-bootstrap-mon --id {joiner.Name}'";
+        }
 
+        if (reply.Name != joiner.Name)
+        {
+            string otherName = PrintableText.Truncate(reply.Name, MaxShownNameLength);
+            return $"a different monitor, mon.{otherName}, is running at that address";
+        }
+
+        if (WireGuid.Read(reply.Fsid) != settings.Fsid)
+        {
+            return "a monitor from another cluster is running at that address";
+        }
+
+        if (reply.FeatureLevel < feed.State.ActiveFeatureLevel)
+        {
+            return "its release does not support the cluster's feature level; upgrade it";
+        }
+
+        if (reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex)
+        {
+            return "it is still synchronizing";
+        }
+
+        bool isRaftReachable = await IsRaftReachableAsync(joiner, stop);
+        if (!isRaftReachable)
+        {
+            return $"its Raft address {joiner.RaftAddress} is unreachable; check that no firewall blocks that port";
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Whether the joining monitor is a member that moves to another address. Its old entry is removed first.
+    /// </summary>
+    private static bool IsMoving(MonitorEntry joiner, MonitorMap monitors) =>
+        monitors.FindMember(joiner.Name) is not null;
+
+    /// <returns>The reason why the membership change would put the quorum at risk, or null if it is safe.</returns>
     private string? ValidateQuorum(MonitorEntry joiner, MonitorMap monitors)
     {
         string[] inQuorum = [.. node.InQuorum.Select(static m => m.Name)];
-        return monitors.FindMember(joiner.Name) is not null
+        return IsMoving(joiner, monitors)
             ? MembershipPolicy.ValidateRemoval(monitors, joiner.Name, inQuorum)
             : MembershipPolicy.ValidateJoin(monitors, inQuorum);
     }
 
     private async Task AdmitAsync(MonitorEntry joiner, MonitorMap monitors, CancellationToken stop)
     {
-        if (monitors.FindMember(joiner.Name) is not null && joiner.Name == settings.Name)
+        // A leader that is moving must hand over its leadership, because its old entry is about to be removed.
+        if (IsMoving(joiner, monitors) && joiner.Name == settings.Name)
         {
             await node.TransferLeadershipAsync(stop);
             return;
         }
 
-        await proposer.ProposeAsync(
-            new Change
-            {
-                MonitorReady = new MonitorReady { Name = joiner.Name, Version = monitors.Version },
-            },
-            stop
-        );
+        MonitorReady ready = new() { Name = joiner.Name, Version = monitors.Version };
+        await proposer.ProposeAsync(new Change { MonitorReady = ready }, stop);
     }
 
     /// <summary>
@@ -166,8 +220,11 @@ internal sealed class MonitorJoinTask(
             await socket.ConnectAsync(address, limit.Token);
             return true;
         }
-        catch (Exception e)
-            when (e is SocketException || (e is OperationCanceledException && !stop.IsCancellationRequested))
+        catch (SocketException)
+        {
+            return false;
+        }
+        catch (OperationCanceledException) when (!stop.IsCancellationRequested)
         {
             return false;
         }

@@ -1,5 +1,7 @@
 using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
+using Cairn.Maps;
 using Cairn.Maps.Monitors;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -26,12 +28,24 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     public MonitorMap Local => settings.Relocation.Apply(feed.State.Map?.Monitors ?? MonitorMap.None);
 
     /// <summary>The newest known monitor map, either this monitor's or another's.</summary>
-    public MonitorMap Newest =>
-        _reported is var reported && reported.IsNewerThan(Local, feed.State.Epoch.Value) ? reported.Map : Local;
+    public MonitorMap Newest
+    {
+        get
+        {
+            Report reported = _reported;
+            return reported.IsNewerThan(Local, feed.State.Epoch.Value) ? reported.Map : Local;
+        }
+    }
 
     /// <summary>Whether the others have continued without this monitor, regardless of its own state.</summary>
-    public bool IsExcluded =>
-        _reported.Map is var reported && reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
+    public bool IsExcluded
+    {
+        get
+        {
+            MonitorMap reported = _reported.Map;
+            return reported.Version > Local.Version && reported.FindMember(settings.Name) is null;
+        }
+    }
 
     /// <summary>The voting members, as far as this monitor knows.</summary>
     public IReadOnlyList<MonitorPeer> Members
@@ -39,16 +53,16 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
         get
         {
             MonitorMap newest = Newest;
-            PeerCache members = _members;
-            if (!ReferenceEquals(members.Source, newest))
+            PeerCache cache = _members;
+            if (ReferenceEquals(cache.Source, newest))
             {
-                _members = members = new PeerCache(
-                    newest,
-                    newest.Version == 0 ? settings.Members : [.. newest.Members.Select(MonitorPeer.From)]
-                );
+                return cache.All;
             }
 
-            return members.All;
+            IReadOnlyList<MonitorPeer> members =
+                newest.Version == 0 ? settings.Members : [.. newest.Members.Select(MonitorPeer.From)];
+            _members = new PeerCache(newest, members);
+            return members;
         }
     }
 
@@ -58,53 +72,88 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
     /// All monitors that may have newer state than this one, including those in the configuration file. The file's
     /// sections may be outdated, so the plain addresses in mon_host are included too.
     /// </summary>
-    public IEnumerable<MonitorPeer> KnownPeers =>
-        Others
-            .Concat(Local.Members.Select(MonitorPeer.From))
-            .Concat(settings.Members)
-            .Concat(settings.Hosts.Select(static h => new MonitorPeer(h.ToString(), h, h)))
-            .Where(m => m.Name != settings.Name && m.Address != settings.Self.Address)
-            .DistinctBy(static m => m.Address);
+    public IEnumerable<MonitorPeer> KnownPeers
+    {
+        get
+        {
+            IEnumerable<MonitorPeer> fromMaps = Others.Concat(Local.Members.Select(MonitorPeer.From));
+            IEnumerable<MonitorPeer> fromFile = settings.Members.Concat(settings.Hosts.Select(CreateUnnamedPeer));
+            return fromMaps.Concat(fromFile).Where(IsAnotherMonitor).DistinctBy(static peer => peer.Address);
+        }
+    }
 
     /// <summary>Whether the entity is one of the cluster's monitors, or is joining.</summary>
-    public bool IsKnownMonitor(EntityName entity) =>
-        entity.Type == EntityType.Monitor
-        && (
-            Members.Any(m => m.Name == entity.Id)
+    public bool IsKnownMonitor(EntityName entity)
+    {
+        if (entity.Type != EntityType.Monitor)
+        {
+            return false;
+        }
+
+        return Members.Any(member => member.Name == entity.Id)
             || Newest.FindJoining(entity.Id) is not null
-            || Local.FindMember(entity.Id) is not null
-        );
+            || Local.FindMember(entity.Id) is not null;
+    }
 
     /// <summary>
     /// Returns the reason why a certificate is rejected (it belongs to an unknown monitor or was revoked), or null if
     /// it is accepted. An OSD is not rejected for being absent from the map, because a newer map may contain it.
     /// </summary>
-    public string? GetRejectionReason(Credential peer) =>
-        peer.Name.Type switch
+    public string? GetRejectionReason(Credential peer)
+    {
+        if (peer.Name.Type == EntityType.Monitor && !IsKnownMonitor(peer.Name))
         {
-            EntityType.Monitor when !IsKnownMonitor(peer.Name) => $"{peer.Name} is not a monitor in this cluster",
-            EntityType.Osd
-                when feed.State.Map is { } map && CertificateValidator.GetRefusalReason(peer.Name, map) is { } reason =>
-                peer.GetRevocationReason(map) is null ? null : reason,
-            _ => peer.GetRevocationReason(feed.State.Map),
-        };
+            return $"{peer.Name} is not a monitor in this cluster";
+        }
 
+        OsdMap? map = feed.State.Map;
+        if (peer.Name.Type == EntityType.Osd && map is not null)
+        {
+            // If a revoked OSD is also missing from the map or destroyed, that is the reason that is reported.
+            string? osdReason = CertificateValidator.GetRefusalReason(peer.Name, map);
+            if (osdReason is not null)
+            {
+                bool isRevoked = peer.GetRevocationReason(map) is not null;
+                return isRevoked ? osdReason : null;
+            }
+        }
+
+        return peer.GetRevocationReason(feed.State.Map);
+    }
+
+    /// <summary>Records the monitor map in another monitor's reply, unless a newer one was reported before.</summary>
     public void UpdateFromProbe(ProbeReply reply)
     {
-        Report received = new(settings.Relocation.Apply(MonitorMap.FromWire(reply.Monitors)), reply.Epoch);
-        if (received.Map.Version > 0 && _reported is var known && !known.IsNewerThan(received.Map, received.Epoch))
+        MonitorMap map = settings.Relocation.Apply(MonitorMap.FromWire(reply.Monitors));
+        if (map.Version > 0 && !_reported.IsNewerThan(map, reply.Epoch))
         {
-            _reported = received;
+            _reported = new Report(map, reply.Epoch);
         }
     }
 
     /// <summary>
-    /// Another monitor's map and epoch. The version does not change when a join is requested or canceled.
+    /// Creates a peer for an address in mon_host. The address stands in for its name and Raft address.
+    /// </summary>
+    private static MonitorPeer CreateUnnamedPeer(HostPort address) => new(address.ToString(), address, address);
+
+    private bool IsAnotherMonitor(MonitorPeer peer) =>
+        peer.Name != settings.Name && peer.Address != settings.Self.Address;
+
+    /// <summary>
+    /// Another monitor's map and epoch. The epoch breaks ties, because the map's version does not change when a join is
+    /// requested or canceled.
     /// </summary>
     private sealed record Report(MonitorMap Map, uint Epoch)
     {
-        public bool IsNewerThan(MonitorMap other, uint epoch) =>
-            (Map.Version, Epoch).CompareTo((other.Version, epoch)) > 0;
+        public bool IsNewerThan(MonitorMap other, uint epoch)
+        {
+            if (Map.Version != other.Version)
+            {
+                return Map.Version > other.Version;
+            }
+
+            return Epoch > epoch;
+        }
     }
 
     private sealed record PeerCache(MonitorMap Source, IReadOnlyList<MonitorPeer> All);

@@ -24,15 +24,20 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
 
     public static MonitorRelocation None { get; } = new(MonitorMap.None);
 
+    /// <summary>Reads the addresses in a data directory, or returns <see cref="None"/> if it has none.</summary>
     /// <exception cref="MonitorStartupException">The file is corrupt.</exception>
     public static MonitorRelocation Load(string directory)
     {
         string path = Path.Combine(directory, FileName);
+        if (!File.Exists(path))
+        {
+            return None;
+        }
+
         try
         {
-            return File.Exists(path)
-                ? new(MonitorMap.FromWire(Maps.Wire.MonitorMap.Parser.ParseFrom(File.ReadAllBytes(path))))
-                : None;
+            Maps.Wire.MonitorMap wire = Maps.Wire.MonitorMap.Parser.ParseFrom(File.ReadAllBytes(path));
+            return new MonitorRelocation(MonitorMap.FromWire(wire));
         }
         catch (InvalidProtocolBufferException e)
         {
@@ -57,8 +62,12 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         string directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(settings.DataDirectory));
         MonitorDirectory.ValidateIdentity(directory, settings.Fsid, settings.Name);
         using DataDirectoryLock directoryLock = DataDirectoryLock.Acquire(directory);
+
         OfflineMonitorStore store = await OfflineMonitorStore.ReadAsync(directory, cancellationToken);
-        MonitorRelocation relocation = Create(store.State.Map?.Monitors ?? MonitorMap.None, hosts, settings.Self);
+        MonitorMap current = store.State.Map?.Monitors ?? MonitorMap.None;
+        MonitorRelocation relocation = Create(current, hosts, settings.Self);
+
+        // The file is flushed under another name and then renamed, so that a crash cannot leave a partial one.
         string staged = Path.Combine(directory, $".{FileName}");
         File.Delete(staged);
         await using (FileStream file = new(staged, FileMode.CreateNew, FileAccess.Write))
@@ -73,13 +82,23 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
     }
 
     /// <summary>Returns the map with the new addresses, or the same instance if they do not change it.</summary>
-    public MonitorMap Apply(MonitorMap map) =>
-        map.Version > Monitors.Version || map.Members.All(m => Relocate(m) == m)
-            ? map
-            : map with
-            {
-                Members = [.. map.Members.Select(Relocate)],
-            };
+    public MonitorMap Apply(MonitorMap map)
+    {
+        if (map.Version > Monitors.Version)
+        {
+            return map;
+        }
+
+        if (map.Members.All(member => Relocate(member) == member))
+        {
+            return map;
+        }
+
+        return map with
+        {
+            Members = [.. map.Members.Select(Relocate)],
+        };
+    }
 
     private static MonitorRelocation Create(MonitorMap current, string hosts, MonitorPeer self)
     {
@@ -94,34 +113,58 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         Dictionary<string, MonitorPeer> peers = current.Members.ToDictionary(static m => m.Name, MonitorPeer.From);
         foreach (string item in hosts.Split(',', StringSplitOptions.TrimEntries))
         {
-            if (
-                item.Split('=') is not [var name, var text]
-                || !HostPort.TryParse($"[{text.Trim('[', ']')}]:1", out HostPort to)
-                || text.Trim('[', ']') is "0.0.0.0" or "::"
-            )
+            (string name, string host) = ParseAssignment(item);
+            if (!peers.TryGetValue(name, out MonitorPeer? old))
             {
                 throw new MonitorStartupException(
-                    ErrorCode.InvalidArgument,
-                    $"invalid address '{item}': expected NAME=HOST, without a port or a wildcard address"
-                );
-            }
-
-            peers[name] = peers.TryGetValue(name, out MonitorPeer? old)
-                ? new MonitorPeer(name, old.Address with { Host = to.Host }, old.RaftAddress with { Host = to.Host })
-                : throw new MonitorStartupException(
                     ErrorCode.MonitorNotFound,
                     $"mon.{name} does not exist; the monitors are {string.Join(", ", peers.Keys)}"
                 );
+            }
+
+            HostPort address = old.Address with { Host = host };
+            HostPort raftAddress = old.RaftAddress with { Host = host };
+            peers[name] = new MonitorPeer(name, address, raftAddress);
         }
 
         MonitorPeer.RequireDistinctAddresses(peers.Values);
-        return peers.GetValueOrDefault(self.Name) is { } listed && listed != self
-            ? throw new MonitorStartupException(
+        if (peers.TryGetValue(self.Name, out MonitorPeer? listed) && listed != self)
+        {
+            throw new MonitorStartupException(
                 ErrorCode.InvalidArgument,
-                $"the addresses of mon.{self.Name} would be {listed.Address} and {listed.RaftAddress}, but its configuration file has "
-                    + $"{self.Address} (mon_addr) and {self.RaftAddress} (mon_raft_addr); correct the file or the list. Nothing was changed"
-            )
-            : new MonitorRelocation(MonitorMap.Create(peers.Values.Select(static p => p.ToEntry()), current.Version));
+                $"the addresses of mon.{self.Name} would be {listed.Address} and {listed.RaftAddress}, "
+                    + $"but its configuration file has {self.Address} (mon_addr) "
+                    + $"and {self.RaftAddress} (mon_raft_addr); correct the file or the list. Nothing was changed"
+            );
+        }
+
+        IEnumerable<MonitorEntry> entries = peers.Values.Select(static peer => peer.ToEntry());
+        return new MonitorRelocation(MonitorMap.Create(entries, current.Version));
+    }
+
+    /// <summary>Parses NAME=HOST. The brackets around an IPv6 address are optional.</summary>
+    /// <exception cref="MonitorStartupException">
+    /// The item is malformed, or has a port or a wildcard address.
+    /// </exception>
+    private static (string Name, string Host) ParseAssignment(string item)
+    {
+        string[] parts = item.Split('=');
+        if (parts.Length == 2)
+        {
+            string host = parts[1].Trim('[', ']');
+            bool isWildcard = host is "0.0.0.0" or "::";
+
+            // HostPort validates the host. It requires a port, so an arbitrary one is appended.
+            if (HostPort.TryParse($"[{host}]:1", out HostPort parsed) && !isWildcard)
+            {
+                return (parts[0], parsed.Host);
+            }
+        }
+
+        throw new MonitorStartupException(
+            ErrorCode.InvalidArgument,
+            $"invalid address '{item}': expected NAME=HOST, without a port or a wildcard address"
+        );
     }
 
     private MonitorEntry Relocate(MonitorEntry member) => Monitors.FindMember(member.Name) ?? member;

@@ -21,7 +21,7 @@ internal sealed class RaftMembershipUpdater(
     private static readonly TimeSpan NewMonitorPollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
 
-    private readonly LogThrottle _unresolved = new();
+    private readonly LogThrottle _unresolvedLogThrottle = new();
 
     public async Task RunAsync(CancellationToken stop)
     {
@@ -31,25 +31,11 @@ internal sealed class RaftMembershipUpdater(
             MonitorMap wanted = node.IsNew ? members.Newest : members.Local;
             if (wanted.Version != node.MembersVersion)
             {
-                await node.SetMembersAsync([.. wanted.Members.Select(MonitorPeer.From)], wanted.Version, stop);
-                MonitorLog.MembershipChanged(
-                    logger,
-                    string.Join(", ", wanted.Members.Select(static m => m.Name)),
-                    wanted.Version
-                );
+                await ApplyMembershipAsync(wanted, stop);
             }
             else if (node.Unresolved.Any())
             {
-                if (_unresolved.ShouldLog(time))
-                {
-                    MonitorLog.MembersUnresolved(
-                        logger,
-                        string.Join(", ", node.Unresolved.Select(static name => $"mon.{name}"))
-                    );
-                }
-
-                await Task.Delay(RetryDelay, time, stop);
-                await node.RetryResolveAsync(stop);
+                await RetryUnresolvedMembersAsync(stop);
             }
             else if (node.IsNew)
             {
@@ -60,5 +46,26 @@ internal sealed class RaftMembershipUpdater(
                 await feed.WaitForEpochAsync(epoch.Next, stop);
             }
         }
+    }
+
+    private async Task ApplyMembershipAsync(MonitorMap monitors, CancellationToken stop)
+    {
+        MonitorPeer[] peers = [.. monitors.Members.Select(MonitorPeer.From)];
+        await node.SetMembersAsync(peers, monitors.Version, stop);
+
+        string names = string.Join(", ", monitors.Members.Select(static member => member.Name));
+        MonitorLog.MembershipChanged(logger, names, monitors.Version);
+    }
+
+    private async Task RetryUnresolvedMembersAsync(CancellationToken stop)
+    {
+        if (_unresolvedLogThrottle.ShouldLog(time))
+        {
+            string names = string.Join(", ", node.Unresolved.Select(static name => $"mon.{name}"));
+            MonitorLog.MembersUnresolved(logger, names);
+        }
+
+        await Task.Delay(RetryDelay, time, stop);
+        await node.RetryResolveAsync(stop);
     }
 }

@@ -4,7 +4,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// An entry or snapshot that has been received completely. The library itself would accept a truncated one.
+/// An entry or snapshot that has been received completely. DotNext itself would accept a truncated one.
 /// </summary>
 internal sealed class BufferedLogEntry : IRaftLogEntry
 {
@@ -41,9 +41,13 @@ internal sealed class BufferedLogEntry : IRaftLogEntry
         where TEntry : IRaftLogEntry
     {
         byte[] content = await entry.ToByteArrayAsync(token: token);
-        return entry.Length is { } length && length != content.Length
-            ? throw new IOException($"truncated log entry: expected {length} bytes, received {content.Length}")
-            : new BufferedLogEntry(entry, content);
+        long? expectedLength = entry.Length;
+        if (expectedLength is not null && expectedLength != content.Length)
+        {
+            throw new IOException($"truncated log entry: expected {expectedLength} bytes, received {content.Length}");
+        }
+
+        return new BufferedLogEntry(entry, content);
     }
 
     public bool TryGetMemory(out ReadOnlyMemory<byte> memory)

@@ -13,13 +13,19 @@ namespace Cairn.Monitor.Raft;
 internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
 {
     private readonly Lock _gate = new();
-    private (long ClockMs, long SeenAt) _anchor;
+
+    /// <summary>The cluster time from which the current time is extrapolated, or 0 if none is known yet.</summary>
+    private long _anchorClockMs;
+
+    /// <summary>The monotonic timestamp at which this monitor learned of <see cref="_anchorClockMs"/>.</summary>
+    private long _anchorTimestamp;
 
     /// <summary>The wall clock time, used for display in events and map timestamps.</summary>
     public long WallMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     public TimeProvider Time => time;
 
+    /// <summary>The current cluster time.</summary>
     public long NowMs
     {
         get
@@ -27,12 +33,15 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
             lock (_gate)
             {
                 Synchronize();
-                return _anchor.ClockMs == 0 ? WallMs : ExtrapolatedMs; // At 0, this entry creates the cluster.
+
+                // There is no cluster time before the entry that creates the cluster, so that entry uses the wall
+                // clock.
+                return _anchorClockMs == 0 ? WallMs : ExtrapolatedMs;
             }
         }
     }
 
-    private long ExtrapolatedMs => _anchor.ClockMs + (long)time.GetElapsedTime(_anchor.SeenAt).TotalMilliseconds;
+    private long ExtrapolatedMs => _anchorClockMs + (long)time.GetElapsedTime(_anchorTimestamp).TotalMilliseconds;
 
     /// <summary>
     /// Records the time of an entry that was just applied. Doing this later would make the clock lag.
@@ -45,14 +54,22 @@ internal sealed class ClusterClock(StateFeed feed, TimeProvider time)
         }
     }
 
-    // The clock only moves forward. The leader's own entries are applied slightly later than their timestamps, and have
-    // no effect.
+    /// <summary>
+    /// Moves the clock forward to the time of the last applied entry, if that is ahead. The leader's own entries are
+    /// applied slightly later than their timestamps, so they have no effect. The caller holds the lock.
+    /// </summary>
     private void Synchronize()
     {
-        long clockMs = feed.State.ClockMs;
-        if (clockMs > 0 && (_anchor.ClockMs == 0 || clockMs > ExtrapolatedMs))
+        long appliedClockMs = feed.State.ClockMs;
+        if (appliedClockMs <= 0)
         {
-            _anchor = (clockMs, time.GetTimestamp());
+            return;
+        }
+
+        if (_anchorClockMs == 0 || appliedClockMs > ExtrapolatedMs)
+        {
+            _anchorClockMs = appliedClockMs;
+            _anchorTimestamp = time.GetTimestamp();
         }
     }
 }

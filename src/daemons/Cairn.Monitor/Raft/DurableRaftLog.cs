@@ -4,15 +4,22 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using WalEntry = DotNext.Net.Cluster.Consensus.Raft.StateMachine.LogEntry;
 
 namespace Cairn.Monitor.Raft;
 
 /// <summary>DotNext's write-ahead log, extended so that an entry is durable before Raft counts it.</summary>
 /// <remarks>
+/// <para>
 /// The stock log of 6.12.0 acknowledges an append when it has only requested a flush, and a leader counts its own
-/// entries as soon as they are in memory. Acknowledged commands were therefore lost when all monitors, or the only one,
-/// were killed. <see cref="IPersistentState"/> is listed again so that the members here replace those of the base
-/// class.
+/// entries as soon as they are in memory. It would lose acknowledged commands if all monitors, or the only one, were
+/// killed. This log completes an append only after the flush, and reports only flushed entries to Raft. A crash while
+/// entries are being overwritten is safe because of <see cref="WalOverwriteMarker"/>.
+/// </para>
+/// <para>
+/// DotNext also keeps the term and the vote in its log, so this class enforces the monitor's restrictions on elections
+/// as well. <see cref="IPersistentState"/> is listed again so that the members here replace those of the base class.
+/// </para>
 /// </remarks>
 internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
 {
@@ -24,24 +31,34 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
 
     private const int MaxSkippedTerms = 1 << 16;
 
+    /// <summary>The value of <see cref="_forfeitedTerm"/> if this monitor has not forfeited its election.</summary>
+    private const long NoTerm = -1;
+
+    // These are the state versions that this monitor reports to DotNext to control its part in elections.
+    private const int AbstainingVersion = -1;
+    private const int NormalVersion = 0;
+    private const int UnelectableVersion = int.MaxValue;
+
     // Only one caller at a time can await the base class's flush. Also, a flush that began before entries were
     // overwritten must not report the overwrite as complete.
     private readonly SemaphoreSlim _flushLock = new(1);
     private readonly WalOverwriteMarker _overwriteMarker;
-    private long _durable;
+    private long _durableIndex;
     private volatile bool _isLeader;
     private volatile bool _hasLeader;
     private volatile bool _hasDiverged;
     private bool _hasSkippedTerms;
     private volatile IReadOnlySet<ClusterMemberId>? _candidates;
     private volatile IReadOnlySet<ClusterMemberId> _deniedCandidates = new HashSet<ClusterMemberId>();
-    private long _forfeitedTerm = -1;
+
+    /// <summary>The term in which this monitor became a candidate although it was not eligible for election.</summary>
+    private long _forfeitedTerm = NoTerm;
 
     public DurableRaftLog(Options options, IStateMachine stateMachine)
         : base(RecoverInterruptedOverwrite(options), stateMachine)
     {
         _overwriteMarker = new WalOverwriteMarker(options.Location);
-        _durable = LastEntryIndex;
+        _durableIndex = LastEntryIndex;
     }
 
     /// <summary>
@@ -49,22 +66,20 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// </summary>
     public static async Task<DurableRaftLog> OpenAsync(string directory, IStateMachine machine, CancellationToken token)
     {
-        DurableRaftLog log = new(
-            new Options
-            {
-                Location = Path.Combine(directory, "wal"),
-                // A flush writes each chunk that it touches in full.
-                ChunkSize = 1 << 20,
-                HashAlgorithm = IntegrityHashAlgorithm.Crc32,
-            },
-            machine
-        );
+        Options options = new()
+        {
+            Location = Path.Combine(directory, "wal"),
+            // A flush writes each chunk that it touches in full.
+            ChunkSize = 1 << 20,
+            HashAlgorithm = IntegrityHashAlgorithm.Crc32,
+        };
+        DurableRaftLog log = new(options, machine);
         await log.InitializeAsync(token);
         return log;
     }
 
     /// <summary>The index of the last entry that is on disk.</summary>
-    public long LastDurableIndex => Math.Min(Volatile.Read(ref _durable), LastEntryIndex);
+    public long LastDurableIndex => Math.Min(Volatile.Read(ref _durableIndex), LastEntryIndex);
 
     /// <summary>
     /// The last durable index. A leader replicates only durable entries, and counts only those toward the quorum.
@@ -115,31 +130,63 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// The commit index as seen by the library. On a follower it is read only when a snapshot arrives, to reject one
+    /// The commit index as seen by DotNext. On a follower it is read only when a snapshot arrives, to reject one
     /// that does not go beyond it. A leader that missed the reply to a snapshot would then resend it forever and send
     /// nothing else. Followers therefore return 0 and reject no snapshot.
     /// </summary>
     long IAuditTrail.LastCommittedEntryIndex => IsLeader ? LastCommittedEntryIndex : 0;
 
     /// <summary>
-    /// The state version as seen by the library. A monitor that abstains reports an older version than all others, so
+    /// The state version as seen by DotNext. A monitor that abstains reports an older version than all others, so
     /// that it is left out of elections. Otherwise it would keep granting pre-votes to a monitor with an old log, which
     /// keeps the others from standing.
     /// </summary>
     /// <remarks>A monitor that must not win reports a newer version, so that it gets no votes.</remarks>
-    int IPersistentState.Version =>
-        Candidates is { Count: 0 } && !HasLeader ? -1
-        : !IsLeader && (((IPersistentState)this).Term == Volatile.Read(ref _forfeitedTerm) || !CanBecomeLeader())
-            ? int.MaxValue
-        : 0;
+    int IPersistentState.Version
+    {
+        get
+        {
+            bool isAbstaining = Candidates is { Count: 0 } && !HasLeader;
+            if (isAbstaining)
+            {
+                return AbstainingVersion;
+            }
+
+            if (IsLeader)
+            {
+                return NormalVersion;
+            }
+
+            IPersistentState raft = this;
+            bool hasForfeitedTerm = raft.Term == Volatile.Read(ref _forfeitedTerm);
+            if (hasForfeitedTerm || !CanBecomeLeader())
+            {
+                return UnelectableVersion;
+            }
+
+            return NormalVersion;
+        }
+    }
 
     /// <summary>Whether this monitor is currently eligible for election.</summary>
     public Func<bool> CanBecomeLeader { get; set; } = static () => true;
 
-    bool IPersistentState.IsVotedFor(in ClusterMemberId candidate) =>
-        Candidates?.Contains(candidate) != false
-        && !DeniedCandidates.Contains(candidate)
-        && IsVotedFor(this, candidate);
+    /// <summary>Whether this monitor can grant its vote to the candidate.</summary>
+    bool IPersistentState.IsVotedFor(in ClusterMemberId candidate)
+    {
+        IReadOnlySet<ClusterMemberId>? allowed = Candidates;
+        if (allowed is not null && !allowed.Contains(candidate))
+        {
+            return false;
+        }
+
+        if (DeniedCandidates.Contains(candidate))
+        {
+            return false;
+        }
+
+        return IsVotedFor(this, candidate);
+    }
 
     /// <summary>
     /// Starts a candidate's term. Its membership does not change while it requests votes, so its eligibility is decided
@@ -150,7 +197,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         bool canWin = CanBecomeLeader();
         await SkipTermsOnceAsync(token);
         long term = await IncrementTermAsync(this, member, token);
-        Volatile.Write(ref _forfeitedTerm, canWin ? -1 : term);
+        Volatile.Write(ref _forfeitedTerm, canWin ? NoTerm : term);
         return term;
     }
 
@@ -161,10 +208,15 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// </summary>
     public ValueTask SkipTermsOnceAsync(CancellationToken token)
     {
+        bool hadSkippedTerms = Interlocked.Exchange(ref _hasSkippedTerms, true);
+        if (hadSkippedTerms)
+        {
+            return ValueTask.CompletedTask;
+        }
+
         IPersistentState raft = this;
-        return Interlocked.Exchange(ref _hasSkippedTerms, true)
-            ? ValueTask.CompletedTask
-            : raft.UpdateTermAsync(raft.Term + Random.Shared.Next(1, MaxSkippedTerms), resetLastVote: true, token);
+        long newTerm = raft.Term + Random.Shared.Next(1, MaxSkippedTerms);
+        return raft.UpdateTermAsync(newTerm, resetLastVote: true, token);
     }
 
     /// <summary>
@@ -174,21 +226,24 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// </summary>
     public async ValueTask CommitUpToLastMembershipChangeAsync(CancellationToken token)
     {
-        long first = LastCommittedEntryIndex + 1;
-        long implied = 0;
-        if (first <= LastEntryIndex)
+        long firstUncommitted = LastCommittedEntryIndex + 1;
+        long impliedCommitIndex = 0;
+        if (firstUncommitted <= LastEntryIndex)
         {
-            using LogEntryReader found = await ReadAsync(first, LastEntryIndex, token);
-            foreach (DotNext.Net.Cluster.Consensus.Raft.StateMachine.LogEntry entry in found)
+            using LogEntryReader uncommitted = await ReadAsync(firstUncommitted, LastEntryIndex, token);
+            foreach (WalEntry entry in uncommitted)
             {
-                implied = entry.CommandId == MembershipChangeCommandId ? entry.Index - 1 : implied;
+                if (entry.CommandId == MembershipChangeCommandId)
+                {
+                    impliedCommitIndex = entry.Index - 1;
+                }
             }
         }
 
-        if (implied >= first)
+        if (impliedCommitIndex >= firstUncommitted)
         {
-            await CommitAsync(implied, token);
-            await WaitForApplyAsync(implied, token);
+            await CommitAsync(impliedCommitIndex, token);
+            await WaitForApplyAsync(impliedCommitIndex, token);
         }
     }
 
@@ -213,6 +268,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         }
     }
 
+    /// <summary>Appends an entry at the end of the log, and returns its index once it is on disk.</summary>
     async ValueTask<long> IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(TEntry entry, CancellationToken token)
     {
         long index = await base.AppendAsync(entry, token);
@@ -220,6 +276,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         return index;
     }
 
+    /// <summary>Stores the entries that the leader has sent, and completes once they are on disk.</summary>
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(
         ILogEntryProducer<TEntry> entries,
         long startIndex,
@@ -236,34 +293,27 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         List<BufferedLogEntry> buffered = [];
         while (await entries.MoveNextAsync())
         {
-            buffered.Add(await BufferedLogEntry.ReadAsync(entries.Current, token));
+            BufferedLogEntry entry = await BufferedLogEntry.ReadAsync(entries.Current, token);
+            buffered.Add(entry);
         }
 
-        await WriteAndFlushAsync(
-            async () =>
-            {
-                await ValidateAgainstCommittedAsync(buffered, startIndex, token);
-                int existing = await CountMatchingEntriesAsync(buffered, startIndex, token);
-                if (existing < buffered.Count)
-                {
-                    BeginOverwrite(startIndex + existing);
-                    await base.AppendAsync(
-                        new LogEntryProducer<BufferedLogEntry>(buffered[existing..]),
-                        startIndex + existing,
-                        skipCommitted,
-                        token
-                    );
-                }
-            },
-            token
-        );
-        int change = buffered.FindLastIndex(static e => e.CommandId == MembershipChangeCommandId);
-        if (change >= 0 && startIndex + change - 1 > LastCommittedEntryIndex)
+        await WriteAndFlushAsync(() => AppendMissingEntriesAsync(buffered, startIndex, skipCommitted, token), token);
+
+        // A membership change implies that all earlier entries are committed. See CommitUpToLastMembershipChangeAsync.
+        int lastChange = buffered.FindLastIndex(static entry => entry.CommandId == MembershipChangeCommandId);
+        if (lastChange < 0)
         {
-            await CommitAsync(startIndex + change - 1, token);
+            return;
+        }
+
+        long impliedCommitIndex = startIndex + lastChange - 1;
+        if (impliedCommitIndex > LastCommittedEntryIndex)
+        {
+            await CommitAsync(impliedCommitIndex, token);
         }
     }
 
+    /// <summary>Stores one entry or a snapshot at the given index, and completes once it is on disk.</summary>
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(
         TEntry entry,
         long startIndex,
@@ -271,40 +321,26 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     )
     {
         BufferedLogEntry buffered = await BufferedLogEntry.ReadAsync(entry, token);
-        await WriteAndFlushAsync(
-            async () =>
-            {
-                if (!entry.IsSnapshot)
-                {
-                    BeginOverwrite(startIndex);
-                }
-
-                if (!entry.IsSnapshot || startIndex > LastCommittedEntryIndex)
-                {
-                    await base.AppendAsync(buffered, startIndex, token);
-                }
-            },
-            token
-        );
+        await WriteAndFlushAsync(() => AppendEntryOrSnapshotAsync(buffered, startIndex, token), token);
     }
 
     /// <summary>
-    /// Reads the entries that a leader sends to a follower. The library commits at the median of the first majority of
-    /// replies. With five monitors, one that has received a snapshot but not the later entries would allow just two to
-    /// commit.
+    /// Reads entries. If a leader sends them to a follower, the reply goes through
+    /// <see cref="SnapshotAckFilter{TResult}"/>.
     /// </summary>
     ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
         ILogEntryConsumer<IRaftLogEntry, TResult> reader,
         long startIndex,
         long endIndex,
         CancellationToken token
-    ) =>
-        ReadAsync(
-            typeof(TResult) == typeof(Result<ReplicationStatus>) ? new SnapshotAckFilter<TResult>(reader) : reader,
-            startIndex,
-            endIndex,
-            token
-        );
+    )
+    {
+        bool isReplicating = typeof(TResult) == typeof(Result<ReplicationStatus>);
+        ILogEntryConsumer<IRaftLogEntry, TResult> consumer = isReplicating
+            ? new SnapshotAckFilter<TResult>(reader)
+            : reader;
+        return ReadAsync(consumer, startIndex, endIndex, token);
+    }
 
     // These call the base class's explicit implementations, which C# cannot reach from a class that has its own.
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IsVotedFor")]
@@ -326,6 +362,49 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         return options;
     }
 
+    /// <summary>
+    /// Appends those of the leader's entries that this log lacks, overwriting any that conflict with them. The caller
+    /// holds the flush lock.
+    /// </summary>
+    private async ValueTask AppendMissingEntriesAsync(
+        List<BufferedLogEntry> entries,
+        long startIndex,
+        bool skipCommitted,
+        CancellationToken token
+    )
+    {
+        await ValidateAgainstCommittedAsync(entries, startIndex, token);
+        int matching = await CountMatchingEntriesAsync(entries, startIndex, token);
+        if (matching >= entries.Count)
+        {
+            return;
+        }
+
+        long firstMissingIndex = startIndex + matching;
+        BeginOverwrite(firstMissingIndex);
+        LogEntryProducer<BufferedLogEntry> missing = new(entries[matching..]);
+        await base.AppendAsync(missing, firstMissingIndex, skipCommitted, token);
+    }
+
+    /// <summary>
+    /// Stores an entry or a snapshot. A snapshot that does not go beyond the committed entries is ignored. The caller
+    /// holds the flush lock.
+    /// </summary>
+    private async ValueTask AppendEntryOrSnapshotAsync(BufferedLogEntry entry, long index, CancellationToken token)
+    {
+        if (entry.IsSnapshot && index <= LastCommittedEntryIndex)
+        {
+            return;
+        }
+
+        if (!entry.IsSnapshot)
+        {
+            BeginOverwrite(index);
+        }
+
+        await base.AppendAsync(entry, index, token);
+    }
+
     /// <summary>Rejects entries from a leader that lacks entries which were acknowledged here.</summary>
     /// <exception cref="IOException">The leader lacks such entries.</exception>
     private async Task ValidateAgainstCommittedAsync(
@@ -337,10 +416,16 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         long last = Math.Min(LastCommittedEntryIndex, startIndex + entries.Count - 1);
         if (startIndex <= last)
         {
-            using LogEntryReader found = await ReadAsync(startIndex, last, token);
-            foreach (DotNext.Net.Cluster.Consensus.Raft.StateMachine.LogEntry entry in found)
+            using LogEntryReader committed = await ReadAsync(startIndex, last, token);
+            foreach (WalEntry entry in committed)
             {
-                if (!entry.IsSnapshot && entry.Term != entries[(int)(entry.Index - startIndex)].Term)
+                if (entry.IsSnapshot)
+                {
+                    continue;
+                }
+
+                BufferedLogEntry leaderEntry = entries[(int)(entry.Index - startIndex)];
+                if (entry.Term != leaderEntry.Term)
                 {
                     _hasDiverged = true;
                     throw new IOException($"the leader's log conflicts with acknowledged entry {entry.Index}");
@@ -370,36 +455,46 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         CancellationToken token
     )
     {
-        int existing = (int)Math.Clamp(LastCommittedEntryIndex + 1 - startIndex, 0, entries.Count);
-        long last = Math.Min(LastEntryIndex, startIndex + entries.Count - 1);
-        if (startIndex + existing > last)
+        // The committed entries were already compared by ValidateAgainstCommittedAsync.
+        int matching = (int)Math.Clamp(LastCommittedEntryIndex + 1 - startIndex, 0, entries.Count);
+        long firstToCompare = startIndex + matching;
+        long lastToCompare = Math.Min(LastEntryIndex, startIndex + entries.Count - 1);
+        if (firstToCompare > lastToCompare)
         {
-            return existing;
+            return matching;
         }
 
-        using LogEntryReader found = await ReadAsync(startIndex + existing, last, token);
-        foreach (DotNext.Net.Cluster.Consensus.Raft.StateMachine.LogEntry entry in found)
+        using LogEntryReader stored = await ReadAsync(firstToCompare, lastToCompare, token);
+        foreach (WalEntry entry in stored)
         {
-            if (entry.Term != entries[existing].Term)
+            if (entry.Term != entries[matching].Term)
             {
                 break;
             }
 
-            existing++;
+            matching++;
         }
 
-        return existing;
+        return matching;
     }
 
+    /// <summary>
+    /// Prepares for a write that starts at the given index. If it replaces existing entries, this is recorded on disk,
+    /// and they no longer count as durable. The caller holds the flush lock.
+    /// </summary>
     private void BeginOverwrite(long first)
     {
-        if (first <= LastEntryIndex)
+        if (first > LastEntryIndex)
         {
-            _overwriteMarker.Set(first);
-            Volatile.Write(ref _durable, Math.Min(Volatile.Read(ref _durable), first - 1));
+            return;
         }
+
+        _overwriteMarker.Set(first);
+        long stillDurable = Math.Min(Volatile.Read(ref _durableIndex), first - 1);
+        Volatile.Write(ref _durableIndex, stillDurable);
     }
 
+    /// <summary>Performs a write under the flush lock, flushes the log, and advances the durable index.</summary>
     private async Task WriteAndFlushAsync(Func<ValueTask> write, CancellationToken token)
     {
         await _flushLock.WaitAsync(token);
@@ -413,7 +508,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                 _overwriteMarker.Clear();
             }
 
-            Volatile.Write(ref _durable, last);
+            Volatile.Write(ref _durableIndex, last);
         }
         finally
         {
@@ -421,6 +516,11 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         }
     }
 
+    /// <summary>
+    /// Keeps a follower's reply to a snapshot from counting toward a commit. DotNext commits at the median of the first
+    /// majority of replies. With five monitors, one that has received a snapshot but not the later entries would allow
+    /// just two to commit.
+    /// </summary>
     private sealed class SnapshotAckFilter<TResult>(ILogEntryConsumer<IRaftLogEntry, TResult> follower)
         : ILogEntryConsumer<IRaftLogEntry, TResult>
     {
@@ -435,13 +535,19 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
             where TList : IReadOnlyList<TEntry>
         {
             TResult result = await follower.ReadAsync<TEntry, TList>(entries, snapshotIndex, token);
-            return
-                snapshotIndex is not null
-                && result
-                    is Result<ReplicationStatus> { Value.Result: HeartbeatResult.ReplicatedWithLeaderTerm } installed
-                ? (TResult)
-                    (object)(installed with { Value = installed.Value with { Result = HeartbeatResult.Replicated } })
-                : result;
+            if (snapshotIndex is null || result is not Result<ReplicationStatus> reply)
+            {
+                return result;
+            }
+
+            if (reply.Value.Result != HeartbeatResult.ReplicatedWithLeaderTerm)
+            {
+                return result;
+            }
+
+            ReplicationStatus uncounted = reply.Value with { Result = HeartbeatResult.Replicated };
+            Result<ReplicationStatus> filtered = reply with { Value = uncounted };
+            return (TResult)(object)filtered;
         }
     }
 }

@@ -9,24 +9,29 @@ internal sealed record MonitorPeer(string Name, HostPort Address, HostPort RaftA
     public static MonitorPeer From(MonitorEntry entry) =>
         new(entry.Name, HostPort.Parse(entry.Address), HostPort.Parse(entry.RaftAddress));
 
+    /// <summary>Checks that all gRPC and Raft addresses of the monitors differ from each other.</summary>
     /// <exception cref="ConfigException">An address is used twice.</exception>
     public static void RequireDistinctAddresses(IEnumerable<MonitorPeer> monitors)
     {
-        if (
-            monitors
-                .SelectMany(
-                    static m => new[] { m.Address, m.RaftAddress },
-                    static (m, address) => (m.Name, Address: address)
-                )
-                .GroupBy(static m => m.Address, static m => $"mon.{m.Name}")
-                .FirstOrDefault(static g => g.Count() > 1) is
-            { } shared
-        )
+        List<(HostPort Address, string User)> uses = [];
+        foreach (MonitorPeer monitor in monitors)
         {
-            throw new ConfigException(
-                ErrorCode.OptionInvalid,
-                $"address {shared.Key} is used twice, by {string.Join(" and ", shared)}; each mon_addr and mon_raft_addr must be unique"
-            );
+            string user = $"mon.{monitor.Name}";
+            uses.Add((monitor.Address, user));
+            uses.Add((monitor.RaftAddress, user));
+        }
+
+        ILookup<HostPort, string> usersByAddress = uses.ToLookup(static use => use.Address, static use => use.User);
+        foreach (IGrouping<HostPort, string> users in usersByAddress)
+        {
+            if (users.Count() > 1)
+            {
+                throw new ConfigException(
+                    ErrorCode.OptionInvalid,
+                    $"address {users.Key} is used twice, by {string.Join(" and ", users)}; "
+                        + "each mon_addr and mon_raft_addr must be unique"
+                );
+            }
         }
     }
 

@@ -45,11 +45,15 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     /// <summary>The index of the last applied entry.</summary>
     public long AppliedIndex { get; private set; }
 
+    /// <returns>Whether DotNext should take a snapshot now.</returns>
     protected override async ValueTask<bool> ApplyAsync(LogEntry entry, CancellationToken token)
     {
-        ReadOnlySequence<byte> payload = entry.TryGetPayload(out ReadOnlySequence<byte> at)
-            ? at
-            : new ReadOnlySequence<byte>(await entry.ToByteArrayAsync(token: token));
+        if (!entry.TryGetPayload(out ReadOnlySequence<byte> payload))
+        {
+            byte[] content = await entry.ToByteArrayAsync(token: token);
+            payload = new ReadOnlySequence<byte>(content);
+        }
+
         AppliedIndex = entry.Index;
         if (payload.IsEmpty)
         {
@@ -58,12 +62,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
         try
         {
-            // The library associates a batch with its entry's index, even if another leader's entry has replaced that
-            // entry.
-            Apply(
-                StateEntry.Parser.ParseFrom(payload),
-                entry.Context is ProposalBatch own && own.Term == entry.Term ? own : null
-            );
+            Apply(StateEntry.Parser.ParseFrom(payload), FindOwnBatch(entry));
         }
         catch (Exception exception)
         {
@@ -72,9 +71,21 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         }
 
         LastApplied = new AppliedState(_state, entry.Index, entry.Term);
-        bool due = ++_sinceSnapshot >= SnapshotIntervalEntries;
-        _sinceSnapshot = due ? 0 : _sinceSnapshot;
-        return due;
+        _sinceSnapshot++;
+        if (_sinceSnapshot < SnapshotIntervalEntries)
+        {
+            return false;
+        }
+
+        _sinceSnapshot = 0;
+        return true;
+    }
+
+    /// <summary>Returns the batch from which this monitor proposed the entry, or null if there is none.</summary>
+    private static ProposalBatch? FindOwnBatch(LogEntry entry)
+    {
+        // DotNext associates a batch with its entry's index, even if another leader's entry has replaced that entry.
+        return entry.Context is ProposalBatch batch && batch.Term == entry.Term ? batch : null;
     }
 
     private void Apply(StateEntry entry, ProposalBatch? batch)
@@ -88,7 +99,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
     /// <summary>
     /// Writes the snapshot from which the log in a data directory continues, unless there is a newer one. It is named
-    /// as the library expects.
+    /// as DotNext expects.
     /// </summary>
     public static async Task WriteSnapshotAsync(
         string directory,
@@ -98,13 +109,12 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         CancellationToken token
     )
     {
+        string snapshotDirectory = GetSnapshotDirectory(directory);
+        Directory.CreateDirectory(snapshotDirectory);
+
         string name = string.Create(CultureInfo.InvariantCulture, $"{index}-{term}");
-        Directory.CreateDirectory(GetSnapshotDirectory(directory));
-        await using FileStream file = new(
-            Path.Combine(GetSnapshotDirectory(directory), name),
-            FileMode.CreateNew,
-            FileAccess.Write
-        );
+        string path = Path.Combine(snapshotDirectory, name);
+        await using FileStream file = new(path, FileMode.CreateNew, FileAccess.Write);
         await file.WriteAsync(MonitorStateCodec.Encode(state), token);
         file.Flush(flushToDisk: true);
     }
@@ -112,11 +122,8 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     /// <summary>Opens the state machine of a monitor that is not running.</summary>
     public static async Task<MonitorStateMachine> OpenAsync(string directory, CancellationToken token)
     {
-        MonitorStateMachine machine = new(
-            Directory.CreateDirectory(GetSnapshotDirectory(directory)),
-            static _ => { },
-            static _ => { }
-        );
+        DirectoryInfo snapshots = Directory.CreateDirectory(GetSnapshotDirectory(directory));
+        MonitorStateMachine machine = new(snapshots, applied: static _ => { }, onFailure: static _ => { });
         await machine.RestoreAsync(token);
         return machine;
     }
@@ -128,8 +135,10 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
     protected override async ValueTask RestoreAsync(FileInfo snapshotFile, CancellationToken token)
     {
-        MonitorState restored = MonitorStateCodec.Decode(await File.ReadAllBytesAsync(snapshotFile.FullName, token));
+        byte[] snapshot = await File.ReadAllBytesAsync(snapshotFile.FullName, token);
+        MonitorState restored = MonitorStateCodec.Decode(snapshot);
         UnsupportedFeatureLevelException.ThrowIfNewer(restored.ActiveFeatureLevel, SupportedFeatureLevel);
+
         _state = restored;
         _sinceSnapshot = 0;
         _applied(new AppliedEntry(restored, [], []));

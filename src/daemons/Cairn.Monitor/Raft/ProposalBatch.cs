@@ -6,7 +6,7 @@ namespace Cairn.Monitor.Raft;
 /// <summary>The changes of one log entry in flight. This object accompanies the entry until it is applied.</summary>
 /// <param name="before">The state on which the trial run applied the entry.</param>
 /// <param name="trialResult">The result of the trial run.</param>
-/// <param name="term">The term that it was proposed in.</param>
+/// <param name="term">The term in which the entry was proposed, or 0 if this monitor is not the leader.</param>
 internal sealed class ProposalBatch(
     IReadOnlyList<Proposal> proposals,
     MonitorState before,

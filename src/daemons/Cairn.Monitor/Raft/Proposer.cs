@@ -19,6 +19,11 @@ namespace Cairn.Monitor.Raft;
 /// Batches changes while the previous entry is in flight, and proposes them as one entry. A rack failure therefore
 /// costs a few epochs rather than hundreds.
 /// </summary>
+/// <remarks>
+/// A single loop takes the pending proposals, applies them in a trial run, and replicates them. Pending proposals exist
+/// only in memory. A proposal succeeds only when its entry has been committed and applied, so a crash loses no
+/// acknowledged change.
+/// </remarks>
 internal sealed class Proposer(
     IRaftCluster cluster,
     Func<long> leadTerm,
@@ -30,17 +35,6 @@ internal sealed class Proposer(
     ILogger logger
 )
 {
-    /// <summary>
-    /// The callback that is awaited before a membership change. See
-    /// <see cref="RaftNode.WaitForStableMembershipAsync"/>.
-    /// </summary>
-    public Func<CancellationToken, Task> WaitForStableMembershipAsync { get; init; } = static _ => Task.CompletedTask;
-
-    /// <summary>
-    /// This monitor's name, such as "mon.a". It is recorded as the sender of commands that have none.
-    /// </summary>
-    public string Name { get; init; } = "";
-
     private const int MaxChangesPerEntry = 1024;
     private const int MaxPending = 16_384;
 
@@ -50,7 +44,8 @@ internal sealed class Proposer(
     private const int EntryBytes = 1 << 20;
 
     /// <summary>
-    /// A sender may have only one larger command pending, so that it cannot delay others by more than one entry.
+    /// A command above this size counts as large. A sender may have only one large command pending, so that it cannot
+    /// delay others by more than one entry.
     /// </summary>
     private const int SmallCommandBytes = 4 << 10;
 
@@ -64,11 +59,23 @@ internal sealed class Proposer(
 
     private const double MaxCooldownSeconds = 2;
 
+    /// <summary>For each sender, the gate that lets one of its large commands through at a time.</summary>
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _largeCommandGates = [];
 
     private readonly Channel<Proposal> _pending = Channel.CreateBounded<Proposal>(
         new BoundedChannelOptions(MaxPending) { SingleReader = true }
     );
+
+    /// <summary>
+    /// The callback that is awaited before a membership change. See
+    /// <see cref="RaftNode.WaitForStableMembershipAsync"/>.
+    /// </summary>
+    public Func<CancellationToken, Task> WaitForStableMembershipAsync { get; init; } = static _ => Task.CompletedTask;
+
+    /// <summary>
+    /// This monitor's name, such as "mon.a". It is recorded as the sender of commands that have none.
+    /// </summary>
+    public string Name { get; init; } = "";
 
     /// <summary>Returns the reason why changes are currently refused, or null if they are allowed.</summary>
     public Func<CancellationToken, ValueTask<string?>> GetRefusalReasonAsync { get; init; } = static _ => default;
@@ -106,68 +113,131 @@ internal sealed class Proposer(
         return await proposal.Result.WaitAsync(cancellationToken);
     }
 
+    /// <summary>Proposes the pending changes, with one entry in flight at a time.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         List<Proposal> batch = [];
         while (await _pending.Reader.WaitToReadAsync(stop))
         {
             batch.Clear();
-            for (
-                int bytes = 0;
-                batch.Count < MaxChangesPerEntry
-                    && bytes < EntryBytes
-                    && _pending.Reader.TryRead(out Proposal? proposal);
+            TakePendingProposals(batch);
 
-            )
+            bool isLeader = leadTerm() != 0;
+            string? refusalReason = isLeader ? await GetRefusalReasonAsync(stop) : null;
+            if (refusalReason is not null)
             {
-                batch.Add(proposal);
-                bytes += proposal.Change.CalculateSize();
-            }
-
-            if (leadTerm() != 0 && await GetRefusalReasonAsync(stop) is { } reason)
-            {
-                // Evaluate only once, because the result may change.
-                Proposal[] refused = [.. batch.Where(p => !ResolvesRefusal(p.Change))];
-                Array.ForEach(refused, p => p.Complete(ChangeResult.Refused(ErrorCode.HistoryDiverged, reason)));
-                batch.RemoveAll(refused.Contains);
+                RefuseProposals(batch, refusalReason);
                 if (batch.Count == 0)
                 {
                     continue;
                 }
             }
 
-            await ProposeAsync(batch, stop);
+            await ProposeBatchAsync(batch, stop);
         }
     }
 
-    private static bool IsLarge(Command command) =>
-        command.CalculateSize() > SmallCommandBytes
-        || (command.Volume?.Volumes.Count ?? command.SnapshotCreate?.Namespaces.Count) > SmallCommandTargets;
+    /// <summary>Moves pending proposals into the empty batch until it fills an entry or none is left.</summary>
+    private void TakePendingProposals(List<Proposal> batch)
+    {
+        int bytes = 0;
+        while (batch.Count < MaxChangesPerEntry && bytes < EntryBytes)
+        {
+            if (!_pending.Reader.TryRead(out Proposal? proposal))
+            {
+                return;
+            }
 
-    /// <summary>The gate is held until the proposal has ended, even if its sender no longer waits for it.</summary>
+            batch.Add(proposal);
+            bytes += proposal.Change.CalculateSize();
+        }
+    }
+
+    /// <summary>Refuses the proposals and removes them from the batch, except those that resolve the refusal.</summary>
+    private void RefuseProposals(List<Proposal> batch, string reason)
+    {
+        // ResolvesRefusal is called only once for each proposal, because its result may change between calls.
+        Proposal[] refused = [.. batch.Where(proposal => !ResolvesRefusal(proposal.Change))];
+        foreach (Proposal proposal in refused)
+        {
+            proposal.Complete(ChangeResult.Refused(ErrorCode.HistoryDiverged, reason));
+        }
+
+        batch.RemoveAll(refused.Contains);
+    }
+
+    private static bool IsLarge(Command command)
+    {
+        if (command.CalculateSize() > SmallCommandBytes)
+        {
+            return true;
+        }
+
+        int targets = command.Volume?.Volumes.Count ?? command.SnapshotCreate?.Namespaces.Count ?? 0;
+        return targets > SmallCommandTargets;
+    }
+
+    /// <summary>
+    /// Queues a large command. The caller has acquired the sender's gate. It is released when the proposal has ended
+    /// and a cooldown has passed, even if the sender no longer waits for the result.
+    /// </summary>
     private async Task EnqueueLargeAsync(Proposal proposal, SemaphoreSlim gate)
     {
         await _pending.Writer.WriteAsync(proposal);
         await ((Task)proposal.Result).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        double cooldown = Math.Min(proposal.Change.CalculateSize() / LargeCommandBytesPerSecond, MaxCooldownSeconds);
-        await Task.Delay(TimeSpan.FromSeconds(cooldown), clock.Time);
+
+        double secondsAtAllowedRate = proposal.Change.CalculateSize() / LargeCommandBytesPerSecond;
+        double cooldownSeconds = Math.Min(secondsAtAllowedRate, MaxCooldownSeconds);
+        await Task.Delay(TimeSpan.FromSeconds(cooldownSeconds), clock.Time);
         gate.Release();
     }
 
     /// <summary>
-    /// Applies the changes in a trial run before replicating them. Once in the log, a change that cannot be applied
+    /// Applies the changes in a trial run, and then replicates them. Once in the log, a change that cannot be applied
     /// would crash every monitor, and again on each restart.
     /// </summary>
-    private async Task ProposeAsync(List<Proposal> batch, CancellationToken stop)
+    private async Task ProposeBatchAsync(List<Proposal> batch, CancellationToken stop)
     {
-        if (
-            batch.Exists(static p => MembershipChangeClassifier.IsMembershipChange(p.Change))
-            && !await TryWaitForStableMembershipAsync(batch, stop)
-        )
+        if (batch.Exists(static proposal => MembershipChangeClassifier.IsMembershipChange(proposal.Change)))
         {
+            bool isStable = await TryWaitForStableMembershipAsync(batch, stop);
+            if (!isStable)
+            {
+                return;
+            }
+        }
+
+        LogEntry entry = CreateEntry(batch);
+        MonitorState before = feed.State;
+        AppliedEntry trial;
+        try
+        {
+            trial = RunTrial(before, entry);
+        }
+        catch (Exception exception) when (batch.Count == 1)
+        {
+            MonitorLog.ChangeApplyFailed(logger, entry.Changes[0].KindCase, exception);
+            string message = $"internal error: the monitors cannot apply this change: {exception.Message}";
+            batch[0].Complete(ChangeResult.Refused(ErrorCode.Internal, message));
+            return;
+        }
+        catch (Exception)
+        {
+            // Each change gets its own entry, so that only those that cannot be applied are refused.
+            foreach (Proposal proposal in batch)
+            {
+                await ProposeBatchAsync([proposal], stop);
+            }
+
             return;
         }
 
+        ProposalBatch proposals = new([.. batch], before, trial, leadTerm());
+        await ReplicateAsync(entry, proposals, stop);
+    }
+
+    private LogEntry CreateEntry(List<Proposal> batch)
+    {
         LogEntry entry = new()
         {
             StampUnixMs = clock.WallMs,
@@ -175,39 +245,22 @@ internal sealed class Proposer(
             Limits = limits(),
             FeatureLevel = featureLevel(),
         };
-        entry.Changes.AddRange(batch.Select(p => p.Change));
-        MonitorState before = feed.State;
-        AppliedEntry trial;
-        try
-        {
-            trial = before.Apply(entry);
-            trial = ExpensiveCommandFilter.ReplaceRefusedCommands(entry, trial.Results) ? before.Apply(entry) : trial;
-        }
-        catch (Exception exception) when (batch.Count == 1)
-        {
-            MonitorLog.ChangeApplyFailed(logger, entry.Changes[0].KindCase, exception);
-            batch[0]
-                .Complete(
-                    ChangeResult.Refused(
-                        ErrorCode.Internal,
-                        $"internal error: the monitors cannot apply this change: {exception.Message}"
-                    )
-                );
-            return;
-        }
-        catch (Exception)
-        {
-            foreach (Proposal one in batch)
-            {
-                await ProposeAsync([one], stop);
-            }
-
-            return;
-        }
-
-        await ReplicateAsync(entry, new ProposalBatch([.. batch], before, trial, leadTerm()), stop);
+        entry.Changes.AddRange(batch.Select(static proposal => proposal.Change));
+        return entry;
     }
 
+    /// <summary>
+    /// Applies the entry without publishing the result. If <see cref="ExpensiveCommandFilter"/> replaces commands in
+    /// the entry, the result is that of the modified entry.
+    /// </summary>
+    private static AppliedEntry RunTrial(MonitorState before, LogEntry entry)
+    {
+        AppliedEntry trial = before.Apply(entry);
+        bool wasModified = ExpensiveCommandFilter.ReplaceRefusedCommands(entry, trial.Results);
+        return wasModified ? before.Apply(entry) : trial;
+    }
+
+    /// <returns>True if a membership change can begin. If false, all proposals of the batch have been failed.</returns>
     private async Task<bool> TryWaitForStableMembershipAsync(List<Proposal> batch, CancellationToken stop)
     {
         using TimeoutSource limit = new(timeout, clock.Time, stop);
@@ -216,21 +269,32 @@ internal sealed class Proposer(
             await WaitForStableMembershipAsync(limit.Token);
             return true;
         }
-        catch (Exception e)
-            when (e is NotRaftLeaderException || (e is OperationCanceledException && !stop.IsCancellationRequested))
+        catch (NotRaftLeaderException e)
         {
-            batch.ForEach(p =>
-                p.Fail(
-                    e as NotRaftLeaderException
-                        ?? new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership")
-                )
-            );
+            foreach (Proposal proposal in batch)
+            {
+                proposal.Fail(e);
+            }
+
+            return false;
+        }
+        catch (OperationCanceledException) when (!stop.IsCancellationRequested)
+        {
+            foreach (Proposal proposal in batch)
+            {
+                proposal.Fail(
+                    new NotRaftLeaderException("the other monitors did not confirm this monitor's leadership")
+                );
+            }
+
             return false;
         }
     }
 
-    // Notifies the followers of the commit immediately. They would otherwise learn of it with the next heartbeat, which
-    // is too late for the maps that they serve.
+    /// <summary>
+    /// Notifies the followers of the commit immediately. They would otherwise learn of it with the next heartbeat,
+    /// which is too late for the maps that they serve.
+    /// </summary>
     private async Task NotifyFollowersAsync(CancellationToken stop)
     {
         try
@@ -240,11 +304,12 @@ internal sealed class Proposer(
         catch (Exception e)
             when (e is OperationCanceledException or InvalidOperationException or ConsensusProtocolException)
         {
-            // The next heartbeat notifies them.
+            // The followers will learn of the commit from the next heartbeat.
             MonitorLog.CommitNotificationFailed(logger, e.Message);
         }
     }
 
+    /// <summary>Replicates the entry, and fails its proposals unless applying it has completed them.</summary>
     private async Task ReplicateAsync(LogEntry entry, ProposalBatch proposals, CancellationToken stop)
     {
         if (proposals.Term == 0)
@@ -256,34 +321,32 @@ internal sealed class Proposer(
         using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
-            int? commandId = entry.Changes.Any(MembershipChangeClassifier.IsMembershipChange)
-                ? DurableRaftLog.MembershipChangeCommandId
-                : null;
-            await cluster.ReplicateAsync(
-                new BinaryLogEntry
-                {
-                    Content = entry.ToByteArray(),
-                    Term = proposals.Term,
-                    CommandId = commandId,
-                    Context = proposals,
-                },
-                limit.Token
-            );
+            bool changesMembership = entry.Changes.Any(MembershipChangeClassifier.IsMembershipChange);
+            BinaryLogEntry raftEntry = new()
+            {
+                Content = entry.ToByteArray(),
+                Term = proposals.Term,
+                CommandId = changesMembership ? DurableRaftLog.MembershipChangeCommandId : null,
+                Context = proposals,
+            };
+            await cluster.ReplicateAsync(raftEntry, limit.Token);
+
             // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has
             // replaced it.
             proposals.Fail(new NotRaftLeaderException("the entry was discarded by a new leader"));
-            if (!_pending.Reader.TryPeek(out _))
+
+            bool hasMoreProposals = _pending.Reader.TryPeek(out _);
+            if (!hasMoreProposals)
             {
                 _ = NotifyFollowersAsync(stop);
             }
         }
         catch (OperationCanceledException) when (!stop.IsCancellationRequested)
         {
-            proposals.Fail(
-                new TimeoutException(
-                    $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; it may still take effect"
-                )
-            );
+            string message =
+                $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; "
+                + "it may still take effect";
+            proposals.Fail(new TimeoutException(message));
         }
         catch (Exception e) when (e is InvalidOperationException or ConsensusProtocolException)
         {

@@ -1,7 +1,9 @@
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
 using Cairn.Daemons;
+using Cairn.Maps.Monitors;
 using Cairn.Messaging;
 using Cairn.Monitor.State;
 using Cairn.Security;
@@ -15,8 +17,18 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>This monitor's Raft node: DotNext's Raft over TLS, with a log that is flushed before it replies.</summary>
+/// <remarks>
+/// The membership is part of the monitors' state, and Raft's member list follows it after a change has been applied
+/// (<see cref="SetMembersAsync"/>). Two rules make this safe: a monitor cannot win an election while its member list
+/// lags, and a leader starts a membership change only after the previous one has taken effect.
+/// </remarks>
 internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 {
+    /// <summary>
+    /// The heartbeat interval, as a fraction of the election timeout that all monitors have in common.
+    /// </summary>
+    private const double HeartbeatFraction = 0.4;
+
     // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout),
     // it would be canceled and restarted forever. Elections do not depend on this timeout.
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
@@ -61,7 +73,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
     public required RaftTls Tls { get; init; }
 
-    public MonitorPeer? Leader => Cluster.Leader is { } leader ? _peers.GetValueOrDefault(leader.EndPoint) : null;
+    public MonitorPeer? Leader => Cluster.Leader is { } leader ? FindPeer(leader) : null;
 
     public CancellationToken LeaderChangeToken => Volatile.Read(ref _leaderChange).Token;
 
@@ -84,10 +96,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
     /// <summary>The monitors that the leader replicates to, including itself. Valid only on the leader.</summary>
     public IEnumerable<MonitorPeer> InQuorum =>
-        Cluster
-            .Members.Where(m => !m.IsRemote || m.Status == ClusterMemberStatus.Available)
-            .Select(m => _peers.GetValueOrDefault(m.EndPoint))
-            .OfType<MonitorPeer>();
+        Cluster.Members.Where(IsSelfOrAvailable).Select(FindPeer).OfType<MonitorPeer>();
 
     /// <summary>Whether Raft counts this monitor among its members.</summary>
     public bool IsMember => Cluster.Members.Any(static m => !m.IsRemote);
@@ -122,9 +131,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
         log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
         await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
-        IReadOnlyList<MonitorPeer> members = machine.State.Map is { Monitors: { Version: > 0 } monitorMap }
-            ? [.. settings.Relocate(monitorMap).Members.Select(MonitorPeer.From)]
-            : settings.Members;
+
+        IReadOnlyList<MonitorPeer> members = GetMembersAtStartup(machine.State, settings);
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(
             members,
@@ -138,38 +146,27 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             await log.SkipTermsOnceAsync(cancellationToken);
         }
 
-        (int lower, int upper) = settings.GetElectionTimeoutRange(members);
+        (int lowerTimeoutMs, int upperTimeoutMs) = settings.GetElectionTimeoutRange(members);
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
-        RaftTransport transport = new(
-            tls,
-            new HandshakeLog("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor")),
-            identity.Time
-        );
+        HandshakeLog handshakeLog = new("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor"));
+        RaftTransport transport = new(tls, handshakeLog, identity.Time);
         RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
         {
             ColdStart = false,
             Standby = settings.IsNew && peers.Count > 1,
-            LowerElectionTimeout = lower,
-            UpperElectionTimeout = upper,
-            // All monitors get the same heartbeat interval: a fraction of the common election timeout.
-            HeartbeatThreshold = 0.4 * settings.ElectionTimeoutMs / lower,
+            LowerElectionTimeout = lowerTimeoutMs,
+            UpperElectionTimeout = upperTimeoutMs,
+            // The threshold is relative to this monitor's own timeout. It is scaled so that all monitors get the same
+            // heartbeat interval.
+            HeartbeatThreshold = HeartbeatFraction * settings.ElectionTimeoutMs / lowerTimeoutMs,
             RequestTimeout = RequestTimeout,
             ConnectTimeout = settings.ConnectTimeout,
             ConfigurationStorage = storage,
             LoggerFactory = logs,
         };
-        return new RaftNode(
-            log,
-            new RaftCluster(configuration) { AuditTrail = log },
-            machine,
-            storage,
-            peers,
-            identity.Time
-        )
-        {
-            Tls = tls,
-        };
+        RaftCluster cluster = new(configuration) { AuditTrail = log };
+        return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
@@ -186,7 +183,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         }
         catch (ObjectDisposedException)
         {
-            // Another component failed to start.
+            // The log was disposed because another component failed to start.
         }
     }
 
@@ -213,19 +210,18 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     /// </summary>
     public async Task DisconnectRevokedPeersAsync(Maps.OsdMap map)
     {
-        string[] names =
+        List<EntityName> revoked = Tls.CloseRevokedConnections(map);
+        string[] revokedMembers =
         [
-            .. Tls.CloseRevokedConnections(map)
-                .Select(static n => n.Id)
-                .Where(n => map.Monitors.FindMember(n) is not null),
+            .. revoked.Select(static entity => entity.Id).Where(name => map.Monitors.FindMember(name) is not null),
         ];
-        foreach (
-            RaftClusterMember member in Cluster.Members.Where(m =>
-                names.Contains(_peers.GetValueOrDefault(m.EndPoint)?.Name)
-            )
-        )
+        foreach (RaftClusterMember member in Cluster.Members)
         {
-            await DisconnectAsync(member);
+            string? name = FindPeer(member)?.Name;
+            if (revokedMembers.Contains(name))
+            {
+                await DisconnectAsync(member);
+            }
         }
     }
 
@@ -241,21 +237,13 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     public bool IsNew => _log.Candidates is not null;
 
     /// <summary>Sets the candidates that a new monitor can vote for. Until this is called, it abstains.</summary>
-    public void RestrictVotesTo(IEnumerable<MonitorPeer> candidates) =>
-        _log.Candidates = Cluster
-            .Members.Where(m => _peers.GetValueOrDefault(m.EndPoint) is { } peer && candidates.Contains(peer))
-            .Select(static m => ((IClusterMember)m).Id)
-            .ToHashSet();
+    public void RestrictVotesTo(IEnumerable<MonitorPeer> candidates) => _log.Candidates = GetMemberIds(candidates);
 
     /// <summary>Whether the leader's log conflicts with entries that this monitor knows to be acknowledged.</summary>
     public bool HasDiverged => _log.HasDiverged;
 
     /// <summary>Denies a monitor votes until this one becomes the leader or follows another.</summary>
-    public void DenyVotesTo(MonitorPeer peer) =>
-        _log.DeniedCandidates = Cluster
-            .Members.Where(m => _peers.GetValueOrDefault(m.EndPoint) == peer)
-            .Select(static m => ((IClusterMember)m).Id)
-            .ToHashSet();
+    public void DenyVotesTo(MonitorPeer peer) => _log.DeniedCandidates = GetMemberIds([peer]);
 
     /// <summary>Allows a new monitor to stand for election and to vote normally.</summary>
     public async Task EnableElectionsAsync(CancellationToken cancellationToken)
@@ -274,7 +262,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         ImmutableDictionary<EndPoint, MonitorPeer> peers = await ResolvePeersAsync(members, _time, cancellationToken);
         if (!MatchesRaftMembership(peers))
         {
-            _peers = _peers.SetItems(peers); // Raft still communicates with the old members.
+            // The old members stay known until the change takes effect, because Raft still communicates with them.
+            _peers = _peers.SetItems(peers);
             await _members.SetAsync(peers.Keys, cancellationToken);
             while (!MatchesRaftMembership(peers))
             {
@@ -390,11 +379,49 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         _log.HasLeader = leader is not null;
         _log.IsLeader = leader is { IsRemote: false };
         Volatile.Write(ref _leaderTerm, _log.IsLeader ? Term : 0);
-        _ = Interlocked.Exchange(ref _leaderChange, new CancellationTokenSource()).CancelAsync();
+
+        CancellationTokenSource previous = Interlocked.Exchange(ref _leaderChange, new CancellationTokenSource());
+        _ = previous.CancelAsync();
+
         if (leader is { IsRemote: true })
         {
             _ = DisconnectAsync(leader);
         }
+    }
+
+    /// <summary>
+    /// Returns the members in the state, or those in the configuration file if the state has none yet.
+    /// </summary>
+    private static IReadOnlyList<MonitorPeer> GetMembersAtStartup(MonitorState state, RaftSettings settings)
+    {
+        MonitorMap? monitors = state.Map?.Monitors;
+        if (monitors is null || monitors.Version == 0)
+        {
+            return settings.Members;
+        }
+
+        return [.. settings.Relocate(monitors).Members.Select(MonitorPeer.From)];
+    }
+
+    private static bool IsSelfOrAvailable(RaftClusterMember member) =>
+        !member.IsRemote || member.Status == ClusterMemberStatus.Available;
+
+    private MonitorPeer? FindPeer(RaftClusterMember member) => _peers.GetValueOrDefault(member.EndPoint);
+
+    /// <summary>Returns Raft's IDs of those of the monitors that are members.</summary>
+    private HashSet<ClusterMemberId> GetMemberIds(IEnumerable<MonitorPeer> monitors)
+    {
+        HashSet<ClusterMemberId> ids = [];
+        foreach (RaftClusterMember member in Cluster.Members)
+        {
+            MonitorPeer? peer = FindPeer(member);
+            if (peer is not null && monitors.Contains(peer))
+            {
+                ids.Add(((IClusterMember)member).Id);
+            }
+        }
+
+        return ids;
     }
 
     private static uint GetMembershipVersion(MonitorState state) => state.Map?.Monitors.Version ?? 0;
@@ -402,6 +429,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private bool MatchesRaftMembership(ImmutableDictionary<EndPoint, MonitorPeer> peers) =>
         Cluster.Members.Select(static m => m.EndPoint).ToHashSet().SetEquals(peers.Keys);
 
+    /// <summary>
+    /// Resolves the members' Raft addresses. A member whose host name does not resolve gets a placeholder address.
+    /// </summary>
     private static async Task<ImmutableDictionary<EndPoint, MonitorPeer>> ResolvePeersAsync(
         IEnumerable<MonitorPeer> members,
         TimeProvider time,
@@ -414,10 +444,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             EndPoint endPoint;
             try
             {
-                endPoint = await peer
-                    .RaftAddress.ResolveAsync(cancellationToken)
-                    .AsTask()
-                    .WaitAsync(ResolveTimeout, time, cancellationToken);
+                Task<IPEndPoint> resolving = peer.RaftAddress.ResolveAsync(cancellationToken).AsTask();
+                endPoint = await resolving.WaitAsync(ResolveTimeout, time, cancellationToken);
             }
             catch (Exception e) when (e is SocketException or TimeoutException)
             {
@@ -425,25 +453,33 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             }
 
             // The name of a decommissioned monitor may now resolve to another monitor's host.
-            peers.Add(peers.ContainsKey(endPoint) ? CreatePlaceholderAddress(peers.Count) : endPoint, peer);
+            if (peers.ContainsKey(endPoint))
+            {
+                endPoint = CreatePlaceholderAddress(peers.Count);
+            }
+
+            peers.Add(endPoint, peer);
         }
 
         return peers.ToImmutableDictionary();
     }
 
-    // An unroutable placeholder address. Each member needs a different one.
+    /// <summary>Creates an unroutable address. Each member needs a different one.</summary>
     private static IPEndPoint CreatePlaceholderAddress(int number) => new(IPAddress.Broadcast, number + 1);
 
     private static bool IsPlaceholderAddress(EndPoint endPoint) =>
-        endPoint is IPEndPoint { Address: var address } && address.Equals(IPAddress.Broadcast);
+        endPoint is IPEndPoint ipEndPoint && ipEndPoint.Address.Equals(IPAddress.Broadcast);
 
-    // A candidate requests a vote from every monitor and waits for each. For a hung one, it waits until RequestTimeout
-    // if a connection is left from the last election, but only until ConnectTimeout otherwise.
-    private static async Task DisconnectAsync(RaftClusterMember leader)
+    /// <summary>
+    /// Closes Raft's connection to a member. A candidate requests a vote from every monitor and waits for each. For a
+    /// hung one, it waits until <see cref="RequestTimeout"/> if a connection is left from the last election, but only
+    /// until <see cref="RaftSettings.ConnectTimeout"/> otherwise.
+    /// </summary>
+    private static async Task DisconnectAsync(RaftClusterMember member)
     {
         try
         {
-            await leader.CancelPendingRequestsAsync();
+            await member.CancelPendingRequestsAsync();
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException or PendingTaskInterruptedException)
         {

@@ -4,6 +4,7 @@ using Cairn.Security;
 
 namespace Cairn.Monitor.Raft;
 
+/// <summary>The settings with which a <see cref="RaftNode"/> is created.</summary>
 /// <param name="Self">This monitor and the addresses that it listens on.</param>
 /// <param name="Directory">The directory of the log and snapshots.</param>
 /// <param name="Members">
@@ -46,9 +47,14 @@ internal sealed record RaftSettings(
     /// </returns>
     public (int Lower, int Upper) GetElectionTimeoutRange(IReadOnlyList<MonitorPeer> members)
     {
-        int rank = members.Count(m => string.CompareOrdinal(m.Name, Self.Name) < 0);
-        int count = Math.Max(members.Count, rank + 1);
-        int own = ElectionTimeoutMs + (ElectionTimeoutMs * ((2 * rank) + 1) / (2 * count));
-        return (own, own + (ElectionTimeoutMs / (4 * count)));
+        int rank = members.Count(member => string.CompareOrdinal(member.Name, Self.Name) < 0);
+        int slots = Math.Max(members.Count, rank + 1);
+
+        // The span from one to two election timeouts is divided into a slot for each monitor, in order of name. A
+        // monitor's range starts in the middle of its slot and covers a quarter of the slot.
+        int middleOfSlot = ElectionTimeoutMs * ((2 * rank) + 1) / (2 * slots);
+        int quarterSlot = ElectionTimeoutMs / (4 * slots);
+        int lower = ElectionTimeoutMs + middleOfSlot;
+        return (lower, lower + quarterSlot);
     }
 }

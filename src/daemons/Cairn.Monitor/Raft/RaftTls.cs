@@ -15,37 +15,15 @@ namespace Cairn.Monitor.Raft;
 internal sealed class RaftTls
 {
     private readonly Lock _gate = new();
-
-    // The references are weak because Raft does not report when it closes a stream.
-    private readonly List<(WeakReference<SslStream> Stream, Credential Peer, bool IsIncoming)> _open = [];
+    private readonly List<OpenConnection> _open = [];
+    private readonly EntityIdentity _identity;
+    private readonly Func<Credential, bool> _isPeer;
 
     /// <param name="isPeer">Whether a certificate is accepted.</param>
     public RaftTls(EntityIdentity identity, Func<Credential, bool> isPeer)
     {
-        bool Validate(object sender, X509Certificate? certificate, bool isIncoming)
-        {
-            if (
-                certificate is not X509Certificate2 presented
-                || !identity.TryVerify(presented, out Credential peer, out _)
-            )
-            {
-                return false;
-            }
-
-            // Check and register under one lock, or a revocation in between would miss this connection.
-            lock (_gate)
-            {
-                if (!isPeer(peer))
-                {
-                    return false;
-                }
-
-                _open.RemoveAll(static o => !o.Stream.TryGetTarget(out _));
-                _open.Add((new WeakReference<SslStream>((SslStream)sender), peer, isIncoming));
-                return true;
-            }
-        }
-
+        _identity = identity;
+        _isPeer = isPeer;
         Options = new SslOptions
         {
             ServerOptions = new SslServerAuthenticationOptions
@@ -55,7 +33,7 @@ internal sealed class RaftTls
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
                 RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
-                    Validate(sender, certificate, isIncoming: true),
+                    TryAcceptPeer(sender, certificate, isIncoming: true),
             },
             ClientOptions = new SslClientAuthenticationOptions
             {
@@ -65,12 +43,10 @@ internal sealed class RaftTls
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
                 RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
-                    Validate(sender, certificate, isIncoming: false),
+                    TryAcceptPeer(sender, certificate, isIncoming: false),
             },
         };
-        identity.Changed += () =>
-            Options.ServerOptions.ServerCertificateContext = Options.ClientOptions.ClientCertificateContext =
-                identity.TlsContext;
+        identity.Changed += UseCurrentCertificate;
     }
 
     public SslOptions Options { get; }
@@ -88,24 +64,73 @@ internal sealed class RaftTls
         List<EntityName> outgoing = [];
         lock (_gate)
         {
-            foreach ((WeakReference<SslStream> open, Credential peer, bool isIncoming) in _open)
+            foreach (OpenConnection connection in _open)
             {
-                if (peer.GetRevocationReason(map) is not null && open.TryGetTarget(out SslStream? stream))
+                if (!connection.IsRevoked(map) || !connection.Stream.TryGetTarget(out SslStream? stream))
                 {
-                    if (isIncoming)
-                    {
-                        stream.Dispose();
-                    }
-                    else
-                    {
-                        outgoing.Add(peer.Name);
-                    }
+                    continue;
+                }
+
+                if (connection.IsIncoming)
+                {
+                    stream.Dispose();
+                }
+                else
+                {
+                    outgoing.Add(connection.Peer.Name);
                 }
             }
 
-            _open.RemoveAll(o => o.Peer.GetRevocationReason(map) is not null);
+            _open.RemoveAll(connection => connection.IsRevoked(map));
         }
 
         return outgoing;
+    }
+
+    /// <summary>
+    /// Validates the peer's certificate during a handshake, and registers the connection if it is accepted.
+    /// </summary>
+    private bool TryAcceptPeer(object stream, X509Certificate? certificate, bool isIncoming)
+    {
+        if (certificate is not X509Certificate2 presented)
+        {
+            return false;
+        }
+
+        if (!_identity.TryVerify(presented, out Credential peer, out _))
+        {
+            return false;
+        }
+
+        // The check and the registration are under one lock, or a revocation in between would miss this connection.
+        lock (_gate)
+        {
+            if (!_isPeer(peer))
+            {
+                return false;
+            }
+
+            _open.RemoveAll(static connection => !connection.Stream.TryGetTarget(out _));
+
+            WeakReference<SslStream> weakStream = new((SslStream)stream);
+            _open.Add(new OpenConnection(weakStream, peer, isIncoming));
+            return true;
+        }
+    }
+
+    private void UseCurrentCertificate()
+    {
+        SslStreamCertificateContext context = _identity.TlsContext;
+        Options.ClientOptions.ClientCertificateContext = context;
+        Options.ServerOptions.ServerCertificateContext = context;
+    }
+
+    /// <summary>
+    /// A connection whose peer was accepted. The reference is weak because Raft does not report when it closes a
+    /// stream.
+    /// </summary>
+    private readonly record struct OpenConnection(WeakReference<SslStream> Stream, Credential Peer, bool IsIncoming)
+    {
+        public bool IsRevoked(OsdMap map) => Peer.GetRevocationReason(map) is not null;
     }
 }

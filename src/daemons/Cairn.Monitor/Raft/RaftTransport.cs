@@ -18,7 +18,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
     : IConnectionFactory,
         IConnectionListenerFactory
 {
-    /// <summary>The number of handshakes in progress. Each monitor needs one at a time.</summary>
+    /// <summary>The maximum number of handshakes in progress. Each monitor needs only one at a time.</summary>
     public static readonly int MaxHandshakes = Math.Min(128, OpenFileLimit.Max / 16);
 
     private const int Backlog = 1024;
@@ -75,7 +75,8 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         {
             try
             {
-                _ = AuthenticateAsync(await listener.AcceptAsync(), authenticated);
+                Socket socket = await listener.AcceptAsync();
+                _ = AuthenticateAsync(socket, authenticated);
             }
             catch (ObjectDisposedException)
             {
@@ -94,6 +95,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         }
     }
 
+    /// <summary>Performs the TLS handshake, and passes the connection to the listener or else closes it.</summary>
     private async Task AuthenticateAsync(Socket socket, ChannelWriter<ConnectionContext> authenticated)
     {
         RaftConnection? connection = null;
@@ -114,16 +116,27 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         }
         catch (Exception e)
         {
-            log.Write(
-                connection?.RemoteEndPoint,
-                e is OperationCanceledException ? "the TLS handshake timed out"
-                    : socket.SafeHandle.IsClosed ? "too many TLS handshakes are in progress"
-                    : e.Message
-            );
+            log.Write(connection?.RemoteEndPoint, DescribeHandshakeFailure(e, socket));
         }
 
         connection?.Dispose();
         socket.Dispose();
+    }
+
+    private static string DescribeHandshakeFailure(Exception exception, Socket socket)
+    {
+        if (exception is OperationCanceledException)
+        {
+            return "the TLS handshake timed out";
+        }
+
+        // The pool of handshakes closes a socket when it needs room for another.
+        if (socket.SafeHandle.IsClosed)
+        {
+            return "too many TLS handshakes are in progress";
+        }
+
+        return exception.Message;
     }
 
     private sealed class Listener(Socket socket, EndPoint endPoint, Channel<ConnectionContext> authenticated)

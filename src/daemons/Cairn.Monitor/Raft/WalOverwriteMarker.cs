@@ -4,14 +4,16 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Monitor.Raft;
 
 /// <summary>
-/// Records on disk which log entries are being overwritten. The library overwrites in place, and at startup trusts
-/// everything up to the last entry in its checkpoint. If a monitor stopped midway, the library would reject the log, or
+/// Records on disk which log entries are being overwritten. DotNext overwrites in place, and at startup trusts
+/// everything up to the last entry in its checkpoint. If a monitor stopped midway, DotNext would reject the log, or
 /// mistake old entries for successors of the new ones.
 /// </summary>
 internal sealed class WalOverwriteMarker(string directory)
 {
-    private const int CheckpointBytes = 20; // u32 version, i64 committed, i64 last; little endian.
+    // DotNext's checkpoint file holds a u32 version, the i64 commit index and the i64 last index, in little endian.
+    private const int CheckpointBytes = 20;
     private const int CheckpointVersion = 1;
+    private const int CommitIndexOffset = 4;
     private const int LastIndexOffset = 12;
 
     private readonly string _path = Path.Combine(directory, "overwriting");
@@ -27,13 +29,7 @@ internal sealed class WalOverwriteMarker(string directory)
     public static void TruncateIfInterrupted(string directory)
     {
         WalOverwriteMarker marker = new(directory);
-        if (!File.Exists(marker._path))
-        {
-            return;
-        }
-
-        byte[] found = File.ReadAllBytes(marker._path);
-        long first = found.Length == sizeof(long) ? BinaryPrimitives.ReadInt64LittleEndian(found) : 0;
+        long first = marker.ReadFirstFromDisk();
         if (first == 0)
         {
             return;
@@ -41,10 +37,10 @@ internal sealed class WalOverwriteMarker(string directory)
 
         string path = Path.Combine(directory, "checkpoint");
         byte[] checkpoint = File.ReadAllBytes(path);
-        if (
-            checkpoint.Length != CheckpointBytes
-            || BinaryPrimitives.ReadInt32LittleEndian(checkpoint) != CheckpointVersion
-        )
+        bool isSupported =
+            checkpoint.Length == CheckpointBytes
+            && BinaryPrimitives.ReadInt32LittleEndian(checkpoint) == CheckpointVersion;
+        if (!isSupported)
         {
             throw new IOException(
                 $"cannot recover from an interrupted overwrite of the log at entry {first}: "
@@ -52,7 +48,7 @@ internal sealed class WalOverwriteMarker(string directory)
             );
         }
 
-        long committed = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(4));
+        long committed = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(CommitIndexOffset));
         long last = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
         if (committed < first && first <= last)
         {
@@ -66,7 +62,7 @@ internal sealed class WalOverwriteMarker(string directory)
     public void Set(long first)
     {
         First = First == 0 ? first : Math.Min(First, first);
-        WriteDurably(_path, 0, First);
+        WriteDurably(_path, offset: 0, First);
     }
 
     /// <summary>
@@ -74,8 +70,20 @@ internal sealed class WalOverwriteMarker(string directory)
     /// </summary>
     public void Clear()
     {
-        WriteDurably(_path, 0, 0);
+        WriteDurably(_path, offset: 0, value: 0);
         First = 0;
+    }
+
+    /// <summary>Returns the index in the marker file, or 0 if the file is missing or has the wrong length.</summary>
+    private long ReadFirstFromDisk()
+    {
+        if (!File.Exists(_path))
+        {
+            return 0;
+        }
+
+        byte[] content = File.ReadAllBytes(_path);
+        return content.Length == sizeof(long) ? BinaryPrimitives.ReadInt64LittleEndian(content) : 0;
     }
 
     private static void WriteDurably(string path, long offset, long value)
