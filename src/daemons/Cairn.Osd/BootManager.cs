@@ -13,6 +13,10 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd;
 
 /// <summary>Asks the monitors to mark this OSD up: at startup, and again whenever it was wrongly marked down.</summary>
+/// <remarks>
+/// At most one boot loop runs at a time. Every request carries the same incarnation number, which identifies this
+/// process, so repeating a request whose reply was lost is harmless.
+/// </remarks>
 internal sealed class BootManager(
     OsdOptions options,
     Guid uuid,
@@ -24,6 +28,9 @@ internal sealed class BootManager(
     ILogger logger
 )
 {
+    private const long BytesPerTiB = 1L << 40;
+    private const double MinCrushWeight = 0.00001;
+
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(5);
 
@@ -33,11 +40,18 @@ internal sealed class BootManager(
     private readonly LogThrottle _refusalLogThrottle = new();
     private SharedMapCache? _maps;
     private HostPort _adminAddress;
+
+    /// <summary>The epoch in the monitors' reply to the last successful boot request.</summary>
     private Epoch _bootEpoch;
+
+    /// <summary>1 while a boot loop is running, otherwise 0.</summary>
     private int _isBooting;
 
     public bool IsUp { get; private set; }
 
+    private bool HasBooted => _bootEpoch > Epoch.None;
+
+    /// <summary>Boots for the first time. Returns when the OSD is marked up, or when the token is canceled.</summary>
     public async Task BootAsync(SharedMapCache maps, HostPort adminAddress, CancellationToken cancellationToken)
     {
         _maps = maps;
@@ -46,6 +60,8 @@ internal sealed class BootManager(
         await BootLoopAsync(cancellationToken);
     }
 
+    /// <summary>Updates <see cref="IsUp"/>, and boots again if the map has marked this running OSD down.</summary>
+    /// <param name="self">This OSD's entry in the map.</param>
     public void OnMap(OsdMap map, OsdState self)
     {
         if (!self.Up && _stopping.IsCancellationRequested)
@@ -53,14 +69,16 @@ internal sealed class BootManager(
             _markedDown.TrySetResult();
         }
 
-        IsUp = self.Up && self.UpFrom >= _bootEpoch && _bootEpoch > Epoch.None;
-        if (
-            !self.Up
-            && _bootEpoch > Epoch.None
-            && map.Epoch > _bootEpoch
-            && !_stopping.IsCancellationRequested
-            && Interlocked.Exchange(ref _isBooting, 1) == 0
-        )
+        IsUp = self.Up && self.UpFrom >= _bootEpoch && HasBooted;
+
+        bool isDownSinceBoot = !self.Up && HasBooted && map.Epoch > _bootEpoch;
+        if (!isDownSinceBoot || _stopping.IsCancellationRequested)
+        {
+            return;
+        }
+
+        bool isAlreadyBooting = Interlocked.Exchange(ref _isBooting, 1) != 0;
+        if (!isAlreadyBooting)
         {
             logger.WronglyMarkedDown(map.Epoch);
             _ = BootLoopAsync(_stopping.Token);
@@ -104,35 +122,9 @@ internal sealed class BootManager(
             bool isUp = false;
             while (!isUp && !cancellationToken.IsCancellationRequested)
             {
-                if (_bootEpoch > Epoch.None && !await heartbeats.IsReachableAsync(cancellationToken))
+                isUp = await TryBootAsync(cancellationToken);
+                if (!isUp)
                 {
-                    logger.UnreachableByPeers(
-                        clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}"
-                    );
-                    await Task.Delay(RetryDelay, monitors.Time, cancellationToken);
-                    continue;
-                }
-
-                try
-                {
-                    // A repeated request has no effect while this process is marked up, because its incarnation is the
-                    // same.
-                    OsdBootRequest request = CreateBootRequest();
-                    OsdBootReply reply = await monitors.CallAsync(
-                        (client, call) => client.OsdBootAsync(request, call),
-                        cancellationToken
-                    );
-                    _bootEpoch = new Epoch(reply.Epoch);
-                    IsUp = isUp = true;
-                    logger.Booted(_bootEpoch);
-                }
-                catch (MonitorException e)
-                {
-                    if (_refusalLogThrottle.ShouldLog(monitors.Time))
-                    {
-                        logger.BootFailed(e.Message);
-                    }
-
                     await Task.Delay(RetryDelay, monitors.Time, cancellationToken);
                 }
             }
@@ -143,16 +135,60 @@ internal sealed class BootManager(
         }
         finally
         {
-            // This is a full fence: a concurrent OnMap sees it, or its map is seen below.
+            // The exchange is a full fence. Either a concurrent OnMap sees that this loop has ended, or the check below
+            // sees the map of that call.
             Interlocked.Exchange(ref _isBooting, 0);
         }
 
         // A map that arrived in the meantime may have marked this OSD down again, and the next map may not arrive for a
         // long time.
         OsdMap newest = _maps!.Newest;
-        if (newest.Epoch > _bootEpoch && newest.GetOsd(options.Id) is { } self)
+        OsdState? self = newest.GetOsd(options.Id);
+        if (newest.Epoch > _bootEpoch && self is not null)
         {
             OnMap(newest, self);
+        }
+    }
+
+    /// <summary>Makes one attempt to boot. Returns true if the monitors have marked this OSD up.</summary>
+    private async Task<bool> TryBootAsync(CancellationToken cancellationToken)
+    {
+        // An OSD that was marked down because its peers cannot reach it would only be marked down again.
+        if (HasBooted)
+        {
+            bool isReachable = await heartbeats.IsReachableAsync(cancellationToken);
+            if (!isReachable)
+            {
+                string addresses = clusterAddress is null
+                    ? $"{dataAddress}"
+                    : $"both {dataAddress} and {clusterAddress}";
+                logger.UnreachableByPeers(addresses);
+                return false;
+            }
+        }
+
+        try
+        {
+            // A repeated request has no effect while this process is marked up, because its incarnation is the same.
+            OsdBootRequest request = CreateBootRequest();
+            OsdBootReply reply = await monitors.CallAsync(
+                (client, call) => client.OsdBootAsync(request, call),
+                cancellationToken
+            );
+
+            _bootEpoch = new Epoch(reply.Epoch);
+            IsUp = true;
+            logger.Booted(_bootEpoch);
+            return true;
+        }
+        catch (MonitorException e)
+        {
+            if (_refusalLogThrottle.ShouldLog(monitors.Time))
+            {
+                logger.BootFailed(e.Message);
+            }
+
+            return false;
         }
     }
 
@@ -168,16 +204,19 @@ internal sealed class BootManager(
             AdminAddress = _adminAddress.ToString(),
             BootEpoch = _maps!.Newest.Epoch.Value,
             Newest = _maps.Newest.ToWire(),
-            CrushWeight = Math.Max(0.00001, (double)store.Usage.TotalBytes / (1L << 40)),
+            CrushWeight = Math.Max(MinCrushWeight, (double)store.Usage.TotalBytes / BytesPerTiB),
             DeviceClass = DeviceClassDetector.Detect(options.DataDirectory),
             Disk = DiskInventory.Describe(DeviceClassDetector.GetDiskPath(options.DataDirectory)),
             UpdateCrush = true,
             Incarnation = _incarnation,
             FeatureLevel = FeatureLevel.Latest,
         };
-        request.Location.AddRange(
-            options.CrushLocation.Select(static l => new CrushLocation { Type = l.Type, Name = l.Name })
-        );
+
+        foreach ((string type, string name) in options.CrushLocation)
+        {
+            request.Location.Add(new CrushLocation { Type = type, Name = name });
+        }
+
         return request;
     }
 }

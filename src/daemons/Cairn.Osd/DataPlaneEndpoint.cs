@@ -27,57 +27,46 @@ internal sealed class DataPlaneEndpoint(
     ILogger logger
 ) : IFrameHandler
 {
+    private const ulong NanosecondsPerMs = 1_000_000;
+
     private long _lastConnectionId;
 
+    /// <summary>
+    /// Handles a frame. Every case either disposes of the payload or passes it to a method that takes ownership of it.
+    /// </summary>
     public void OnFrame(DataConnection connection, Frame frame, PooledBuffer payload)
     {
         switch (frame)
         {
-            case OsdOpFrame { Op: var op }
-                when IsFutureEpoch(op.RequiredEpoch) && clients.Get(connection.Credential).HasNoAccess(maps.Newest):
-                // The request must not hold buffer space while it waits for a map that may never arrive.
-                requestMap(op.RequiredEpoch);
-                connection.Reject(new OpRejectedFrame(op.Id, op.MapEpoch, maps.Newest.Epoch), payload);
-                return;
-            case OsdOpFrame { Op: var op }:
-                AssignToShardLoop(connection);
-                shards
-                    .GetShard(op.Pg)
-                    .Post(new ClientRequestWorkItem(new ClientRequest(op, connection, payload, clock.MonotonicUs)));
-                return;
-            case DiscardedOpFrame request when IsFutureEpoch(request.MapEpoch):
-                // A newer map, which the client already has, may allow the request. The client must therefore retry
-                // until this OSD also has that map.
-                requestMap(request.MapEpoch);
-                connection.Reject(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
-                return;
+            case OsdOpFrame request:
+                DispatchOp(connection, request.Op, payload);
+                break;
+
             case DiscardedOpFrame request:
-                connection.Reject(new OsdOpReplyFrame(CreateErrorReply(connection.Credential, request)), payload);
-                return;
+                RejectDiscardedOp(connection, request, payload);
+                break;
+
             case PgMessageFrame message when IsPeerOsd(connection, message.From):
                 AssignToShardLoop(connection);
                 DispatchPgMessage(connection, message, payload);
-                return;
-            case PingFrame { DialBack: true } ping when IsPeerOsd(connection, ping.From):
-                _ = ProbeAndReplyAsync(connection, ping);
                 break;
+
             case PingFrame ping:
-                connection.Send(CreatePingReply(ping, DialBackResult.NotTried), payload);
-                RequestMapIfNewer(ping.Epoch);
-                return;
+                AnswerPing(connection, ping, payload);
+                break;
+
             case MapNoticeFrame notice:
                 RequestMapIfNewer(notice.Epoch);
+                payload.Dispose();
                 break;
+
             default:
-                connection.Close(
-                    new FrameFormatException(
-                        $"unexpected {frame.GetType().Name} from {connection.Peer}: not allowed for this type of peer"
-                    )
-                );
+                string problem =
+                    $"unexpected {frame.GetType().Name} from {connection.Peer}: not allowed for this type of peer";
+                connection.Close(new FrameFormatException(problem));
+                payload.Dispose();
                 break;
         }
-
-        payload.Dispose();
     }
 
     public void OnClosed(DataConnection connection, Exception? reason)
@@ -85,46 +74,67 @@ internal sealed class DataPlaneEndpoint(
         // Requests from a disconnected client are still executed, but their replies are dropped.
     }
 
+    private void DispatchOp(DataConnection connection, OsdOp op, PooledBuffer payload)
+    {
+        if (IsFutureEpoch(op.RequiredEpoch) && clients.Get(connection.Credential).HasNoAccess(maps.Newest))
+        {
+            // A client without any access must not hold buffer space while its request waits for a map that may never
+            // arrive.
+            requestMap(op.RequiredEpoch);
+            connection.Reject(new OpRejectedFrame(op.Id, op.MapEpoch, maps.Newest.Epoch), payload);
+            return;
+        }
+
+        AssignToShardLoop(connection);
+
+        Shard shard = shards.GetShard(op.Pg);
+        var request = new ClientRequest(op, connection, payload, clock.MonotonicUs);
+        shard.Post(new ClientRequestWorkItem(request));
+    }
+
+    /// <summary>
+    /// Answers a request whose payload the connection has discarded, because it is too large or its client has no
+    /// access.
+    /// </summary>
+    private void RejectDiscardedOp(DataConnection connection, DiscardedOpFrame request, PooledBuffer payload)
+    {
+        if (IsFutureEpoch(request.MapEpoch))
+        {
+            // A newer map, which the client already has, may allow the request. The client must therefore retry
+            // until this OSD also has that map.
+            requestMap(request.MapEpoch);
+            connection.Reject(new OpRejectedFrame(request.Id, request.MapEpoch, maps.Newest.Epoch), payload);
+            return;
+        }
+
+        OsdOpReply reply = CreateErrorReply(connection.Credential, request);
+        connection.Reject(new OsdOpReplyFrame(reply), payload);
+    }
+
     private OsdOpReply CreateErrorReply(Credential client, DiscardedOpFrame request)
     {
-        const int Max = ObjectLimits.MaxOperationBytes;
+        const int MaxBytes = ObjectLimits.MaxOperationBytes;
         bool isBlocklisted = !maps.IsEmpty && clients.Get(client).IsBlocklisted(maps.Newest, request.Id.Client);
-        (OpStatus status, string message) =
-            request.PayloadLength > Max
-                ? (
-                    OpStatus.TooLarge,
-                    $"the operation payload of {request.PayloadLength} bytes exceeds the limit of {Max} bytes"
-                )
-            : isBlocklisted ? (OpStatus.Blocklisted, $"{client.Name} is blocklisted")
-            : (
-                OpStatus.PermissionDenied,
-                client.GetRevocationReason(maps.IsEmpty ? null : maps.Newest)
-                    ?? $"{client.Name} has no OSD capabilities"
-            );
-        return new OsdOpReply(request.Id, status, default, [], message);
-    }
 
-    private async Task ProbeAndReplyAsync(DataConnection connection, PingFrame ping) =>
-        connection.Send(CreatePingReply(ping, await dialBackProber.ProbeAsync(ping.From)));
-
-    private PingReplyFrame CreatePingReply(PingFrame ping, DialBackResult result) =>
-        new(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * 1_000_000, result);
-
-    private bool IsFutureEpoch(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
-
-    // A connection moves to a shard's loop with its first operation. Heartbeat connections do not move, because a shard
-    // that is blocked on its disk must not make the OSD appear dead.
-    private void AssignToShardLoop(DataConnection connection)
-    {
-        if (connection.Tag is null)
+        if (request.PayloadLength > MaxBytes)
         {
-            connection.Tag = new PeerConnection(Interlocked.Increment(ref _lastConnectionId), () => connection.Close());
-            connection.MoveToEventLoop(shards.GetNextLoop());
+            return Error(
+                OpStatus.TooLarge,
+                $"the operation payload of {request.PayloadLength} bytes exceeds the limit of {MaxBytes} bytes"
+            );
         }
-    }
 
-    private static bool IsPeerOsd(DataConnection connection, OsdId from) =>
-        connection.Peer.IsOsd && connection.Peer.Id == from.Value.ToString(CultureInfo.InvariantCulture);
+        if (isBlocklisted)
+        {
+            return Error(OpStatus.Blocklisted, $"{client.Name} is blocklisted");
+        }
+
+        OsdMap? map = maps.IsEmpty ? null : maps.Newest;
+        string reason = client.GetRevocationReason(map) ?? $"{client.Name} has no OSD capabilities";
+        return Error(OpStatus.PermissionDenied, reason);
+
+        OsdOpReply Error(OpStatus status, string message) => new(request.Id, status, default, [], message);
+    }
 
     private void DispatchPgMessage(DataConnection connection, PgMessageFrame frame, PooledBuffer payload)
     {
@@ -132,6 +142,7 @@ internal sealed class DataPlaneEndpoint(
         {
             ReadOnlyMemory<byte> data = frame.Data.Count > 0 ? frame.Data[0] : default;
             PgMessage message = PgMessageCodec.Decode(frame.Body.Span, data);
+
             // A decoded message without bulk data no longer needs the payload.
             IDisposable owner = payload;
             if (data.IsEmpty)
@@ -140,14 +151,12 @@ internal sealed class DataPlaneEndpoint(
                 owner = PooledBuffer.Empty;
             }
 
-            shards
-                .GetShard(frame.Pg)
-                .Post(
-                    new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
-                    {
-                        Span = ShardTracer.StartReplicaSpan(frame.Trace),
-                    }
-                );
+            Shard shard = shards.GetShard(frame.Pg);
+            var work = new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
+            {
+                Span = ShardTracer.StartReplicaSpan(frame.Trace),
+            };
+            shard.Post(work);
         }
         catch (FormatException e)
         {
@@ -156,6 +165,48 @@ internal sealed class DataPlaneEndpoint(
             connection.Close(e);
         }
     }
+
+    private void AnswerPing(DataConnection connection, PingFrame ping, PooledBuffer payload)
+    {
+        if (ping.DialBack && IsPeerOsd(connection, ping.From))
+        {
+            _ = ProbeAndReplyAsync(connection, ping);
+            payload.Dispose();
+            return;
+        }
+
+        connection.Send(CreatePingReply(ping, DialBackResult.NotTried), payload);
+        RequestMapIfNewer(ping.Epoch);
+    }
+
+    private async Task ProbeAndReplyAsync(DataConnection connection, PingFrame ping)
+    {
+        DialBackResult result = await dialBackProber.ProbeAsync(ping.From);
+        connection.Send(CreatePingReply(ping, result));
+    }
+
+    private PingReplyFrame CreatePingReply(PingFrame ping, DialBackResult result) =>
+        new(whoami, maps.Newest.Epoch, ping.Stamp, (ulong)clock.MonotonicMs * NanosecondsPerMs, result);
+
+    /// <summary>
+    /// Moves a connection to a shard's loop when its first operation arrives. Heartbeat connections do not move,
+    /// because a shard that is blocked on its disk must not make the OSD appear dead.
+    /// </summary>
+    private void AssignToShardLoop(DataConnection connection)
+    {
+        if (connection.Tag is null)
+        {
+            long id = Interlocked.Increment(ref _lastConnectionId);
+            connection.Tag = new PeerConnection(id, () => connection.Close());
+            connection.MoveToEventLoop(shards.GetNextLoop());
+        }
+    }
+
+    /// <summary>Whether the connection is authenticated as the OSD that a frame claims to come from.</summary>
+    private static bool IsPeerOsd(DataConnection connection, OsdId from) =>
+        connection.Peer.IsOsd && connection.Peer.Id == from.Value.ToString(CultureInfo.InvariantCulture);
+
+    private bool IsFutureEpoch(Epoch epoch) => !maps.IsEmpty && epoch > maps.Newest.Epoch;
 
     private void RequestMapIfNewer(Epoch epoch)
     {

@@ -1,4 +1,4 @@
-using System.Globalization;
+using System.Net;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
@@ -7,6 +7,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Listening;
 using Cairn.Hosting.Options;
+using Cairn.Linux;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -39,10 +40,10 @@ namespace Cairn.Osd;
 /// </summary>
 internal sealed class OsdDaemon : IAsyncDisposable
 {
-    /// <summary>
-    /// A stall raises SLOW_OPS after this long. A shard that is stuck stops the OSD after at least the second time.
-    /// </summary>
+    /// <summary>A stall of the disk or of a shard raises SLOW_OPS after this long.</summary>
     private const int ReportedStallSeconds = 5;
+
+    /// <summary>A stuck shard stops the OSD after this long, or after the disk timeout if that is longer.</summary>
     private const int StuckSeconds = 30;
 
     /// <summary>
@@ -66,7 +67,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private readonly SharedMapCache _maps = new();
     private readonly OsdMap? _storedMap;
     private readonly PersistentMapStore _mapStore;
-    private readonly MapDistributor _follower;
+    private readonly MapDistributor _mapDistributor;
     private uint _savedMonitorsVersion;
     private readonly OsdClock _clock;
     private readonly ShardSet _shards = new();
@@ -121,26 +122,14 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _memory = memory;
         _monitors = monitors;
         _logger = loggers.CreateLogger("Cairn.Osd");
-        _metrics = new MetricsEndpoint(
-            options.AdminAddress.Host,
-            () =>
-                MetricsEndpoint.GetConfiguredAddress(
-                    _configTracker.Options.Config,
-                    options.AdminAddress,
-                    MetricsPort + options.Id.Value
-                ),
-            new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
-            {
-                ["/metrics"] = _ => Task.FromResult(CollectMetrics()),
-            },
-            Time,
-            _logger
-        );
+        _metrics = CreateMetricsEndpoint(options);
         _traces = new TraceExporter(options.Id, options.Fsid, _logger);
         _traces.SetEndpoint(options.Traces.Endpoint);
+
         _storedMap = PersistentMapStore.ReadNewest(store);
         _mapStore = new PersistentMapStore(store);
         _fetcher = new MapFetcher(monitors);
+
         dataPlane = dataPlane with
         {
             RefusalReason = GetRefusalReason,
@@ -155,6 +144,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         );
         var addressSelector = new PeerAddressSelector(HasClusterNetwork: clusterAddress is not null);
         _peers = new PeerLinkManager(options.Id, connector, _logger, addressSelector);
+
         // Heartbeats avoid local sockets, because they have to notice a failed network.
         var networkConnector = new DataConnector(dataPlane with { LocalSockets = false });
         _heartbeats = new HeartbeatService(
@@ -168,7 +158,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             addressSelector,
             _logger
         );
-        _follower = new MapDistributor(
+
+        _mapDistributor = new MapDistributor(
             options.Id,
             _maps,
             _mapStore,
@@ -193,6 +184,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _logger
         );
         _pgStats.StateChanged = _statsReporter.ScheduleReport;
+
         var endpoint = new DataPlaneEndpoint(
             options.Id,
             _shards,
@@ -200,12 +192,16 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _clients,
             _clock,
             new DialBackProber(networkConnector, _maps, addressSelector),
-            _follower.RequestMap,
+            _mapDistributor.RequestMap,
             _logger
         );
         RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, Time);
         _listener = CreateListener(options.DataAddress, dataPlane, endpoint);
-        _clusterListener = clusterAddress is { } backAddress ? CreateListener(backAddress, dataPlane, endpoint) : null;
+        if (clusterAddress is not null)
+        {
+            _clusterListener = CreateListener(clusterAddress.Value, dataPlane, endpoint);
+        }
+
         _boot = new BootManager(
             options,
             store.Identity.OsdUuid,
@@ -218,9 +214,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
         );
         _space = new StoreSpacePolicy(store, _maps, Time, _logger);
         _reservationManager = new ReservationManager(_shards, options.MaxBackfills);
-        ShardServices services = _services = CreateShardServices(options);
+        _services = CreateShardServices(options);
         _shards.Start(options.ShardCount, options.UsesIoUring, (loop, number) =>
-            new Shard(services, number, loop, OnUnhandledException)
+            new Shard(_services, number, loop, OnUnhandledException)
         );
     }
 
@@ -273,47 +269,95 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     public OsdClock Clock => _clock;
 
-    public string State =>
-        _stopping.IsCancellationRequested ? "stopping"
-        : _boot.IsUp ? "active"
-        : "booting";
+    public string State
+    {
+        get
+        {
+            if (_stopping.IsCancellationRequested)
+            {
+                return "stopping";
+            }
+
+            return _boot.IsUp ? "active" : "booting";
+        }
+    }
 
     /// <summary>
     /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by
     /// their capabilities instead. Monitors connect like clients, to back up the volume catalog.
     /// </summary>
-    public string? GetRefusalReason(Credential peer) =>
-        peer.Name.Type switch
+    public string? GetRefusalReason(Credential peer)
+    {
+        if (peer.Name.Type == EntityType.Client && peer.User is null)
         {
-            EntityType.Client when peer.User is null => null,
-            _ when _maps.IsEmpty => $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}",
-            _ when peer.User is { } user => MonCaps.GetActAsDenial(_maps.Newest, $"{peer.Name}", $"{user}")
-                ?? (
-                    user.Type == EntityType.Client && ClientCaps.Exists(_maps.Newest, $"{user}")
-                        ? null
-                        : $"{user} is not a known client"
-                ),
-            EntityType.Monitor when _maps.Newest.Monitors.FindMember(peer.Name.Id) is null =>
-                $"{peer.Name} is not a monitor in this cluster",
-            _ => CertificateValidator.GetRefusalReason(peer, _maps.Newest),
-        };
+            return null;
+        }
+
+        if (_maps.IsEmpty)
+        {
+            return $"osd.{_options.Id.Value} has no OSD map yet and cannot authenticate {peer.Name}";
+        }
+
+        if (peer.User is not null)
+        {
+            return GetActAsRefusalReason(peer.Name, peer.User.Value);
+        }
+
+        if (peer.Name.Type == EntityType.Monitor && _maps.Newest.Monitors.FindMember(peer.Name.Id) is null)
+        {
+            return $"{peer.Name} is not a monitor in this cluster";
+        }
+
+        return CertificateValidator.GetRefusalReason(peer, _maps.Newest);
+    }
 
     /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
-    public string? GetRpcRefusalReason(Credential peer) =>
-        peer.Name.Type == EntityType.Monitor
-            ? $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service"
-            : GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
+    public string? GetRpcRefusalReason(Credential peer)
+    {
+        if (peer.Name.Type == EntityType.Monitor)
+        {
+            return $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service";
+        }
+
+        return GetRefusalReason(peer) ?? peer.GetRevocationReason(NewestMap);
+    }
 
     /// <summary>
     /// Whether the entity is allowed to make any request to this OSD, according to the newest local map.
     /// </summary>
-    public bool HasAnyAccess(Credential entity) =>
-        GetRefusalReason(entity) is null && (_maps.IsEmpty || !_clients.Get(entity).HasNoAccess(_maps.Newest));
+    public bool HasAnyAccess(Credential entity)
+    {
+        if (GetRefusalReason(entity) is not null)
+        {
+            return false;
+        }
+
+        return _maps.IsEmpty || !_clients.Get(entity).HasNoAccess(_maps.Newest);
+    }
 
     /// <summary>Whether the entity is allowed to write anything. No other entity has data to send.</summary>
-    public bool CanWrite(Credential entity) =>
-        HasAnyAccess(entity)
-        && (_maps.IsEmpty || _clients.Get(entity).GetCaps(_maps.Newest).AllowsAnyObject(Access.Write));
+    public bool CanWrite(Credential entity)
+    {
+        if (!HasAnyAccess(entity))
+        {
+            return false;
+        }
+
+        return _maps.IsEmpty || _clients.Get(entity).GetCaps(_maps.Newest).AllowsAnyObject(Access.Write);
+    }
+
+    /// <summary>Returns the reason why a gateway may not act for this user, or null if it may.</summary>
+    private string? GetActAsRefusalReason(EntityName gateway, EntityName user)
+    {
+        string? denial = MonCaps.GetActAsDenial(_maps.Newest, $"{gateway}", $"{user}");
+        if (denial is not null)
+        {
+            return denial;
+        }
+
+        bool isKnownClient = user.Type == EntityType.Client && ClientCaps.Exists(_maps.Newest, $"{user}");
+        return isKnownClient ? null : $"{user} is not a known client";
+    }
 
     /// <summary>Catches up with the maps, boots, and starts serving. Returns when the OSD is marked up.</summary>
     /// <param name="adminAddress">The address of the OSD's gRPC services.</param>
@@ -321,6 +365,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     public async Task StartAsync(HostPort adminAddress, CancellationToken cancellationToken)
     {
         _metricsTask = SuperviseAsync(_metrics.RunAsync(_stopping.Token));
+
         var loader = new PgLoader(
             _store,
             _fetcher,
@@ -332,6 +377,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _storedMap,
             cancellationToken
         );
+
         OsdMap newest = maps[^1];
         ValidateOwnMapEntry(newest);
         _mapStore.Save(newest);
@@ -342,7 +388,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _shards.GetShard(pg).Post(new LoadPgWorkItem(pg, map));
         }
 
-        _shards.PostToAllShards(new InitialMapWorkItem(LocalPgMapping.Create(newest, _options.Id, null)));
+        LocalPgMapping mapping = LocalPgMapping.Create(newest, _options.Id, null);
+        _shards.PostToAllShards(new InitialMapWorkItem(mapping));
         _logger.Started(
             _options.Id.Value,
             stored.Count,
@@ -350,7 +397,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _listener.Address.ToString(),
             adminAddress.ToString()
         );
-        _monitors.Subscribe(newest, _follower, isOsd: true);
+
+        _monitors.Subscribe(newest, _mapDistributor, isOsd: true);
         _loops = Task.WhenAll(
             SuperviseAsync(_heartbeats.RunAsync(_stopping.Token)),
             SuperviseAsync(_reports.RunAsync(_stopping.Token)),
@@ -378,13 +426,19 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _logger.Stopping();
         await _boot.StopAsync(_maps);
         await _shards.DrainAsync();
+
         await _stopping.CancelAsync();
         await _loops;
         await _metricsTask;
+
         _heartbeats.CloseAll();
         _peers.CloseAll();
         await _listener.DisposeAsync();
-        await (_clusterListener?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_clusterListener is not null)
+        {
+            await _clusterListener.DisposeAsync();
+        }
+
         await _monitors.DisposeAsync();
         await _shards.StopAsync();
         await _store.DisposeAsync();
@@ -412,59 +466,91 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Shards = _shards,
             Clock = _clock,
             Logger = _logger,
-            FetchHistory = (pg, from) => _ = _follower.FetchHistoryAsync(pg, from),
-            RequestMap = _follower.RequestMap,
+            FetchHistory = (pg, from) => _ = _mapDistributor.FetchHistoryAsync(pg, from),
+            RequestMap = _mapDistributor.RequestMap,
         };
 
-    private DataListener CreateListener(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint) =>
-        new(
+    private MetricsEndpoint CreateMetricsEndpoint(OsdOptions options)
+    {
+        var pages = new Dictionary<string, Func<CancellationToken, Task<MetricsReply>>>
+        {
+            ["/metrics"] = _ => Task.FromResult(CollectMetrics()),
+        };
+        return new MetricsEndpoint(options.AdminAddress.Host, GetAddress, pages, Time, _logger);
+
+        HostPort? GetAddress()
+        {
+            int defaultPort = MetricsPort + options.Id.Value;
+            return MetricsEndpoint.GetConfiguredAddress(
+                _configTracker.Options.Config,
+                options.AdminAddress,
+                defaultPort
+            );
+        }
+    }
+
+    private DataListener CreateListener(HostPort address, DataPlaneOptions dataPlane, DataPlaneEndpoint endpoint)
+    {
+        var localEndPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
+        return new DataListener(
             dataPlane,
-            new System.Net.IPEndPoint(System.Net.IPAddress.Parse(address.Host), address.Port),
-            _ => endpoint,
-            peer => peer.IsOsd ? null : RequestBudget,
+            localEndPoint,
+            accept: _ => endpoint,
+            getBudget: peer => peer.IsOsd ? null : RequestBudget,
             _logger
         );
+    }
 
+    /// <summary>
+    /// Applies a new map to everything except the PGs, and stops the OSD if the map no longer admits it.
+    /// </summary>
     private void OnMap(LocalPgMapping view)
     {
         _peers.SetMap(view.Map);
         _heartbeats.SetPeers(view.Map, view.PgPeers);
         _listener.CloseUnauthorizedConnections();
         _clusterListener?.CloseUnauthorizedConnections();
-        if (view.Map.Monitors.Version > _savedMonitorsVersion)
+
+        OsdMap map = view.Map;
+        if (map.Monitors.Version > _savedMonitorsVersion)
         {
-            _savedMonitorsVersion = view.Map.Monitors.Version;
-            MonitorAddressFile.Write(_options.DataDirectory, view.Map.Monitors);
+            _savedMonitorsVersion = map.Monitors.Version;
+            MonitorAddressFile.Write(_options.DataDirectory, map.Monitors);
         }
 
-        if (view.Map.GetOsd(_options.Id) is not { } self || self.Uuid != _store.Identity.OsdUuid)
+        OsdState? self = map.GetOsd(_options.Id);
+        if (self is null || self.Uuid != _store.Identity.OsdUuid)
         {
             Abort(
                 ErrorCode.OsdNotFound,
-                $"osd.{_options.Id.Value} was removed or replaced: map epoch {view.Map.Epoch} no longer lists it with this store's UUID"
+                $"osd.{_options.Id.Value} was removed or replaced: "
+                    + $"map epoch {map.Epoch} no longer lists it with this store's UUID"
             );
             return;
         }
 
-        if (_identity.Credential.GetRevocationReason(view.Map) is { } revocation)
+        string? revocation = _identity.Credential.GetRevocationReason(map);
+        if (revocation is not null)
         {
             Abort(ErrorCode.CertificateRejected, revocation);
             return;
         }
 
-        _boot.OnMap(view.Map, self);
+        _boot.OnMap(map, self);
     }
 
+    /// <summary>Throws unless the map lists this OSD, and its entry matches the store.</summary>
     private void ValidateOwnMapEntry(OsdMap map)
     {
         int id = _options.Id.Value;
-        if (CertificateValidator.GetRefusalReason(EntityName.Osd(id), map) is { } reason)
+        string? reason = CertificateValidator.GetRefusalReason(EntityName.Osd(id), map);
+        if (reason is not null)
         {
             throw new OsdStartException(ErrorCode.OsdNotFound, reason);
         }
 
         // An attacker could have replaced the LUKS header with a plain store that has the same identity.
-        if (map.Encryption.EncryptedOsds.Contains(id) && EncryptedDisks.GetDevices(Config.Config) is [])
+        if (map.Encryption.EncryptedOsds.Contains(id) && EncryptedDisks.GetDevices(Config.Config).Length == 0)
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
@@ -483,15 +569,18 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
     }
 
-    private Task RotateDiskKeysAsync(CancellationToken stopping) =>
-        EncryptedDisks.GetDevices(Config.Config) is [_, ..] devices
-            ? new DiskKeyRotator(
-                new(_store.Identity, devices, new MonitorDiskKeyStore(_monitors)),
-                () => _maps.Newest.Encryption,
-                Time,
-                _logger
-            ).RunAsync(stopping)
-            : Task.CompletedTask;
+    private Task RotateDiskKeysAsync(CancellationToken stopping)
+    {
+        LuksDevice[] devices = EncryptedDisks.GetDevices(Config.Config);
+        if (devices.Length == 0)
+        {
+            return Task.CompletedTask;
+        }
+
+        var keys = new DiskKeyManager(_store.Identity, devices, new MonitorDiskKeyStore(_monitors));
+        var rotator = new DiskKeyRotator(keys, () => _maps.Newest.Encryption, Time, _logger);
+        return rotator.RunAsync(stopping);
+    }
 
     private async Task RunTickLoopAsync(CancellationToken stopping)
     {
@@ -510,32 +599,52 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// </summary>
     private async Task RunWatchdogAsync(CancellationToken stopping)
     {
-        (StallTimer disk, StallTimer[] shards) = (new(), [.. _shards.All.Select(static _ => new StallTimer())]);
+        var diskTimer = new StallTimer();
+        StallTimer[] shardTimers = [.. _shards.All.Select(static _ => new StallTimer())];
+
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
             // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
             _store.Kick();
-            int diskSeconds = disk.Check(_store.DurableSequence, _store.HasPending);
-            int shardSeconds = shards
-                .Zip(_shards.All, static (stall, shard) => stall.Check(shard.Progress, shard.IsBusy))
-                .Max();
+
+            int diskSeconds = diskTimer.Check(_store.DurableSequence, _store.HasPending);
+            int shardSeconds = CheckShards(shardTimers);
             _stalledSeconds = Math.Max(diskSeconds, shardSeconds);
-            double timeout = _options.DiskTimeout.TotalSeconds;
-            if (diskSeconds >= timeout || shardSeconds >= Math.Max(timeout, StuckSeconds))
+
+            double timeoutSeconds = _options.DiskTimeout.TotalSeconds;
+            if (diskSeconds >= timeoutSeconds)
             {
-                HungDiskHandler.KillProcess(
-                    "cairn-osd",
-                    (
-                        diskSeconds >= timeout
-                            ? $"the disk containing {_options.DataDirectory} has not completed a write for {diskSeconds} s; "
-                            : $"a shard has been stuck for {shardSeconds} s; "
-                    ) + "exiting so that other OSDs can take over",
-                    _reportExitReason
+                KillProcess(
+                    $"the disk containing {_options.DataDirectory} has not completed a write for {diskSeconds} s"
                 );
+            }
+            else if (shardSeconds >= Math.Max(timeoutSeconds, StuckSeconds))
+            {
+                KillProcess($"a shard has been stuck for {shardSeconds} s");
             }
         }
     }
+
+    /// <summary>Checks the progress of every shard, and returns the longest stall in seconds.</summary>
+    private int CheckShards(StallTimer[] shardTimers)
+    {
+        int longestSeconds = 0;
+        foreach ((StallTimer shardTimer, Shard shard) in shardTimers.Zip(_shards.All))
+        {
+            int seconds = shardTimer.Check(shard.Progress, shard.IsBusy);
+            longestSeconds = Math.Max(longestSeconds, seconds);
+        }
+
+        return longestSeconds;
+    }
+
+    private void KillProcess(string problem) =>
+        HungDiskHandler.KillProcess(
+            "cairn-osd",
+            $"{problem}; exiting so that other OSDs can take over",
+            _reportExitReason
+        );
 
     private async Task AbortOnStoreFailureAsync(CancellationToken stopping)
     {
@@ -548,19 +657,23 @@ internal sealed class OsdDaemon : IAsyncDisposable
     /// </summary>
     private async Task ApplyOptionsAsync(ulong digest, CancellationToken stopping)
     {
-        if (!await _configTracker.RefreshAsync(digest, stopping))
+        bool hasChanged = await _configTracker.RefreshAsync(digest, stopping);
+        if (!hasChanged)
         {
             return;
         }
 
-        OsdOptions options = _options = OsdOptions.From(_configTracker.Options.Config, _options.Id.Value);
+        OsdOptions options = OsdOptions.From(_configTracker.Options.Config, _options.Id.Value);
+        _options = options;
         DaemonHost.SetMinimumLevel(_configTracker.Options.Config);
         RequestBudget.Resize(options.MaxRequestBytes, options.MaxRequests);
+
         _services.PgOptions = options.Pg;
         _services.Scheduling = options.Scheduling;
         _services.OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds;
         _services.SlowOps.ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds;
         _services.TraceRatio = options.Traces.Ratio;
+
         _traces.SetEndpoint(options.Traces.Endpoint);
         _reservationManager.SetMaxBackfills(options.MaxBackfills);
         _shards.PostToAllShards(new CallbackWorkItem(static shard => shard.ApplyOptions()));
@@ -568,7 +681,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     private OsdStat BuildOsdStat()
     {
-        if (RequestBudget.GetStarvationWarning(ShortageThresholdMs) is { } shortage)
+        string? shortage = RequestBudget.GetStarvationWarning(ShortageThresholdMs);
+        if (shortage is not null)
         {
             _rejectionLog.Record(shortage);
         }
@@ -601,35 +715,36 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Host = Environment.MachineName,
             Disk = _disk,
         };
-        if (_stalledSeconds is >= ReportedStallSeconds and var stalled)
+
+        int stalledSeconds = _stalledSeconds;
+        if (stalledSeconds >= ReportedStallSeconds)
         {
-            // A shard that is stuck cannot count its operations.
-            (stat.SlowOps, stat.OldestOpMs) = (
-                Math.Max(stat.SlowOps, 1),
-                Math.Max(stat.OldestOpMs, (ulong)stalled * 1000)
-            );
+            // A shard that is stuck cannot count its operations, so the stall is reported as at least one slow
+            // operation.
+            stat.SlowOps = Math.Max(stat.SlowOps, 1);
+            stat.OldestOpMs = Math.Max(stat.OldestOpMs, (ulong)stalledSeconds * 1000);
         }
 
         _diskLatency.PopulateOsdStat(stat);
         stat.DiskIo = _shards.DiskIo;
         stat.SlowPeers.AddRange(_heartbeats.ListSlowPeers());
-        stat.HeartbeatPeers.AddRange(_heartbeats.Peers.Select(static o => o.Value));
+        stat.HeartbeatPeers.AddRange(_heartbeats.Peers.Select(static osd => osd.Value));
         return stat;
     }
 
     private MetricsReply CollectMetrics()
     {
         string name = $"osd.{_options.Id.Value}";
-        MetricPage page = new OsdMetrics(name).BuildPage(
-            _space.Usage,
-            [.. _shards.All.Select(static s => s.Stats)],
-            [.. _shards.All.Select(static s => s.OpCounters)],
-            _pgStats.Recovered
-        );
+        StoreUsage usage = _space.Usage;
+        ShardStats[] shardStats = [.. _shards.All.Select(static shard => shard.Stats)];
+        OpCounters[] opCounters = [.. _shards.All.Select(static shard => shard.OpCounters)];
+
+        MetricPage page = new OsdMetrics(name).BuildPage(usage, shardStats, opCounters, _pgStats.Recovered);
         ProcessMetrics.AddTo(page, name);
         return MetricsReply.FromPages(page);
     }
 
+    /// <summary>Stops the OSD because of an exception. Any exception that the store did not cause is a bug.</summary>
     private void OnUnhandledException(Exception e)
     {
         if (e is StoreFailedException)
@@ -654,14 +769,17 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _fatalError.TrySetResult(ErrorCode.Internal.Format(e.Message));
     }
 
+    /// <summary>Stops the OSD for a known reason. Only the first reason is kept and logged.</summary>
     private void Abort(ErrorCode code, string reason)
     {
-        if (_fatalError.TrySetResult(code.Format(reason)))
+        bool isFirstError = _fatalError.TrySetResult(code.Format(reason));
+        if (isFirstError)
         {
             _logger.FatalError(reason, null);
         }
     }
 
+    /// <summary>Waits for a background loop, and stops the OSD if the loop fails. It never throws.</summary>
     private async Task SuperviseAsync(Task loop)
     {
         try

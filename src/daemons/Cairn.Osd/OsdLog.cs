@@ -26,9 +26,9 @@ internal static partial class OsdLog
     [LoggerMessage(
         3015,
         LogLevel.Warning,
-        "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; check the network, "
-            + "the firewall and the osd_addr option"
-    ),]
+        "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; "
+            + "check the network, the firewall and the osd_addr option"
+    )]
     public static partial void UnreachableByPeers(this ILogger logger, string address);
 
     [LoggerMessage(3016, LogLevel.Information, "stop requested by {Requester}")]
@@ -49,15 +49,16 @@ internal static partial class OsdLog
     [LoggerMessage(
         3009,
         LogLevel.Warning,
-        "the monitors' latest map is {Newest}, but this OSD has seen {Needed}; waiting for an up-to-date monitor. If none exists, "
-            + "run 'cairn-mon promote' to continue from this OSD's map"
+        "the monitors' latest map is {Newest}, but this OSD has seen {Needed}; waiting for an up-to-date monitor. "
+            + "If none exists, run 'cairn-mon promote' to continue from this OSD's map"
     )]
     public static partial void MonitorMapsOutdated(this ILogger logger, Epoch newest, Epoch needed);
 
     [LoggerMessage(
         3018,
         LogLevel.Error,
-        "the monitors have lost their map history or belong to another cluster: {Reason}. Waiting for a monitor with the correct history. "
+        "the monitors have lost their map history or belong to another cluster: {Reason}. "
+            + "Waiting for a monitor with the correct history. "
             + "If none exists, run 'cairn-mon promote' to continue from this OSD's map"
     )]
     public static partial void MapHistoryDiverged(this ILogger logger, string reason);
@@ -118,14 +119,15 @@ internal static partial class OsdLog
         LogPgMessage(logger, level, entry.Text);
     }
 
-    // The text already starts with the PG's ID.
+    // The message has no PG parameter, because the text of an event already starts with the PG's ID.
     [LoggerMessage(EventId = 3040, Message = "{Text}")]
     private static partial void LogPgMessage(ILogger logger, LogLevel level, string text);
 
     [LoggerMessage(
         3070,
         LogLevel.Warning,
-        "cannot export spans to the collector at {Collector} (osd_trace_endpoint); dropping spans until it is available again"
+        "cannot export spans to the collector at {Collector} (osd_trace_endpoint); "
+            + "dropping spans until it is available again"
     )]
     public static partial void SpanExportFailed(this ILogger logger, string collector);
 

@@ -14,9 +14,11 @@ namespace Cairn.Osd;
 /// <summary>The OSD's options, parsed from its configuration.</summary>
 internal sealed record OsdOptions
 {
-    // The default is one shard per two CPUs, because the store's threads and the host's other OSDs also need CPU time.
-    // With more than eight shards, the store's lock is the bottleneck.
-    private const int MaxShards = 8;
+    /// <summary>With more than eight shards, the store's lock is the bottleneck.</summary>
+    private const int MaxDefaultShards = 8;
+
+    /// <summary>The heartbeat grace period is at least this many heartbeat intervals long.</summary>
+    private const int MinHeartbeatsPerGrace = 3;
 
     public required OsdId Id { get; init; }
 
@@ -91,27 +93,19 @@ internal sealed record OsdOptions
             DataDirectory = config.GetText("osd_data"),
             StoreBytes = config.GetBytes("osd_store_size"),
             MemoryTarget = config.GetBytes("osd_memory_target"),
-            StoreBlock = config.GetText("osd_store_block") is { Length: > 0 } device ? device : null,
-            StoreFastDevice = config.GetText("osd_store_db") is { Length: > 0 } fast ? fast : null,
+            StoreBlock = GetOptionalText(config, "osd_store_block"),
+            StoreFastDevice = GetOptionalText(config, "osd_store_db"),
             StoreSeparateFiles = config.GetBool("osd_store_separate_files"),
             DataAddress = config.GetAddress("osd_addr"),
             AdminAddress = config.GetAddress("osd_admin_addr"),
             ClusterNetworks = OptionValueParser.ParseNetworks(config.GetText("cluster_network")),
             CrushLocation = OptionValueParser.ParseLocation(config.GetText("crush_location")),
             HeartbeatInterval = config.GetDuration("osd_heartbeat_interval"),
-            HeartbeatGrace = Max(
-                config.GetDuration("osd_heartbeat_grace"),
-                3 * config.GetDuration("osd_heartbeat_interval")
-            ),
+            HeartbeatGrace = GetHeartbeatGrace(config),
             ReportInterval = config.GetDuration("osd_mon_report_interval"),
-            MaxRequestBytes = Math.Min(
-                config.GetBytes("osd_client_message_size_cap"),
-                config.GetBytes("osd_memory_target") / 4
-            ),
+            MaxRequestBytes = GetMaxRequestBytes(config),
             MaxRequests = config.GetInt("osd_client_message_cap"),
-            ShardCount = config.GetInt("osd_op_num_shards") is > 0 and var shards
-                ? shards
-                : Math.Clamp(Environment.ProcessorCount / 2, 1, MaxShards),
+            ShardCount = GetShardCount(config),
             UsesIoUring = config.GetBool("osd_io_uring"),
             MaxBackfills = GetMaxRecoveringPgs(config),
             DiskTimeout = config.GetDuration("osd_disk_timeout"),
@@ -119,36 +113,76 @@ internal sealed record OsdOptions
             OpHistoryThreshold = config.GetDuration("osd_op_history_slow_op_threshold"),
             Scheduling = SchedulerOptions.From(config),
             Traces = TraceOptions.From(config),
-            Pg = new PgOptions
-            {
-                Limits = OpLimits.Default with
-                {
-                    MaxObjectBytes = (ulong)config.GetBytes("osd_max_object_size"),
-                    MaxOperationBytes = (int)config.GetBytes("osd_max_write_size"),
-                    MaxNameBytes = config.GetInt("osd_max_object_name_len"),
-                },
-                RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / GetMaxRecoveringPgs(config),
-                MaxLogBytes = config.GetBytes("osd_memory_target") / 4,
-                ScrubTimeOptions = new ScrubTimeOptions
-                {
-                    IntervalMs = (long)config.GetDuration("osd_scrub_min_interval").TotalMilliseconds,
-                    DeepIntervalMs = (long)config.GetDuration("osd_deep_scrub_interval").TotalMilliseconds,
-                    Hours = (config.GetInt("osd_scrub_begin_hour"), config.GetInt("osd_scrub_end_hour")),
-                    WeekDays = (config.GetInt("osd_scrub_begin_week_day"), config.GetInt("osd_scrub_end_week_day")),
-                },
-            },
+            Pg = GetPgOptions(config),
         };
 
-    public StoreOptions ToStoreOptions() =>
-        new StoreOptions
+    public StoreOptions ToStoreOptions()
+    {
+        var options = new StoreOptions
         {
             CapacityBytes = StoreBytes,
             BlockDevice = StoreBlock,
             SeparateFiles = StoreSeparateFiles,
-        }.WithMemoryTarget(MemoryTarget) with
+        };
+        options = options.WithMemoryTarget(MemoryTarget);
+        return options with { ReadBufferPool = new NetworkBufferPoolAdapter(), FastDevice = StoreFastDevice };
+    }
+
+    /// <summary>Returns the text of an option, or null if it is empty.</summary>
+    private static string? GetOptionalText(CairnConfig config, string name)
+    {
+        string text = config.GetText(name);
+        return string.IsNullOrEmpty(text) ? null : text;
+    }
+
+    private static TimeSpan GetHeartbeatGrace(CairnConfig config)
+    {
+        TimeSpan configured = config.GetDuration("osd_heartbeat_grace");
+        TimeSpan minimum = MinHeartbeatsPerGrace * config.GetDuration("osd_heartbeat_interval");
+        return configured > minimum ? configured : minimum;
+    }
+
+    private static long GetMaxRequestBytes(CairnConfig config)
+    {
+        long configured = config.GetBytes("osd_client_message_size_cap");
+        long maximum = config.GetBytes("osd_memory_target") / 4;
+        return Math.Min(configured, maximum);
+    }
+
+    private static int GetShardCount(CairnConfig config)
+    {
+        int configured = config.GetInt("osd_op_num_shards");
+        if (configured > 0)
         {
-            ReadBufferPool = new NetworkBufferPoolAdapter(),
-            FastDevice = StoreFastDevice,
+            return configured;
+        }
+
+        // The default is one shard per two CPUs, because the store's threads and the host's other OSDs also need CPU
+        // time.
+        return Math.Clamp(Environment.ProcessorCount / 2, 1, MaxDefaultShards);
+    }
+
+    private static PgOptions GetPgOptions(CairnConfig config) =>
+        new()
+        {
+            Limits = OpLimits.Default with
+            {
+                MaxObjectBytes = (ulong)config.GetBytes("osd_max_object_size"),
+                MaxOperationBytes = (int)config.GetBytes("osd_max_write_size"),
+                MaxNameBytes = config.GetInt("osd_max_object_name_len"),
+            },
+            RecoveryMaxActive = config.GetInt("osd_recovery_max_active") / GetMaxRecoveringPgs(config),
+            MaxLogBytes = config.GetBytes("osd_memory_target") / 4,
+            ScrubTimeOptions = GetScrubTimeOptions(config),
+        };
+
+    private static ScrubTimeOptions GetScrubTimeOptions(CairnConfig config) =>
+        new()
+        {
+            IntervalMs = (long)config.GetDuration("osd_scrub_min_interval").TotalMilliseconds,
+            DeepIntervalMs = (long)config.GetDuration("osd_deep_scrub_interval").TotalMilliseconds,
+            Hours = (config.GetInt("osd_scrub_begin_hour"), config.GetInt("osd_scrub_end_hour")),
+            WeekDays = (config.GetInt("osd_scrub_begin_week_day"), config.GetInt("osd_scrub_end_week_day")),
         };
 
     /// <summary>
@@ -157,6 +191,4 @@ internal sealed record OsdOptions
     /// </summary>
     private static int GetMaxRecoveringPgs(CairnConfig config) =>
         Math.Min(config.GetInt("osd_max_backfills"), config.GetInt("osd_recovery_max_active"));
-
-    private static TimeSpan Max(TimeSpan a, TimeSpan b) => a > b ? a : b;
 }

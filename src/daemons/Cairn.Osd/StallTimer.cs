@@ -11,16 +11,19 @@ internal sealed class StallTimer
     private int _checks;
 
     /// <summary>
-    /// The duration of the current stall. The first check proves nothing: the work may have only just arrived.
+    /// The duration of the current stall. The first check that finds no progress does not count, because the work may
+    /// have only just arrived.
     /// </summary>
     public int Seconds => Math.Max(0, _checks - 1);
 
-    /// <summary>Must be called every second.</summary>
+    /// <summary>Records whether pending work has made progress. It must be called every second.</summary>
     /// <param name="progress">A counter that changes whenever work is completed.</param>
     /// <returns><see cref="Seconds"/>.</returns>
     public int Check(ulong progress, bool hasWork)
     {
-        (_checks, _progress) = (hasWork && progress == _progress ? _checks + 1 : 0, progress);
+        bool isStalled = hasWork && progress == _progress;
+        _checks = isStalled ? _checks + 1 : 0;
+        _progress = progress;
         return Seconds;
     }
 }

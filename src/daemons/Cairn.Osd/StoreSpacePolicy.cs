@@ -10,6 +10,10 @@ namespace Cairn.Osd;
 /// <summary>
 /// Decides what this OSD's store still has space for: client writes, data from other replicas, and backfill.
 /// </summary>
+/// <remarks>
+/// Backfill stops at the map's backfillfull ratio, and client writes stop at its full ratio. The store keeps some
+/// headroom above the full ratio for data that other OSDs have already sent. All shards call this class concurrently.
+/// </remarks>
 internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, TimeProvider time, ILogger logger)
 {
     /// <summary>
@@ -27,6 +31,7 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     /// <summary>Recent writes are counted for one to two periods of this length.</summary>
     private const long AccountingDelayMs = 500;
 
+    /// <summary>The last time at which the usage was at or above the full ratio.</summary>
     private long _fullAtMs;
     private long _windowStartMs;
     private long _currentWindowBytes;
@@ -43,6 +48,9 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     /// </summary>
     public StoreUsage Usage => ExcludeHeadroom(store.Usage);
 
+    /// <summary>
+    /// The current fullness. Both limits have hysteresis, so reading this property also records the result.
+    /// </summary>
     public StoreFullness Fullness
     {
         get
@@ -50,29 +58,18 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
             StoreUsage raw = store.Usage;
             StoreUsage usage = ExcludeHeadroom(raw);
             OsdMap map = maps.Newest;
-            long headroom = GetHeadroom(raw);
-            double limit = usage.TotalBytes * map.FullRatio;
-            double excess = usage.UsedBytes + Math.Min(PendingBytes, headroom) - limit;
-            long now = time.GetMonotonicMs();
-            if (excess >= 0)
+
+            bool isFull = CheckFull(usage, map.FullRatio, GetHeadroom(raw));
+
+            double backfillMargin = _wasBackfillFull ? BackfillMargin : 0;
+            _wasBackfillFull = usage.UsedRatio >= map.BackfillfullRatio - backfillMargin;
+
+            if (isFull)
             {
-                Interlocked.Exchange(ref _fullAtMs, now);
+                return StoreFullness.Full;
             }
 
-            // A full store stays full briefly unless there is space for more than the next write. Otherwise the state
-            // would flap, and all PGs would have to be notified each time.
-            bool full =
-                excess >= (_wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs ? -headroom / 16 : 0);
-            if (full && !_wasFull)
-            {
-                logger.StoreFull((int)(usage.UsedRatio * 100));
-            }
-
-            _wasFull = full;
-            _wasBackfillFull = usage.UsedRatio >= map.BackfillfullRatio - (_wasBackfillFull ? BackfillMargin : 0);
-            return full ? StoreFullness.Full
-                : _wasBackfillFull ? StoreFullness.BackfillFull
-                : StoreFullness.Normal;
+            return _wasBackfillFull ? StoreFullness.BackfillFull : StoreFullness.Normal;
         }
     }
 
@@ -111,28 +108,71 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     public bool HasSpaceFor(long bytes, bool isLogged)
     {
         StoreUsage usage = store.Usage;
-        return usage.UsedBytes + bytes <= usage.TotalBytes - (GetHeadroom(usage) / (isLogged ? 8 : 2));
+        long headroom = GetHeadroom(usage);
+        long reservedBytes = isLogged ? headroom / 8 : headroom / 2;
+        return usage.UsedBytes + bytes <= usage.TotalBytes - reservedBytes;
     }
 
+    /// <summary>Returns whether the store is full, and records the result for the next check.</summary>
+    private bool CheckFull(StoreUsage usage, double fullRatio, long headroom)
+    {
+        double limit = usage.TotalBytes * fullRatio;
+        long expectedBytes = usage.UsedBytes + Math.Min(PendingBytes, headroom);
+        double excess = expectedBytes - limit;
+        long now = time.GetMonotonicMs();
+        if (excess >= 0)
+        {
+            Interlocked.Exchange(ref _fullAtMs, now);
+        }
+
+        // A full store stays full briefly unless there is space for more than the next write. Otherwise the state
+        // would flap, and all PGs would have to be notified each time.
+        bool wasRecentlyFull = _wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs;
+        long margin = wasRecentlyFull ? headroom / 16 : 0;
+        bool isFull = excess >= -margin;
+        if (isFull && !_wasFull)
+        {
+            logger.StoreFull((int)(usage.UsedRatio * 100));
+        }
+
+        _wasFull = isFull;
+        return isFull;
+    }
+
+    /// <summary>Starts a new accounting window for pending bytes if the current one has ended.</summary>
     private void RotateWindow()
     {
-        long since = Interlocked.Read(ref _windowStartMs);
+        long startMs = Interlocked.Read(ref _windowStartMs);
         long now = time.GetMonotonicMs();
-        if (now - since >= AccountingDelayMs && Interlocked.CompareExchange(ref _windowStartMs, now, since) == since)
+        long elapsedMs = now - startMs;
+        if (elapsedMs < AccountingDelayMs)
         {
-            long recent = Interlocked.Exchange(ref _currentWindowBytes, 0);
-            Interlocked.Exchange(ref _previousWindowBytes, now - since < 2 * AccountingDelayMs ? recent : 0);
+            return;
         }
+
+        bool wasRotatedByOtherThread = Interlocked.CompareExchange(ref _windowStartMs, now, startMs) != startMs;
+        if (wasRotatedByOtherThread)
+        {
+            return;
+        }
+
+        long windowBytes = Interlocked.Exchange(ref _currentWindowBytes, 0);
+        bool isStillRecent = elapsedMs < 2 * AccountingDelayMs;
+        Interlocked.Exchange(ref _previousWindowBytes, isStillRecent ? windowBytes : 0);
     }
 
-    private StoreUsage ExcludeHeadroom(StoreUsage raw) =>
-        maps.IsEmpty
-            ? raw
-            : raw with
-            {
-                TotalBytes = (long)
-                    Math.Min(raw.TotalBytes, (raw.TotalBytes - GetHeadroom(raw)) / maps.Newest.FullRatio),
-            };
+    /// <summary>Reduces the capacity, if necessary, so that all of the headroom is above the full ratio.</summary>
+    private StoreUsage ExcludeHeadroom(StoreUsage raw)
+    {
+        if (maps.IsEmpty)
+        {
+            return raw;
+        }
+
+        long writableBytes = raw.TotalBytes - GetHeadroom(raw);
+        double maxCapacity = writableBytes / maps.Newest.FullRatio;
+        return raw with { TotalBytes = (long)Math.Min(raw.TotalBytes, maxCapacity) };
+    }
 
     private static long GetHeadroom(StoreUsage usage) => Math.Min(HeadroomBytes, usage.TotalBytes / 4);
 }

@@ -50,7 +50,7 @@ public sealed class TwoNetworksTests
             _table.RecordReply(Peer, _nowMs, PeerNetwork.Public, latencyMs: second == 30 ? 1 : 900);
         }
 
-        Assert.Equal([(Peer, PeerNetwork.Cluster, 300L)], _table.ListSlowPeers());
+        Assert.Equal([new SlowPeerPath(Peer, PeerNetwork.Cluster, 300)], _table.ListSlowPeers());
     }
 
     [Fact]

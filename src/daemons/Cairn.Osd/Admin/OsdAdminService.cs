@@ -32,20 +32,19 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         new JsonSerializerOptions(PgQueryJson.Default.Options) { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }
     );
 
-    // Object names can be long, and a message holds only 4 MiB.
+    // The list of unfound objects is limited, because object names can be long and a message holds only 4 MiB.
     private const int MaxUnfoundListed = 100;
 
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
     {
         OsdMap map = AuthorizeAndGetMap(context);
-        return Task.FromResult(
-            new GetNewestMapReply
-            {
-                Epoch = map.Epoch.Value,
-                Digest = map.Digest,
-                Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
-            }
-        );
+        var reply = new GetNewestMapReply
+        {
+            Epoch = map.Epoch.Value,
+            Digest = map.Digest,
+            Map = request.IdOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(map.Encode()),
+        };
+        return Task.FromResult(reply);
     }
 
     public override Task<MapUpdate> GetKnownMaps(GetKnownMapsRequest request, ServerCallContext context)
@@ -57,11 +56,11 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override async Task<ScrubPgReply> ScrubPg(ScrubPgRequest request, ServerCallContext context)
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Operator);
+
         long requestedAt = daemon.Clock.Now.UnixMs;
-        await PostCommandAsync(
-            new PgId(request.Pool, request.Seed),
-            new ScrubCommand(request.Deep || request.Repair, request.Repair, request.FirstRequestedUnixMs)
-        );
+        var pg = new PgId(request.Pool, request.Seed);
+        bool isDeep = request.Deep || request.Repair;
+        await PostCommandAsync(pg, new ScrubCommand(isDeep, request.Repair, request.FirstRequestedUnixMs));
         return new ScrubPgReply { RequestedUnixMs = requestedAt };
     }
 
@@ -71,8 +70,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     )
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
+
         var pg = new PgId(request.Pool, request.Seed);
-        int unfound = await QueryPgAsync(pg, static g => g?.Unfound.Count() ?? 0);
+        int unfound = await QueryPgAsync(pg, static replica => replica?.Unfound.Count() ?? 0);
         await PostCommandAsync(pg, new MarkUnfoundLost(request.Delete));
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
     }
@@ -80,19 +80,24 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
-        long now = daemon.Clock.MonotonicMs;
-        List<ListOpsReply.Types.Op> ops = request.History ? daemon.SlowOps.List() : [];
-        foreach (Shard shard in request.History ? [] : daemon.Shards.All)
+
+        List<ListOpsReply.Types.Op> ops;
+        if (request.History)
         {
-            ops.AddRange(
-                await QueryShardAsync(shard, s => s.OpsInFlight.Select(o => o.Request.Describe(o.Where, now)).ToList())
-            );
+            ops = daemon.SlowOps.List();
+        }
+        else
+        {
+            ops = await ListOpsInFlightAsync();
         }
 
         // A read-only caller has no need to see other clients' request ids.
         if (!AdminAuthorizer.IsAllowed(context, daemon.Maps.Newest, Access.All))
         {
-            ops.ForEach(static op => op.Request = "");
+            foreach (ListOpsReply.Types.Op op in ops)
+            {
+                op.Request = "";
+            }
         }
 
         return new ListOpsReply
@@ -109,57 +114,53 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     )
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
+
         var pg = new PgId(request.Pool, request.Seed);
-        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, static g =>
-            g is { IsPrimary: true } ? g.Inconsistencies : null
-        );
-        return found is null
-            ? throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"osd.{daemon.Id.Value} is not the primary for pg {pg}"),
-                ErrorCode.PgUnavailable.ToTrailers()
-            )
-            : new ListInconsistentReply
-            {
-                Objects = { found.Select(ToWire) },
-                Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0),
-            };
+        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, GetInconsistenciesIfPrimary);
+        if (found is null)
+        {
+            throw CreateError(
+                StatusCode.FailedPrecondition,
+                ErrorCode.PgUnavailable,
+                $"osd.{daemon.Id.Value} is not the primary for pg {pg}"
+            );
+        }
+
+        return new ListInconsistentReply
+        {
+            Objects = { found.Select(ToWire) },
+            Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0),
+        };
     }
 
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
+
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
-        List<string>? unfound = await QueryPgAsync(pg, static g =>
-            g?.Unfound.Take(MaxUnfoundListed).Select(static o => o.ToString()).ToList()
-        );
-        PeeringStatus? peering = await QueryPgAsync(pg, static g => g is null ? null : PeeringStatus.From(g));
+        List<string>? unfound = await QueryPgAsync(pg, ListUnfound);
+        PeeringStatus? peering = await QueryPgAsync(pg, GetPeeringStatus);
         if (unfound is null || peering is null)
         {
-            throw new RpcException(
-                new Status(StatusCode.NotFound, $"this OSD has no replica of pg {pg}"),
-                ErrorCode.PgNotFound.ToTrailers()
-            );
+            throw CreateError(StatusCode.NotFound, ErrorCode.PgNotFound, $"this OSD has no replica of pg {pg}");
         }
 
-        return new QueryPgReply
+        // Only the primary has statistics.
+        var query = new PgQuery
         {
-            Json = JsonSerializer.Serialize(
-                new PgQuery
-                {
-                    Pg = pg.ToString(),
-                    State = stats?.State ?? "replica",
-                    Up = stats?.Up.Select(static o => o.Value),
-                    Acting = stats?.Acting.Select(static o => o.Value),
-                    LastUpdate = stats?.LastUpdate.ToString(),
-                    LogTail = stats?.LogTail.ToString(),
-                    Objects = stats?.Objects,
-                    BlockedBy = stats?.BlockedBy.Select(static o => o.Value),
-                    Unfound = unfound,
-                }.WithPeering(peering),
-                Json.PgQuery
-            ),
+            Pg = pg.ToString(),
+            State = stats?.State ?? "replica",
+            Up = stats?.Up.Select(static osd => osd.Value),
+            Acting = stats?.Acting.Select(static osd => osd.Value),
+            LastUpdate = stats?.LastUpdate.ToString(),
+            LogTail = stats?.LogTail.ToString(),
+            Objects = stats?.Objects,
+            BlockedBy = stats?.BlockedBy.Select(static osd => osd.Value),
+            Unfound = unfound,
         };
+        string json = JsonSerializer.Serialize(query.WithPeering(peering), Json.PgQuery);
+        return new QueryPgReply { Json = json };
     }
 
     public override Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
@@ -170,33 +171,10 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
-        // The leader stops the OSDs of an operation. An administrator may also stop an OSD directly.
-        Credential peer = context.GetPeerCredential();
-        if ((daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap)) is { } reason)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, reason),
-                ErrorCode.CertificateRejected.ToTrailers()
-            );
-        }
-
-        EntityName caller = peer.Name;
-        string requester =
-            caller.Type == EntityType.Monitor
-                ? caller.ToString()
-                : AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
-        if (caller.IsOsd)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs")
-            );
-        }
-
+        string requester = AuthorizeStop(context);
         if (request.Osd != daemon.Id.Value)
         {
-            throw new RpcException(
-                new Status(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}")
-            );
+            throw CreateError(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}");
         }
 
         // The leader repeats the request until the OSD no longer responds.
@@ -211,7 +189,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
-        // Listing wakes sleeping disks, and reveals all disks of the host.
+        // Read access is not enough, because a listing wakes sleeping disks and reveals all disks of the host.
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Viewer);
         try
         {
@@ -219,29 +197,53 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         }
         catch (IOException e)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.Internal,
-                    $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on the OSD host"
-                )
+            throw CreateError(
+                StatusCode.Internal,
+                $"cannot list disks: {e.Message}; see \"journalctl -u 'cairn-disks@*'\" on the OSD host"
             );
         }
     }
 
-    public override Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context) =>
-        Task.FromResult(
-            new OsdStatusReply
-            {
-                Osd = daemon.Id.Value,
-                Fsid = ByteString.CopyFrom(daemon.Fsid.ToByteArray(bigEndian: true)),
-                Epoch = daemon.Maps.Newest.Epoch.Value,
-                State = daemon.State,
-                Pgs = (uint)daemon.Shards.All.Sum(static s => s.Stats.Pgs),
-                UptimeMs = (ulong)daemon.Clock.MonotonicMs,
-                Usage = ProcessUsageSampler.Sample(),
-                AdoptedCaVersion = daemon.AdoptedCaVersion,
-            }
-        );
+    public override Task<OsdStatusReply> OsdStatus(OsdStatusRequest request, ServerCallContext context)
+    {
+        var reply = new OsdStatusReply
+        {
+            Osd = daemon.Id.Value,
+            Fsid = ByteString.CopyFrom(daemon.Fsid.ToByteArray(bigEndian: true)),
+            Epoch = daemon.Maps.Newest.Epoch.Value,
+            State = daemon.State,
+            Pgs = (uint)daemon.Shards.All.Sum(static shard => shard.Stats.Pgs),
+            UptimeMs = (ulong)daemon.Clock.MonotonicMs,
+            Usage = ProcessUsageSampler.Sample(),
+            AdoptedCaVersion = daemon.AdoptedCaVersion,
+        };
+        return Task.FromResult(reply);
+    }
+
+    private async Task<List<ListOpsReply.Types.Op>> ListOpsInFlightAsync()
+    {
+        long nowMs = daemon.Clock.MonotonicMs;
+        List<ListOpsReply.Types.Op> ops = [];
+        foreach (Shard shard in daemon.Shards.All)
+        {
+            List<ListOpsReply.Types.Op> shardOps = await QueryShardAsync(shard, DescribeOps);
+            ops.AddRange(shardOps);
+        }
+
+        return ops;
+
+        List<ListOpsReply.Types.Op> DescribeOps(Shard shard) =>
+            [.. shard.OpsInFlight.Select(op => op.Request.Describe(op.Where, nowMs))];
+    }
+
+    private static IReadOnlyList<InconsistentObject>? GetInconsistenciesIfPrimary(PlacementGroup? replica) =>
+        replica is { IsPrimary: true } ? replica.Inconsistencies : null;
+
+    private static List<string>? ListUnfound(PlacementGroup? replica) =>
+        replica?.Unfound.Take(MaxUnfoundListed).Select(static id => id.ToString()).ToList();
+
+    private static PeeringStatus? GetPeeringStatus(PlacementGroup? replica) =>
+        replica is null ? null : PeeringStatus.From(replica);
 
     private static ListInconsistentReply.Types.Object ToWire(InconsistentObject found)
     {
@@ -251,84 +253,126 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             Name = found.Object.Name,
             Version = found.Version.ToString(),
         };
-        if (found.AuthoritativeOsd is { } good)
+        if (found.AuthoritativeOsd is PeerId authoritative)
         {
-            wire.AuthoritativeOsd = good.Osd.Value;
+            wire.AuthoritativeOsd = authoritative.Osd.Value;
         }
 
-        wire.Copies.AddRange(
-            found.ErrorsByOsd.Select(static copy => new ListInconsistentReply.Types.Copy
-            {
-                Osd = copy.Key.Osd.Value,
-                Errors =
-                {
-                    Enum.GetValues<ScrubErrors>()
-                        .Where(e => e != ScrubErrors.None && copy.Value.HasFlag(e))
-                        .Select(static e => JsonNamingPolicy.SnakeCaseLower.ConvertName(e.ToString())),
-                },
-            })
-        );
+        foreach ((PeerId peer, ScrubErrors errors) in found.ErrorsByOsd)
+        {
+            var copy = new ListInconsistentReply.Types.Copy { Osd = peer.Osd.Value };
+            copy.Errors.AddRange(GetErrorNames(errors));
+            wire.Copies.Add(copy);
+        }
+
         return wire;
     }
 
+    private static IEnumerable<string> GetErrorNames(ScrubErrors errors)
+    {
+        foreach (ScrubErrors error in Enum.GetValues<ScrubErrors>())
+        {
+            if (error != ScrubErrors.None && errors.HasFlag(error))
+            {
+                yield return JsonNamingPolicy.SnakeCaseLower.ConvertName(error.ToString());
+            }
+        }
+    }
+
+    /// <summary>
+    /// Passes a command to a PG for which this OSD is the primary. It does not wait for the PG to execute the command.
+    /// </summary>
     private async Task PostCommandAsync(PgId pg, AdminCommand command)
     {
         OsdMap map = daemon.Maps.Newest;
         if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
-            throw new RpcException(
-                new Status(StatusCode.NotFound, $"pg {pg} does not exist"),
-                ErrorCode.PgNotFound.ToTrailers()
-            );
+            throw CreateError(StatusCode.NotFound, ErrorCode.PgNotFound, $"pg {pg} does not exist");
         }
 
         if (map.MapPg(pg).ActingPrimary != daemon.Id)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.FailedPrecondition,
-                    $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"
-                ),
-                ErrorCode.PgUnavailable.ToTrailers()
+            throw CreateError(
+                StatusCode.FailedPrecondition,
+                ErrorCode.PgUnavailable,
+                $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"
             );
         }
 
         if (command is MarkUnfoundLost { Delete: false } && pool.Type == PoolType.Erasure)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.InvalidArgument,
-                    $"pg {pg} is erasure-coded, so its unfound objects can be deleted but not reverted"
-                ),
-                ErrorCode.NotSupported.ToTrailers()
+            throw CreateError(
+                StatusCode.InvalidArgument,
+                ErrorCode.NotSupported,
+                $"pg {pg} is erasure-coded, so its unfound objects can be deleted but not reverted"
             );
         }
 
-        // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a
-        // replica, so it cannot determine which objects to mark lost.
-        bool isReady = await QueryPgAsync(pg, g => g is not null && (g.IsActive || command is ScrubCommand));
+        bool isReady = await QueryPgAsync(pg, replica => CanAccept(replica, command));
         if (!isReady)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.FailedPrecondition,
-                    $"pg {pg} is still being created or is not active yet; try again later"
-                ),
-                ErrorCode.PgUnavailable.ToTrailers()
+            throw CreateError(
+                StatusCode.FailedPrecondition,
+                ErrorCode.PgUnavailable,
+                $"pg {pg} is still being created or is not active yet; try again later"
             );
         }
 
         daemon.Shards.GetShard(pg).Post(new PgInputWorkItem(pg, command));
     }
 
-    private Task<T> QueryPgAsync<T>(PgId pg, Func<PlacementGroup?, T> query) =>
-        QueryShardAsync(daemon.Shards.GetShard(pg), s => query(s.FindPg(pg)));
+    private static bool CanAccept(PlacementGroup? replica, AdminCommand command)
+    {
+        if (replica is null)
+        {
+            return false;
+        }
 
+        // A scrub waits until the PG is clean, so it can be requested at any time. But an inactive PG may still find a
+        // replica, so it cannot determine which objects to mark lost.
+        return replica.IsActive || command is ScrubCommand;
+    }
+
+    /// <summary>Runs a query on the PG's shard. The query receives null if this OSD has no replica of the PG.</summary>
+    private Task<T> QueryPgAsync<T>(PgId pg, Func<PlacementGroup?, T> query) =>
+        QueryShardAsync(daemon.Shards.GetShard(pg), shard => query(shard.FindPg(pg)));
+
+    /// <summary>Runs a query as a work item of the shard, because a shard's state is not protected by locks.</summary>
     private static Task<T> QueryShardAsync<T>(Shard shard, Func<Shard, T> query)
     {
         var result = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
-        shard.Post(new CallbackWorkItem(s => result.TrySetResult(query(s))));
+        var work = new CallbackWorkItem(current => result.TrySetResult(query(current)));
+        shard.Post(work);
         return result.Task;
+    }
+
+    /// <summary>
+    /// Checks that the caller may stop this OSD. The leading monitor stops the OSDs of an operation, and an
+    /// administrator may also stop an OSD directly.
+    /// </summary>
+    /// <returns>The name of the caller, for the log.</returns>
+    private string AuthorizeStop(ServerCallContext context)
+    {
+        Credential peer = context.GetPeerCredential();
+        string? refusal = daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
+        if (refusal is not null)
+        {
+            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
+        }
+
+        EntityName caller = peer.Name;
+        if (caller.Type == EntityType.Monitor)
+        {
+            return caller.ToString();
+        }
+
+        string requester = AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
+        if (caller.IsOsd)
+        {
+            throw CreateError(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs");
+        }
+
+        return requester;
     }
 
     /// <summary>
@@ -337,16 +381,18 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// </summary>
     private OsdMap AuthorizeAndGetMap(ServerCallContext context)
     {
-        OsdMap map = daemon.NewestMap
-            ?? throw new RpcException(new Status(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet"));
+        OsdMap? map = daemon.NewestMap;
+        if (map is null)
+        {
+            throw CreateError(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet");
+        }
+
         Credential caller = context.GetPeerCredential();
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
-        if ((isMonitor ? caller.GetRevocationReason(map) : daemon.GetRpcRefusalReason(caller)) is { } reason)
+        string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.GetRpcRefusalReason(caller);
+        if (refusal is not null)
         {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, reason),
-                ErrorCode.CertificateRejected.ToTrailers()
-            );
+            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
         }
 
         if (!isMonitor)
@@ -356,4 +402,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         return map;
     }
+
+    private static RpcException CreateError(StatusCode status, string message) => new(new Status(status, message));
+
+    private static RpcException CreateError(StatusCode status, ErrorCode code, string message) =>
+        new(new Status(status, message), code.ToTrailers());
 }

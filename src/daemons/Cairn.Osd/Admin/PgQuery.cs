@@ -1,5 +1,7 @@
 using System.Text.Json.Serialization;
+using Cairn.Maps;
 using Cairn.Pg;
+using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Peering;
 
@@ -51,15 +53,7 @@ internal sealed record PgQuery
             LastEpochStarted = view.Info.History.LastEpochStarted.Value,
             LastEpochClean = view.Info.History.LastEpochClean.Value,
             PastIntervals = view.Past.Intervals.Select(PastIntervalInfo.From),
-            Peers = view.Peers.Select(static p => new PeerSummary(
-                p.Osd.Osd.Value,
-                $"{p.Info.LastUpdate}",
-                $"{p.Info.LogTail}",
-                p.Info.LastEpochStarted.Value,
-                $"{p.Info.LastBackfill}",
-                p.Missing,
-                p.Osd.Shard.IsValid ? p.Osd.Shard.Value : null
-            )),
+            Peers = view.Peers.Select(static peer => PeerSummary.From(peer.Osd, peer.Info, peer.Missing)),
         };
 
     internal sealed record PastIntervalInfo(uint First, uint Last, IEnumerable<int> Acting, bool MaybeWentRw)
@@ -82,7 +76,19 @@ internal sealed record PgQuery
         string LastBackfill,
         int? Missing,
         [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Shard
-    );
+    )
+    {
+        public static PeerSummary From(PeerId peer, PgInfo info, int? missing) =>
+            new(
+                Osd: peer.Osd.Value,
+                LastUpdate: $"{info.LastUpdate}",
+                LogTail: $"{info.LogTail}",
+                LastEpochStarted: info.LastEpochStarted.Value,
+                LastBackfill: $"{info.LastBackfill}",
+                Missing: missing,
+                Shard: peer.Shard.IsValid ? peer.Shard.Value : null
+            );
+    }
 }
 
 [JsonSerializable(typeof(PgQuery))]

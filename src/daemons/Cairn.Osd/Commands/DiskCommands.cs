@@ -9,9 +9,11 @@ using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
 using Cairn.Security;
+using Cairn.Store;
 using Cairn.Store.Tools;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
+using Disk = Cairn.Hosting.Wire.ListDisksReply.Types.Disk;
 
 namespace Cairn.Osd.Commands;
 
@@ -21,8 +23,14 @@ internal static class DiskCommands
     /// <summary>
     /// The client name to use. A host that joined with a token has its own client key instead of the administrator's.
     /// </summary>
-    private static string ClientName =>
-        $"client.{(Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id ? id : "admin")}";
+    private static string ClientName
+    {
+        get
+        {
+            string? id = Environment.GetEnvironmentVariable("CAIRN_ID");
+            return string.IsNullOrEmpty(id) ? "client.admin" : $"client.{id}";
+        }
+    }
 
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
     public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
@@ -33,47 +41,30 @@ internal static class DiskCommands
             Description = "Write the list in the binary format that OSDs read from cairn-disks.socket.",
             Hidden = true,
         };
+
         Command list = new("disks", "List the disks on this host and their contents.") { conf, free, encoded };
-        list.SetAction(
-            (parsed, _) =>
-                guard(() =>
-                {
-                    // Administrators list the disks before the host belongs to a cluster.
-                    bool hasCluster =
-                        parsed.GetResult(conf) is { Implicit: false } || File.Exists(parsed.GetValue(conf));
-                    Guid fsid = hasCluster
-                        ? KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid
-                        : Guid.Empty;
-                    List<ListDisksReply.Types.Disk> disks = DiskInventory.CreateForLocalHost(fsid).List();
-                    if (parsed.GetValue(encoded))
-                    {
-                        using Stream output = Console.OpenStandardOutput();
-                        new ListDisksReply { Disks = { disks } }.WriteDelimitedTo(output);
-                        return Task.FromResult(0);
-                    }
-
-                    foreach (ListDisksReply.Types.Disk disk in disks)
-                    {
-                        if (!parsed.GetValue(free))
-                        {
-                            string use = disk.UnavailableReason.Length > 0 ? disk.UnavailableReason : "free";
-                            Console.WriteLine(
-                                string.Create(
-                                    CultureInfo.InvariantCulture,
-                                    $"{disk.Path, -16} {disk.Bytes >> 30, 7} GiB  {disk.DeviceClass, -3}  {use}"
-                                )
-                            );
-                        }
-                        else if (disk.UnavailableReason.Length == 0)
-                        {
-                            Console.WriteLine(disk.Path);
-                        }
-                    }
-
-                    return Task.FromResult(0);
-                })
-        );
+        list.SetAction((parsed, _) => guard(() => RunAsync(parsed)));
         return list;
+
+        Task<int> RunAsync(ParseResult parsed)
+        {
+            Guid fsid = GetFsidIfConfigured(parsed, conf);
+            List<Disk> disks = DiskInventory.CreateForLocalHost(fsid).List();
+            if (parsed.GetValue(encoded))
+            {
+                WriteEncoded(disks);
+            }
+            else if (parsed.GetValue(free))
+            {
+                PrintFreePaths(disks);
+            }
+            else
+            {
+                PrintTable(disks);
+            }
+
+            return Task.FromResult(0);
+        }
     }
 
     /// <inheritdoc cref="CreateListCommand"/>
@@ -87,34 +78,29 @@ internal static class DiskCommands
         {
             Description = "Print the UUID instead. Unlike the ID, it is not reused for a replacement.",
         };
+
         Command identify = new("identify", "Print the ID of the OSD of this cluster that a store belongs to.")
         {
             store,
             conf,
             uuid,
         };
-        identify.SetAction(
-            (parsed, _) =>
-                guard(() =>
-                {
-                    (string path, Guid fsid) = (
-                        parsed.GetRequiredValue(store),
-                        KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid
-                    );
-                    Console.WriteLine(
-                        DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner is { } owner && owner.Fsid == fsid
-                            ? parsed.GetValue(uuid)
-                                ? $"{owner.OsdUuid}"
-                                : $"{owner.OsdId}"
-                            : throw new OsdStartException(
-                                ErrorCode.NotFound,
-                                $"{path} contains no OSD of cluster {fsid}"
-                            )
-                    );
-                    return Task.FromResult(0);
-                })
-        );
+        identify.SetAction((parsed, _) => guard(() => RunAsync(parsed)));
         return identify;
+
+        Task<int> RunAsync(ParseResult parsed)
+        {
+            string path = parsed.GetRequiredValue(store);
+            Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;
+            StoreIdentity? owner = DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner;
+            if (owner is null || owner.Fsid != fsid)
+            {
+                throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}");
+            }
+
+            Console.WriteLine(parsed.GetValue(uuid) ? $"{owner.OsdUuid}" : $"{owner.OsdId}");
+            return Task.FromResult(0);
+        }
     }
 
     /// <inheritdoc cref="CreateListCommand"/>
@@ -125,6 +111,7 @@ internal static class DiskCommands
         {
             Description = "Wipe the disk regardless of its contents, without checking with the cluster.",
         };
+
         Command zap = new(
             "zap",
             "Wipe a disk that the cluster no longer needs. To also disable the disk's OSD, use 'cairn-zap-disk'."
@@ -134,47 +121,108 @@ internal static class DiskCommands
             conf,
             confirm,
         };
-        zap.SetAction(
-            (parsed, stopping) =>
-                guard(() =>
-                    ZapAsync(
-                        parsed.GetRequiredValue(diskArgument),
-                        parsed.GetValue(conf),
-                        parsed.GetValue(confirm),
-                        stopping
-                    )
-                )
-        );
+        zap.SetAction((parsed, stopping) => guard(() => RunAsync(parsed, stopping)));
         return zap;
+
+        async Task<int> RunAsync(ParseResult parsed, CancellationToken stopping)
+        {
+            string path = parsed.GetRequiredValue(diskArgument);
+
+            // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
+            using LockedDisk disk = DiskTool.OpenExclusive(KernelPath.ResolveParents(path));
+            if (!parsed.GetValue(confirm))
+            {
+                CairnConfig config = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName);
+                await ThrowIfUnsafeToWipeAsync(path, disk.Content, config, stopping);
+            }
+
+            disk.Wipe();
+            PrintWiped(path, disk.Content);
+            return 0;
+        }
     }
 
-    private static async Task<int> ZapAsync(string path, string? conf, bool isConfirmed, CancellationToken stopping)
+    /// <summary>
+    /// Returns the cluster's fsid, or an empty one if there is no configuration. Administrators also list the disks
+    /// before the host belongs to a cluster.
+    /// </summary>
+    private static Guid GetFsidIfConfigured(ParseResult parsed, Option<string> conf)
     {
-        // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
-        using LockedDisk disk = DiskTool.OpenExclusive(KernelPath.ResolveParents(path));
-        if (!isConfirmed)
+        string? file = parsed.GetValue(conf);
+        bool isExplicit = parsed.GetResult(conf) is { Implicit: false };
+        if (!isExplicit && !File.Exists(file))
         {
-            CairnConfig config = KnownOptions.LoadConfig(conf, ClientName);
-            OsdMap? map = disk.Content.Owner?.Fsid == config.Fsid ? await FetchMapAsync(config, stopping) : null;
-            if (ZapPolicy.GetRefusalReason(disk.Content, config.Fsid, map) is { } reason)
+            return Guid.Empty;
+        }
+
+        return KnownOptions.LoadConfig(file, ClientName).Fsid;
+    }
+
+    private static void WriteEncoded(List<Disk> disks)
+    {
+        using Stream output = Console.OpenStandardOutput();
+        var reply = new ListDisksReply { Disks = { disks } };
+        reply.WriteDelimitedTo(output);
+    }
+
+    private static void PrintFreePaths(List<Disk> disks)
+    {
+        foreach (Disk disk in disks)
+        {
+            if (disk.UnavailableReason.Length == 0)
             {
-                throw new OsdStartException(
-                    ErrorCode.UnsafeToDestroy,
-                    $"{path} {reason}. Nothing was changed; pass --yes-i-really-mean-it to wipe it anyway"
-                );
+                Console.WriteLine(disk.Path);
             }
         }
+    }
 
-        disk.Wipe();
-        Console.WriteLine(
-            disk.Content.Owner is null ? $"wiped {path}" : $"wiped {path}, which contained {disk.Content}"
-        );
-        if (disk.Content.Owner is { } owner)
+    private static void PrintTable(List<Disk> disks)
+    {
+        foreach (Disk disk in disks)
         {
-            Console.WriteLine($"osd_id={owner.OsdId}"); // cairn-zap-disk parses this line.
+            ulong gibibytes = disk.Bytes >> 30;
+            string use = disk.UnavailableReason.Length > 0 ? disk.UnavailableReason : "free";
+            string line = string.Create(
+                CultureInfo.InvariantCulture,
+                $"{disk.Path, -16} {gibibytes, 7} GiB  {disk.DeviceClass, -3}  {use}"
+            );
+            Console.WriteLine(line);
+        }
+    }
+
+    private static async Task ThrowIfUnsafeToWipeAsync(
+        string path,
+        DiskContent content,
+        CairnConfig config,
+        CancellationToken stopping
+    )
+    {
+        OsdMap? map = null;
+        if (content.Owner?.Fsid == config.Fsid)
+        {
+            map = await FetchMapAsync(config, stopping);
         }
 
-        return 0;
+        string? reason = ZapPolicy.GetRefusalReason(content, config.Fsid, map);
+        if (reason is not null)
+        {
+            throw new OsdStartException(
+                ErrorCode.UnsafeToDestroy,
+                $"{path} {reason}. Nothing was changed; pass --yes-i-really-mean-it to wipe it anyway"
+            );
+        }
+    }
+
+    private static void PrintWiped(string path, DiskContent content)
+    {
+        if (content.Owner is null)
+        {
+            Console.WriteLine($"wiped {path}");
+            return;
+        }
+
+        Console.WriteLine($"wiped {path}, which contained {content}");
+        Console.WriteLine($"osd_id={content.Owner.OsdId}"); // cairn-zap-disk parses this line.
     }
 
     private static async Task<OsdMap> FetchMapAsync(CairnConfig config, CancellationToken stopping)
@@ -187,10 +235,8 @@ internal static class DiskCommands
     /// <summary>Fetches a map that the leader has confirmed. An older map could lack a new OSD.</summary>
     public static async Task<OsdMap> FetchMapAsync(MonitorSession monitors, CancellationToken stopping)
     {
-        MapUpdate update = await monitors.CallAsync(
-            (m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call),
-            stopping
-        );
+        var request = new GetMapsRequest { Confirm = true };
+        MapUpdate update = await monitors.CallAsync((client, call) => client.GetMapsAsync(request, call), stopping);
         return OsdMap.Decode(update.Full.Span);
     }
 }

@@ -1,7 +1,9 @@
 using System.CommandLine;
+using System.Globalization;
 using Cairn.Configuration;
 using Cairn.Hosting;
 using Cairn.Linux;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Osd.Encryption;
@@ -17,7 +19,32 @@ internal static class LuksCommands
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(3);
 
+    private static readonly Option<Guid> UuidOption = new("--uuid")
+    {
+        Description = "UUID that the cluster assigned to the OSD.",
+        Required = true,
+    };
+
+    private static readonly Option<string> RecoveryKeyOption = new("--recovery-key")
+    {
+        Description =
+            "Unlock with the recovery key in this file (- for standard input), and give the monitors the disk key.",
+    };
+
+    private static readonly Option<bool> OfflineOption = new("--offline")
+    {
+        Description = "With --recovery-key: do not contact the monitors.",
+    };
+
+    private static readonly Option<bool> RetryOption = new("--retry")
+    {
+        Description = "Keep trying until the devices and the monitors are available.",
+    };
+
+    private delegate Task Handler(CairnConfig config, ParseResult parsed, CancellationToken stop);
+
     /// <param name="options">The options that select the OSD.</param>
+    /// <param name="load">Returns the OSD's configuration for a parsed command line.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
     public static IEnumerable<Command> Create(
         Option[] options,
@@ -25,111 +52,143 @@ internal static class LuksCommands
         Func<Func<Task<int>>, Task<int>> guard
     )
     {
-        Option<Guid> uuid = new("--uuid")
+        Command encrypt = new(
+            "encrypt",
+            "Format the OSD's empty LUKS devices with a new key, and unlock them for mkfs."
+        )
         {
-            Description = "UUID that the cluster assigned to the OSD.",
-            Required = true,
+            UuidOption,
         };
-        Option<string> recoveryKey = new("--recovery-key")
-        {
-            Description =
-                "Unlock with the recovery key in this file (- for standard input), and give the monitors the disk key.",
-        };
-        Option<bool> offline = new("--offline") { Description = "With --recovery-key: do not contact the monitors." };
-        Option<bool> retry = new("--retry")
-        {
-            Description = "Keep trying until the devices and the monitors are available.",
-        };
-        yield return Define(
-            new("encrypt", "Format the OSD's empty LUKS devices with a new key, and unlock them for mkfs.") { uuid },
-            (config, parsed, stop) =>
-                RunAsync(config, async monitors =>
-                    await new EncryptedDisks(config).CreateAsync(
-                        new StoreIdentity(config.Fsid, parsed.GetValue(uuid), GetId(config)),
-                        (await DiskCommands.FetchMapAsync(monitors, stop)).Encryption,
-                        new MonitorDiskKeyStore(monitors),
-                        stop
-                    )
-                )
-        );
-        yield return Define(
-            new("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.")
-            {
-                recoveryKey,
-                offline,
-                retry,
-            },
-            (config, parsed, stop) =>
-                parsed.GetValue(recoveryKey) is { } file
-                    ? RecoverAsync(config, KernelPath.ResolveParents(file), parsed.GetValue(offline), stop)
-                    : UnlockAsync(config, parsed.GetValue(retry), stop)
-        );
-        yield return Define(new("lock", "Lock the encrypted devices of a stopped OSD."), static (config, _, stop) =>
-            new EncryptedDisks(config).LockAsync(stop)
-        );
+        Configure(encrypt, EncryptAsync);
 
-        Command Define(Command command, Func<CairnConfig, ParseResult, CancellationToken, Task> run)
+        Command unlock = new("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.")
         {
-            Array.ForEach(options, command.Add);
-            command.SetAction(
-                (parsed, stop) =>
-                    guard(async () =>
-                    {
-                        Task running = run(load(parsed), parsed, stop);
-                        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                        await (
-                            running.IsCanceled
-                                ? throw new OsdStartException(ErrorCode.Interrupted, "interrupted")
-                                : running
-                        );
-                        return 0;
-                    })
-            );
-            return command;
+            RecoveryKeyOption,
+            OfflineOption,
+            RetryOption,
+        };
+        Configure(unlock, UnlockAsync);
+
+        Command lockDevices = new("lock", "Lock the encrypted devices of a stopped OSD.");
+        Configure(lockDevices, static (config, _, stop) => new EncryptedDisks(config).LockAsync(stop));
+
+        return [encrypt, unlock, lockDevices];
+
+        void Configure(Command command, Handler handler)
+        {
+            foreach (Option option in options)
+            {
+                command.Add(option);
+            }
+
+            command.SetAction((parsed, stop) => guard(() => RunAsync(handler, load(parsed), parsed, stop)));
         }
     }
 
-    private static async Task UnlockAsync(CairnConfig config, bool retries, CancellationToken stop)
+    private static async Task<int> RunAsync(
+        Handler handler,
+        CairnConfig config,
+        ParseResult parsed,
+        CancellationToken stop
+    )
+    {
+        try
+        {
+            await handler(config, parsed, stop);
+            return 0;
+        }
+        catch (OperationCanceledException)
+        {
+            // The guard would report a cancellation as success, which is right only for the daemon.
+            throw new OsdStartException(ErrorCode.Interrupted, "interrupted");
+        }
+    }
+
+    private static Task EncryptAsync(CairnConfig config, ParseResult parsed, CancellationToken stop)
+    {
+        return WithMonitorsAsync(config, async monitors =>
+        {
+            var disks = new EncryptedDisks(config);
+            var owner = new StoreIdentity(config.Fsid, parsed.GetValue(UuidOption), GetId(config));
+            OsdMap map = await DiskCommands.FetchMapAsync(monitors, stop);
+            await disks.CreateAsync(owner, map.Encryption, new MonitorDiskKeyStore(monitors), stop);
+        });
+    }
+
+    private static Task UnlockAsync(CairnConfig config, ParseResult parsed, CancellationToken stop)
+    {
+        string? keyFile = parsed.GetValue(RecoveryKeyOption);
+        if (keyFile is null)
+        {
+            return UnlockWithMonitorsAsync(config, retries: parsed.GetValue(RetryOption), stop);
+        }
+
+        keyFile = KernelPath.ResolveParents(keyFile);
+        return UnlockWithRecoveryKeyAsync(config, keyFile, isOffline: parsed.GetValue(OfflineOption), stop);
+    }
+
+    private static async Task UnlockWithMonitorsAsync(CairnConfig config, bool retries, CancellationToken stop)
     {
         EncryptedDisks disks = new(config);
-        for (string? reported = null; !disks.IsUnlocked; )
+        string? lastError = null;
+        while (!disks.IsUnlocked)
         {
             try
             {
-                await RunAsync(config, async monitors =>
-                {
-                    DiskKeyManager keys = disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors));
-                    await disks.UnlockAsync(keys, await keys.FetchKeysAsync(stop), stop);
-                });
+                await WithMonitorsAsync(config, FetchKeysAndUnlockAsync);
             }
             catch (Exception e) when (retries && OsdCommandLine.IsOperationalError(e))
             {
-                await (e.Message == reported ? TextWriter.Null : Console.Error).WriteLineAsync(
-                    $"cairn-osd: {reported = e.Message}"
-                );
+                if (e.Message != lastError)
+                {
+                    lastError = e.Message;
+                    await Console.Error.WriteLineAsync($"cairn-osd: {e.Message}");
+                }
+
                 await Task.Delay(RetryDelay, TimeProvider.System, stop);
             }
         }
+
+        async Task FetchKeysAndUnlockAsync(MonitorSession monitors)
+        {
+            DiskKeyManager manager = disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors));
+            Secret[] keys = await manager.FetchKeysAsync(stop);
+            await disks.UnlockAsync(manager, keys, stop);
+        }
     }
 
-    private static async Task RecoverAsync(CairnConfig config, string file, bool isOffline, CancellationToken stop)
+    /// <summary>
+    /// Unlocks the devices with the keys that are sealed in their headers. Unless it is offline, it then stores those
+    /// keys in the monitors.
+    /// </summary>
+    private static async Task UnlockWithRecoveryKeyAsync(
+        CairnConfig config,
+        string file,
+        bool isOffline,
+        CancellationToken stop
+    )
     {
         using RecoveryKey recoveryKey = RecoveryKey.Read(file);
         EncryptedDisks disks = new(config);
-        DiskKeyManager offline = disks.OpenKeys(GetId(config), store: null!);
-        Secret[] keys = await offline.UnsealKeysAsync(recoveryKey, stop);
-        await disks.UnlockAsync(offline, keys, stop);
-        await (
-            isOffline
-                ? Task.CompletedTask
-                : RunAsync(config, monitors =>
-                    disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors)).StoreKeysAsync(keys, stop)
-                )
-        );
+
+        // Unsealing and unlocking use only the devices, so this manager needs no key store.
+        DiskKeyManager offlineManager = disks.OpenKeys(GetId(config), store: null!);
+        Secret[] keys = await offlineManager.UnsealKeysAsync(recoveryKey, stop);
+        await disks.UnlockAsync(offlineManager, keys, stop);
+        if (isOffline)
+        {
+            return;
+        }
+
+        await WithMonitorsAsync(config, monitors =>
+        {
+            DiskKeyManager manager = disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors));
+            return manager.StoreKeysAsync(keys, stop);
+        });
     }
 
     /// <summary>Runs an action with the OSD's own certificate. If it fails, 'cairn health' shows the reason.</summary>
-    private static async Task RunAsync(CairnConfig config, Func<MonitorSession, Task> action)
+    private static async Task WithMonitorsAsync(CairnConfig config, Func<MonitorSession, Task> action)
     {
         using EntityIdentity identity = EntityIdentity.Load(
             config.TlsDirectory,
@@ -144,6 +203,7 @@ internal static class LuksCommands
             config.GetDuration("rados_mon_op_timeout"),
             NullLogger.Instance
         );
+
         try
         {
             await action(monitors);
@@ -155,6 +215,5 @@ internal static class LuksCommands
         }
     }
 
-    private static int GetId(CairnConfig config) =>
-        int.Parse(config.Entity.Id, System.Globalization.CultureInfo.InvariantCulture);
+    private static int GetId(CairnConfig config) => int.Parse(config.Entity.Id, CultureInfo.InvariantCulture);
 }

@@ -11,9 +11,11 @@ internal static class MkfsCommand
         OsdOptions options = OsdOptions.From(config, id);
         var identity = new StoreIdentity(options.Fsid, uuid ?? Guid.NewGuid(), id);
         ObjectStore.Create(options.DataDirectory, identity, options.ToStoreOptions());
+
+        string block = options.StoreBlock is null ? "" : $" on {options.StoreBlock}";
+        string fastDevice = options.StoreFastDevice is null ? "" : $" with WAL and index on {options.StoreFastDevice}";
         Console.WriteLine(
-            $"created store for osd.{id} in {options.DataDirectory}{(options.StoreBlock is { } device ? $" on {device}" : "")}"
-                + $"{(options.StoreFastDevice is { } fast ? $" with WAL and index on {fast}" : "")}, uuid {identity.OsdUuid}"
+            $"created store for osd.{id} in {options.DataDirectory}{block}{fastDevice}, uuid {identity.OsdUuid}"
         );
         return Task.FromResult(0);
     }

@@ -31,26 +31,16 @@ internal static class OsdCommandLine
             ConfOption,
             SetOption,
         };
-        root.SetAction(
-            (parsed, stopping) =>
-                RunWithErrorHandlingAsync(() =>
-                    RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping)
-                )
-        );
+        root.SetAction((parsed, stopping) => RunWithErrorHandlingAsync(() => RunDaemonAsync(parsed, stopping)));
+
         root.Subcommands.Add(CreateMkfsCommand());
         root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, RunWithErrorHandlingAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, RunWithErrorHandlingAsync));
-        root.Subcommands.Add(
-            StoreCommands.Create([IdOption, ConfOption, SetOption], LoadConfig, RunWithErrorHandlingAsync)
-        );
-        foreach (
-            Command command in LuksCommands.Create(
-                [IdOption, ConfOption, SetOption],
-                LoadConfig,
-                RunWithErrorHandlingAsync
-            )
-        )
+
+        Option[] osdOptions = [IdOption, ConfOption, SetOption];
+        root.Subcommands.Add(StoreCommands.Create(osdOptions, LoadConfig, RunWithErrorHandlingAsync));
+        foreach (Command command in LuksCommands.Create(osdOptions, LoadConfig, RunWithErrorHandlingAsync))
         {
             root.Subcommands.Add(command);
         }
@@ -58,6 +48,9 @@ internal static class OsdCommandLine
         root.HelpName = "cairn-osd";
         return root;
     }
+
+    private static Task<int> RunDaemonAsync(ParseResult parsed, CancellationToken stopping) =>
+        RunCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), stopping);
 
     private static Command CreateMkfsCommand()
     {
@@ -72,36 +65,39 @@ internal static class OsdCommandLine
             SetOption,
             uuid,
         };
-        mkfs.SetAction(
-            (parsed, _) =>
-                RunWithErrorHandlingAsync(() =>
-                    MkfsCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), parsed.GetValue(uuid))
-                )
-        );
+        mkfs.SetAction((parsed, _) => RunWithErrorHandlingAsync(() => RunAsync(parsed)));
         return mkfs;
+
+        Task<int> RunAsync(ParseResult parsed) =>
+            MkfsCommand.RunAsync(LoadConfig(parsed), parsed.GetRequiredValue(IdOption), parsed.GetValue(uuid));
     }
 
-    private static CairnConfig LoadConfig(ParseResult parsed) =>
-        KnownOptions.LoadConfig(
-            parsed.GetValue(ConfOption),
-            $"osd.{parsed.GetRequiredValue(IdOption)}",
-            ParseOverrides(parsed.GetValue(SetOption) ?? [])
-        );
+    private static CairnConfig LoadConfig(ParseResult parsed)
+    {
+        string? file = parsed.GetValue(ConfOption);
+        int id = parsed.GetRequiredValue(IdOption);
+        string[] overrides = parsed.GetValue(SetOption) ?? [];
+        return KnownOptions.LoadConfig(file, $"osd.{id}", ParseOverrides(overrides));
+    }
 
     private static IEnumerable<KeyValuePair<string, string>> ParseOverrides(string[] pairs)
     {
         foreach (string pair in pairs)
         {
             int equals = pair.IndexOf('=', StringComparison.Ordinal);
-            yield return equals > 0
-                ? new KeyValuePair<string, string>(pair[..equals], pair[(equals + 1)..])
-                : throw new ConfigException(
-                    ErrorCode.ConfigSyntax,
-                    $"invalid --set value '{pair}': expected NAME=VALUE"
-                );
+            if (equals <= 0)
+            {
+                throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE");
+            }
+
+            yield return new KeyValuePair<string, string>(pair[..equals], pair[(equals + 1)..]);
         }
     }
 
+    /// <summary>
+    /// Runs a command and returns its exit code. Operational errors are printed without a stack trace, and a
+    /// cancellation counts as success.
+    /// </summary>
     private static async Task<int> RunWithErrorHandlingAsync(Func<Task<int>> run)
     {
         try
@@ -110,7 +106,8 @@ internal static class OsdCommandLine
         }
         catch (Exception e) when (IsOperationalError(e))
         {
-            await Console.Error.WriteLineAsync(ErrorCodeMapper.FromException(e).Format($"cairn-osd: {e.Message}"));
+            ErrorCode code = ErrorCodeMapper.FromException(e);
+            await Console.Error.WriteLineAsync(code.Format($"cairn-osd: {e.Message}"));
             return 1;
         }
         catch (OperationCanceledException)

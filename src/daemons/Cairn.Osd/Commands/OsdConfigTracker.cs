@@ -34,16 +34,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
         {
             try
             {
-                Task<GetConfigReply> fetch = FetchAsync(stopping);
-                if (
-                    await Task.WhenAny(fetch, Task.Delay(WaitNoticeDelay, monitors.Time, CancellationToken.None))
-                    != fetch
-                )
-                {
-                    ReportWaiting("no monitor in quorum has responded yet");
-                }
-
-                GetConfigReply reply = await fetch;
+                GetConfigReply reply = await FetchAtStartupAsync(stopping);
                 _options = _options.WithStartupOptions(ToKeyValuePairs(reply));
                 _digest = reply.Digest;
                 WarnAboutOptions();
@@ -58,12 +49,6 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
 
                 await Task.Delay(RetryDelay, monitors.Time, stopping);
             }
-        }
-
-        void ReportWaiting(string reason)
-        {
-            logger.WaitingForMonitors(reason);
-            SystemdIntegration.NotifyReady(); // The host's boot must not wait for a quorum.
         }
     }
 
@@ -83,14 +68,15 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             _digest = reply.Digest;
             _options = _options.WithUpdatedOptions(ToKeyValuePairs(reply));
             WarnAboutOptions();
-            logger.OptionsApplied(
-                string.Join(", ", reply.Options.Select(static o => $"{o.Name} = {UrlSecrets.Mask(o.Value)}"))
-            );
+
+            IEnumerable<string> settings = reply.Options.Select(static o => $"{o.Name} = {UrlSecrets.Mask(o.Value)}");
+            logger.OptionsApplied(string.Join(", ", settings));
             return true;
         }
         catch (MonitorException e)
         {
-            logger.ReportFailed(e.Message); // The reply to the next report announces the change again.
+            // The reply to the next report announces the change again, so the fetch will be repeated.
+            logger.ReportFailed(e.Message);
             return false;
         }
         catch (ConfigException e)
@@ -99,6 +85,26 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
             logger.OptionsIgnored(e.Message);
             return false;
         }
+    }
+
+    /// <summary>Fetches the central configuration, and reports that the OSD is waiting if that takes long.</summary>
+    private async Task<GetConfigReply> FetchAtStartupAsync(CancellationToken stopping)
+    {
+        Task<GetConfigReply> fetch = FetchAsync(stopping);
+        Task noticeDelay = Task.Delay(WaitNoticeDelay, monitors.Time, CancellationToken.None);
+        Task first = await Task.WhenAny(fetch, noticeDelay);
+        if (first != fetch)
+        {
+            ReportWaiting("no monitor in quorum has responded yet");
+        }
+
+        return await fetch;
+    }
+
+    private void ReportWaiting(string reason)
+    {
+        logger.WaitingForMonitors(reason);
+        SystemdIntegration.NotifyReady(); // The host's boot must not wait for a quorum.
     }
 
     private void WarnAboutOptions()

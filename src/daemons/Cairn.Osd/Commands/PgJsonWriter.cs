@@ -13,7 +13,8 @@ internal static class PgJsonWriter
 {
     public static void Write(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json)
     {
-        if (StoredPgDump.Read(catalog, pg) is not { } stored)
+        StoredPgDump? stored = StoredPgDump.Read(catalog, pg);
+        if (stored is null)
         {
             return;
         }
@@ -44,6 +45,7 @@ internal static class PgJsonWriter
         }
 
         json.WriteEndArray();
+
         json.WriteStartArray("missing");
         foreach (MissingItem item in stored.Missing)
         {

@@ -21,7 +21,8 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd --id N</c>: runs the OSD until it is stopped.</summary>
 internal static class RunCommand
 {
-    // Calls that wait for a primary may wait forever, but systemd and `cairn dev down` do not.
+    // The shutdown has a timeout, because gRPC calls that wait for a primary may wait forever, but systemd and `cairn
+    // dev down` do not.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
@@ -31,11 +32,10 @@ internal static class RunCommand
             EntityName.Osd(id),
             config.GetText("osd_data")
         );
-        Task ReportExitReasonAsync(string reason) =>
-            ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
+
         try
         {
-            return await RunAsync(config, id, identity, ReportExitReasonAsync, stopping);
+            return await RunDaemonAsync(config, id, identity, ReportExitReasonAsync, stopping);
         }
         catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
         {
@@ -49,9 +49,12 @@ internal static class RunCommand
 
             throw;
         }
+
+        Task ReportExitReasonAsync(string reason) =>
+            ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
     }
 
-    private static async Task<int> RunAsync(
+    private static async Task<int> RunDaemonAsync(
         CairnConfig config,
         int id,
         EntityIdentity identity,
@@ -69,10 +72,12 @@ internal static class RunCommand
             config.GetDuration("rados_mon_op_timeout"),
             startupLoggers.CreateLogger<MonitorSession>()
         );
+
         var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
         await configTracker.StartAsync(stopping);
         config = configTracker.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);
+
         PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
         DiskRing.IsIoUringAllowed = options.UsesIoUring;
         ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
@@ -81,67 +86,106 @@ internal static class RunCommand
 
         GrpcClientLimiter clientLimiter = new(config, identity.Time);
         WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
-        builder.Services.AddSingleton(services => new OsdDaemon(
-            options,
-            configTracker,
-            store,
-            new OsdMemoryManager(store, options.MemoryTarget, identity.Time),
-            identity,
-            monitors,
-            DataPlaneOptions.From(config, identity) with
-            {
-                RejectionLog = clientLimiter.RejectionLog,
-            },
-            reportExitReason,
-            services.GetRequiredService<ILoggerFactory>()
-        ));
+        builder.Services.AddSingleton(CreateDaemon);
         WebApplication host = builder.Build();
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
-        clientLimiter.HasCapabilities = daemon.HasAnyAccess;
-        clientLimiter.AllowsLargeRequests = daemon.CanWrite;
-        host.Use(clientLimiter.ServeAsync);
-        host.MapGrpcService<OsdAdminService>();
-        host.MapGrpcService<ObjectGateway>();
+        MapGrpcServices(host, daemon, clientLimiter);
+
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
-        using CancellationTokenSource shutdown = CancellationTokenSource.CreateLinkedTokenSource(
-            stopping,
-            lifetime.ApplicationStopping
-        );
+        using var shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
         await host.StartAsync(stopping);
         AdminAddressFile.Write(options.DataDirectory, host.GetBoundAddress());
+
         Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
-        Task sendingCrashReports = crashes.SendAsync(
-            (report, token) => monitors.CallAsync((m, call) => m.ReportCrashAsync(report, call), token),
-            shutdown.Token
-        );
+        Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
         Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
         if (completed == daemon.RestartRequired)
         {
-            startupLoggers.CreateLogger("Cairn.Osd").Restarting(await daemon.RestartRequired);
+            string reason = await daemon.RestartRequired;
+            startupLoggers.CreateLogger("Cairn.Osd").Restarting(reason);
             crashes.Dispose();
-            CurrentProcess.Reexecute();
+            CurrentProcess.Reexecute(); // This call returns only if it fails, and the process then exits below.
         }
 
         if (completed != serving)
         {
-            // Nothing in this process can be trusted now, including its orderly shutdown, so exit as if it had crashed.
             string reason = await (Task<string>)completed;
-            await Console.Error.WriteLineAsync($"cairn-osd: {reason}");
-            await reportExitReason(reason);
-            if (daemon.FatalException is { } bug)
-            {
-                Task.Run(() => crashes.Write(bug)).Wait(CrashReporter.ExitTimeout);
-            }
-
-            crashes.Dispose();
-            Environment.Exit(1);
+            await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
         }
 
         await serving;
-        await Task.WhenAny(sendingCrashReports); // Unsent crash reports are sent after the next start.
+
+        // WhenAny ignores a failure of the task. Unsent crash reports are sent after the next start.
+        await Task.WhenAny(sendingCrashReports);
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
         return 0;
+
+        OsdDaemon CreateDaemon(IServiceProvider services)
+        {
+            var memory = new OsdMemoryManager(store, options.MemoryTarget, identity.Time);
+            DataPlaneOptions dataPlane = DataPlaneOptions.From(config, identity) with
+            {
+                RejectionLog = clientLimiter.RejectionLog,
+            };
+            ILoggerFactory loggers = services.GetRequiredService<ILoggerFactory>();
+            return new OsdDaemon(
+                options,
+                configTracker,
+                store,
+                memory,
+                identity,
+                monitors,
+                dataPlane,
+                reportExitReason,
+                loggers
+            );
+        }
+    }
+
+    private static void MapGrpcServices(WebApplication host, OsdDaemon daemon, GrpcClientLimiter clientLimiter)
+    {
+        clientLimiter.HasCapabilities = daemon.HasAnyAccess;
+        clientLimiter.AllowsLargeRequests = daemon.CanWrite;
+        host.Use(clientLimiter.ServeAsync);
+
+        host.MapGrpcService<OsdAdminService>();
+        host.MapGrpcService<ObjectGateway>();
+    }
+
+    private static Task SendCrashReportsAsync(
+        CrashReporter crashes,
+        MonitorSession monitors,
+        CancellationToken shutdown
+    ) =>
+        crashes.SendAsync(
+            (report, token) => monitors.CallAsync((client, call) => client.ReportCrashAsync(report, call), token),
+            shutdown
+        );
+
+    /// <summary>
+    /// Reports the reason and exits as if the process had crashed. Nothing in the process can be trusted at this point,
+    /// including its orderly shutdown.
+    /// </summary>
+    private static async Task ExitImmediatelyAsync(
+        string reason,
+        OsdDaemon daemon,
+        CrashReporter crashes,
+        Func<string, Task> reportExitReason
+    )
+    {
+        await Console.Error.WriteLineAsync($"cairn-osd: {reason}");
+        await reportExitReason(reason);
+
+        Exception? bug = daemon.FatalException;
+        if (bug is not null)
+        {
+            Task writing = Task.Run(() => crashes.Write(bug));
+            writing.Wait(CrashReporter.ExitTimeout);
+        }
+
+        crashes.Dispose();
+        Environment.Exit(1);
     }
 
     private static WebApplicationBuilder CreateBuilder(
@@ -155,17 +199,26 @@ internal static class RunCommand
             options.AdminAddress,
             identity,
             clientLimiter,
-            static services => new PeerAuthInterceptor(
-                services.GetRequiredService<OsdDaemon>().GetRpcRefusalReason,
-                nameof(OsdAdminService.StopOsd),
-                nameof(OsdAdminService.GetNewestMap),
-                nameof(OsdAdminService.GetKnownMaps)
-            )
+            CreateAuthInterceptor
         );
         DaemonHost.SetMinimumLevel(config);
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
         return builder;
+    }
+
+    /// <summary>
+    /// Creates the check for all gRPC calls except those that monitors may make, which check their callers themselves.
+    /// </summary>
+    private static PeerAuthInterceptor CreateAuthInterceptor(IServiceProvider services)
+    {
+        OsdDaemon daemon = services.GetRequiredService<OsdDaemon>();
+        return new PeerAuthInterceptor(
+            daemon.GetRpcRefusalReason,
+            nameof(OsdAdminService.StopOsd),
+            nameof(OsdAdminService.GetNewestMap),
+            nameof(OsdAdminService.GetKnownMaps)
+        );
     }
 
     /// <summary>

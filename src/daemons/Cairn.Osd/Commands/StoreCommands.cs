@@ -21,22 +21,76 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd store ...</c>: inspects and repairs the store of a stopped OSD.</summary>
 internal static class StoreCommands
 {
+    private const string ListHint =
+        "'cairn-osd store list-pgs' shows the IDs, which include the shard if a pool is erasure-coded";
+
+    private const int MaxBenchBytes = 4 << 20;
+    private const int MaxBenchWriters = 1024;
+    private const int MaxBenchSeconds = 3600;
+
     private static readonly Option<string?> PgOption = new("--pg")
     {
         Description = "PG ID, such as 1.2f, or 1.2fs3 for shard 3.",
     };
-    private const string ListHint =
-        "'cairn-osd store list-pgs' shows the IDs, which include the shard if a pool is erasure-coded";
 
     private static readonly Argument<string> PgArgument = new("pg")
     {
         Description = "PG ID, such as 1.2f, or 1.2fs3 for shard 3.",
     };
+
     private static readonly Argument<string> FileArgument = new("file")
     {
         Description = "File path, or - for standard input or output.",
     };
 
+    private static readonly Option<string?> ObjectOption = new("--object")
+    {
+        Description = "Object in the PG, as NAME or NAMESPACE/NAME.",
+    };
+
+    private static readonly Option<bool> WalOption = new("--wal")
+    {
+        Description = "Dump the transactions in the write-ahead log.",
+    };
+
+    private static readonly Option<int> BytesOption = new("--bytes")
+    {
+        Description = "Size of each write in bytes.",
+        DefaultValueFactory = static _ => 4096,
+    };
+
+    private static readonly Option<int> WritersOption = new("--writers")
+    {
+        Description = "Number of concurrent writes.",
+        DefaultValueFactory = static _ => 16,
+    };
+
+    private static readonly Option<int> SecondsOption = new("--seconds")
+    {
+        Description = "Duration in seconds.",
+        DefaultValueFactory = static _ => 10,
+    };
+
+    private static readonly Option<bool> TruncateOption = new("--truncate-wal")
+    {
+        Description = "Truncate a corrupt write-ahead log at the point of corruption.",
+    };
+
+    private static readonly Option<bool> ConfirmOption = new("--yes-i-really-mean-it")
+    {
+        Description =
+            "Confirm that data may be lost. Without this option, the command only reports what would be lost.",
+    };
+
+    private static readonly Option<bool> ForceOption = new("--force")
+    {
+        Description = "Proceed even if PGs may still need this OSD. Their other replicas may then lose writes too.",
+    };
+
+    /// <summary>Runs a subcommand and returns its exit code.</summary>
+    private delegate Task<int> Handler(CairnConfig config, ParseResult parsed, CancellationToken stopping);
+
+    /// <param name="common">The options that select the OSD.</param>
     /// <param name="config">Returns the OSD's configuration for a parsed command line.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
     public static Command Create(
@@ -45,143 +99,84 @@ internal static class StoreCommands
         Func<Func<Task<int>>, Task<int>> guard
     )
     {
-        Func<ParseResult, string> directory = parsed => config(parsed).GetText("osd_data");
         var store = new Command("store", "Inspect and repair the store of a stopped OSD.");
-        Option<string?> objectName = new("--object") { Description = "Object in the PG, as NAME or NAMESPACE/NAME." };
-        Option<bool> wal = new("--wal") { Description = "Dump the transactions in the write-ahead log." };
-        Option<int> bytes = new("--bytes")
+
+        Command fsck = new(
+            "fsck",
+            "Check the store for errors. Makes no changes other than deleting orphaned files, as a normal startup does."
+        );
+        Add(fsck, static (osdConfig, _, _) => Task.FromResult(RunFsck(osdConfig)));
+
+        Command listPgs = new("list-pgs", "List the PGs in the store.");
+        Add(listPgs, static (osdConfig, _, stopping) => ListPgsAsync(osdConfig, stopping));
+
+        Command dump = new("dump", "Dump a PG and its log, an object, or the write-ahead log as JSON.")
         {
-            Description = "Size of each write in bytes.",
-            DefaultValueFactory = static _ => 4096,
+            PgOption,
+            ObjectOption,
+            WalOption,
         };
-        Option<int> writers = new("--writers")
+        Add(dump, DumpAsync);
+
+        Command getOsdMap = new(
+            "get-osdmap",
+            "Write the OSD's latest map to a file, for use with 'cairn-mon rebuild --map FILE'."
+        )
         {
-            Description = "Number of concurrent writes.",
-            DefaultValueFactory = static _ => 16,
+            FileArgument,
         };
-        Option<int> seconds = new("--seconds")
+        Add(getOsdMap, ExportMapsAsync);
+
+        Command export = new("export", "Export a PG to a file.") { PgArgument, FileArgument };
+        Add(export, ExportAsync);
+
+        Command import = new("import", "Import a PG from an export file. The PG must not exist in the store.")
         {
-            Description = "Duration in seconds.",
-            DefaultValueFactory = static _ => 10,
+            FileArgument,
         };
-        Option<bool> truncate = new("--truncate-wal")
+        Add(import, ImportAsync);
+
+        Command removePg = new(
+            "remove-pg",
+            "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas."
+        )
         {
-            Description = "Truncate a corrupt write-ahead log at the point of corruption.",
+            PgArgument,
+            ConfirmOption,
+            ForceOption,
         };
-        Option<bool> confirm = new("--yes-i-really-mean-it")
+        Add(removePg, RemovePgAsync);
+
+        Command bench = new("bench", "Benchmark durable writes. Existing data is not modified.")
         {
-            Description =
-                "Confirm that data may be lost. Without this option, the command only reports what would be lost.",
+            BytesOption,
+            WritersOption,
+            SecondsOption,
         };
-        Option<bool> force = new("--force")
+        Add(bench, BenchAsync);
+
+        Command repair = new("repair", "Repair a store whose write-ahead log is corrupt.")
         {
-            Description = "Proceed even if PGs may still need this OSD. Their other replicas may then lose writes too.",
+            TruncateOption,
+            ConfirmOption,
+            ForceOption,
         };
-        Add(
-            new Command(
-                "fsck",
-                "Check the store for errors. Makes no changes other than deleting orphaned files, as a normal startup does."
-            ),
-            (parsed, _) => Task.FromResult(RunFsck(directory(parsed)))
-        );
-        Add(new Command("list-pgs", "List the PGs in the store."), (parsed, stopping) =>
-            ListPgsAsync(directory(parsed), stopping)
-        );
-        Add(
-            new Command("dump", "Dump a PG and its log, an object, or the write-ahead log as JSON.")
-            {
-                PgOption,
-                objectName,
-                wal,
-            },
-            (parsed, stopping) =>
-                DumpAsync(
-                    directory(parsed),
-                    parsed.GetValue(PgOption),
-                    parsed.GetValue(objectName),
-                    parsed.GetValue(wal),
-                    stopping
-                )
-        );
-        Add(
-            new Command(
-                "get-osdmap",
-                "Write the OSD's latest map to a file, for use with 'cairn-mon rebuild --map FILE'."
-            )
-            {
-                FileArgument,
-            },
-            (parsed, stopping) => ExportMapsAsync(directory(parsed), GetFile(parsed), stopping)
-        );
-        Add(new Command("export", "Export a PG to a file.") { PgArgument, FileArgument }, (parsed, stopping) =>
-            ExportAsync(directory(parsed), ParsePg(parsed.GetRequiredValue(PgArgument)), GetFile(parsed), stopping)
-        );
-        Add(
-            new Command("import", "Import a PG from an export file. The PG must not exist in the store.")
-            {
-                FileArgument,
-            },
-            (parsed, stopping) => ImportAsync(directory(parsed), GetFile(parsed), stopping)
-        );
-        Add(
-            new Command(
-                "remove-pg",
-                "Remove this OSD's replica of a PG. The cluster rebuilds it from the other replicas."
-            )
-            {
-                PgArgument,
-                confirm,
-                force,
-            },
-            (parsed, stopping) =>
-                RemovePgAsync(
-                    config(parsed),
-                    ParsePg(parsed.GetRequiredValue(PgArgument)),
-                    parsed.GetValue(confirm),
-                    parsed.GetValue(force),
-                    stopping
-                )
-        );
-        Add(
-            new Command("bench", "Benchmark durable writes. Existing data is not modified.")
-            {
-                bytes,
-                writers,
-                seconds,
-            },
-            (parsed, stopping) =>
-                BenchAsync(
-                    directory(parsed),
-                    parsed.GetValue(bytes),
-                    parsed.GetValue(writers),
-                    parsed.GetValue(seconds),
-                    stopping
-                )
-        );
-        Add(
-            new Command("repair", "Repair a store whose write-ahead log is corrupt.") { truncate, confirm, force },
-            (parsed, stopping) =>
-                RepairAsync(
-                    config(parsed),
-                    parsed.GetValue(truncate),
-                    parsed.GetValue(confirm),
-                    parsed.GetValue(force),
-                    stopping
-                )
-        );
+        Add(repair, RepairAsync);
+
         return store;
 
-        void Add(Command command, Func<ParseResult, CancellationToken, Task<int>> run)
+        void Add(Command command, Handler handler)
         {
             foreach (Option option in common)
             {
                 command.Options.Add(option);
             }
 
-            command.SetAction(
-                (parsed, stopping) => guard(() => TranslateErrorsAsync(command, () => run(parsed, stopping)))
-            );
+            command.SetAction((parsed, stopping) => guard(() => RunAsync(parsed, stopping)));
             store.Subcommands.Add(command);
+
+            Task<int> RunAsync(ParseResult parsed, CancellationToken stopping) =>
+                TranslateErrorsAsync(command, () => handler(config(parsed), parsed, stopping));
         }
     }
 
@@ -193,7 +188,7 @@ internal static class StoreCommands
         }
         catch (OperationCanceledException)
         {
-            // A signal is a success only for the daemon.
+            // The guard would report a cancellation as success, which is right only for the daemon.
             throw new OsdStartException(
                 ErrorCode.Interrupted,
                 $"'store {command.Name}' was interrupted before it completed"
@@ -205,12 +200,9 @@ internal static class StoreCommands
         }
     }
 
-    private static string GetFile(ParseResult parsed) =>
-        KernelPath.ResolveParents(parsed.GetRequiredValue(FileArgument));
-
-    private static int RunFsck(string directory)
+    private static int RunFsck(CairnConfig config)
     {
-        FsckReport report = StoreTool.Fsck(directory);
+        FsckReport report = StoreTool.Fsck(GetDataDirectory(config));
         foreach (string error in report.Errors)
         {
             Console.Error.WriteLine($"error: {error}");
@@ -228,116 +220,130 @@ internal static class StoreCommands
         return report.IsClean ? 0 : 1;
     }
 
-    private static async Task<int> ListPgsAsync(string directory, CancellationToken stopping)
+    private static async Task<int> ListPgsAsync(CairnConfig config, CancellationToken stopping)
     {
-        foreach (
-            PgId pg in (await StoreTool.ListPgsAsync(directory, stopping)).Where(static pg =>
-                pg != PersistentMapStore.MetaCollection
-            )
-        )
+        IReadOnlyList<PgId> collections = await StoreTool.ListPgsAsync(GetDataDirectory(config), stopping);
+        foreach (PgId pg in collections)
         {
-            Console.WriteLine(pg);
+            if (pg != PersistentMapStore.MetaCollection)
+            {
+                Console.WriteLine(pg);
+            }
         }
 
         return 0;
     }
 
-    private static async Task<int> DumpAsync(
-        string directory,
-        string? pgText,
-        string? objectName,
-        bool wal,
-        CancellationToken stopping
-    )
+    private static async Task<int> DumpAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
+        string directory = GetDataDirectory(config);
+        string? pgText = parsed.GetValue(PgOption);
+        string? objectName = parsed.GetValue(ObjectOption);
+
         await using Stream output = Console.OpenStandardOutput();
-        if (wal)
+        if (parsed.GetValue(WalOption))
         {
             StoreTool.DumpWal(directory, output);
             return 0;
         }
 
-        PgId pg = ParsePg(
-            pgText
-                ?? throw new ConfigException(
-                    ErrorCode.InvalidArgument,
-                    "nothing to dump; specify --pg PG, --pg PG --object NAME, or --wal"
-                )
-        );
-        if (objectName is null)
+        if (pgText is null)
         {
-            return await StoreTool.DumpPgAsync(directory, pg, output, PgJsonWriter.Write, stopping)
-                ? 0
-                : throw new OsdStartException(
-                    ErrorCode.PgNotFound,
-                    $"pg {pg} does not exist in {directory}; {ListHint}"
-                );
+            throw new ConfigException(
+                ErrorCode.InvalidArgument,
+                "nothing to dump; specify --pg PG, --pg PG --object NAME, or --wal"
+            );
         }
 
-        int slash = objectName.IndexOf('/', StringComparison.Ordinal);
-        var id =
-            slash < 0
-                ? new ObjectId(pg.Pool, "", objectName)
-                : new ObjectId(pg.Pool, objectName[..slash], objectName[(slash + 1)..]);
-        return StoreTool.DumpObject(directory, pg, id, output)
-            ? 0
-            : throw new OsdStartException(
+        PgId pg = ParsePg(pgText);
+        if (objectName is not null)
+        {
+            DumpObject(directory, pg, objectName, output);
+            return 0;
+        }
+
+        bool exists = await StoreTool.DumpPgAsync(directory, pg, output, PgJsonWriter.Write, stopping);
+        if (!exists)
+        {
+            throw CreatePgNotFoundError(pg, directory);
+        }
+
+        return 0;
+    }
+
+    private static void DumpObject(string directory, PgId pg, string objectName, Stream output)
+    {
+        ObjectId id = ParseObject(pg.Pool, objectName);
+        bool exists = StoreTool.DumpObject(directory, pg, id, output);
+        if (!exists)
+        {
+            throw new OsdStartException(
                 ErrorCode.ObjectNotFound,
                 $"object {id} does not exist in pg {pg} in {directory}"
             );
+        }
     }
 
-    private static async Task<int> ExportMapsAsync(string directory, string file, CancellationToken stopping)
+    private static async Task<int> ExportMapsAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
-        MapUpdate maps = await StoreTool.ReadDaemonMetadataAsync(directory, PersistentMapStore.ReadAll, stopping)
-            ?? throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} contains no OSD map");
-        await using Stream output =
-            file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
+        string directory = GetDataDirectory(config);
+        string file = GetFile(parsed);
+
+        MapUpdate? maps = await StoreTool.ReadDaemonMetadataAsync(directory, PersistentMapStore.ReadAll, stopping);
+        if (maps is null)
+        {
+            throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} contains no OSD map");
+        }
+
+        await using Stream output = CreateOutput(file);
         await output.WriteAsync(maps.ToByteArray(), stopping);
         await Console.Error.WriteLineAsync($"exported OSD maps up to e{maps.LastEpoch}");
         return 0;
     }
 
-    private static async Task<int> ExportAsync(string directory, PgId pg, string file, CancellationToken stopping)
+    private static async Task<int> ExportAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
-        if (
-            await StoreTool.ReadDaemonMetadataAsync(
-                directory,
-                s => s.ListCollections().Contains(pg) && IsIncomplete(s, pg),
-                stopping
-            )
-        )
+        string directory = GetDataDirectory(config);
+        PgId pg = ParsePg(parsed.GetRequiredValue(PgArgument));
+        string file = GetFile(parsed);
+
+        bool isIncomplete = await StoreTool.ReadDaemonMetadataAsync(
+            directory,
+            store => store.ListCollections().Contains(pg) && IsIncomplete(store, pg),
+            stopping
+        );
+        if (isIncomplete)
         {
             throw new OsdStartException(
                 ErrorCode.PgNotFound,
-                $"pg {pg} is left over from an interrupted split or import; after a split, its objects are still in its parent"
+                $"pg {pg} is left over from an interrupted split or import; "
+                    + "after a split, its objects are still in its parent"
             );
         }
 
-        await using Stream output =
-            file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
-        long objects = await TranslatePgErrorAsync(
-            StoreTool.ExportPgAsync(directory, pg, output, stopping),
-            ErrorCode.PgNotFound
-        );
+        await using Stream output = CreateOutput(file);
+        Task<long> exporting = StoreTool.ExportPgAsync(directory, pg, output, stopping);
+        long objects = await TranslatePgErrorAsync(exporting, ErrorCode.PgNotFound);
         await Console.Error.WriteLineAsync($"exported pg {pg} ({objects} object(s))");
         return 0;
     }
 
-    private static async Task<int> ImportAsync(string directory, string file, CancellationToken stopping)
+    private static async Task<int> ImportAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
+        string directory = GetDataDirectory(config);
+        string file = GetFile(parsed);
+
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        PgId pg = await TranslatePgErrorAsync(
-            StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps),
-            ErrorCode.AlreadyExists
-        );
+        Task<PgId> importing = StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps);
+        PgId pg = await TranslatePgErrorAsync(importing, ErrorCode.AlreadyExists);
         Console.WriteLine($"imported pg {pg}");
         return 0;
     }
 
     private static void ThrowIfOverlaps(IObjectCatalog store, PgId pg, SetMeta meta)
     {
-        if (StoredPgIndex.FindOverlap(store, pg, meta) is { } other)
+        PgId? other = StoredPgIndex.FindOverlap(store, pg, meta);
+        if (other is not null)
         {
             throw new OsdStartException(
                 ErrorCode.AlreadyExists,
@@ -348,86 +354,87 @@ internal static class StoreCommands
     }
 
     /// <summary>
-    /// The empty children of an interrupted split are recognized by their parent, so they must not outlive it.
+    /// Whether a PG is left over from an interrupted split or import. The empty children of an interrupted split are
+    /// recognized by their parent, so they must not outlive it.
     /// </summary>
     private static bool IsIncomplete(IObjectCatalog store, PgId pg) => PlacementGroup.GetStoredEpoch(store, pg) is null;
 
-    private static async Task<int> RemovePgAsync(
-        CairnConfig config,
-        PgId pg,
-        bool confirmed,
-        bool force,
-        CancellationToken stopping
-    )
+    private static async Task<int> RemovePgAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
-        string directory = config.GetText("osd_data");
-        if (!confirmed)
+        PgId pg = ParsePg(parsed.GetRequiredValue(PgArgument));
+        string directory = GetDataDirectory(config);
+        if (!parsed.GetValue(ConfirmOption))
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
-                $"removing pg {pg} permanently discards any writes stored only on this OSD; consider exporting it first, "
-                    + "and pass --yes-i-really-mean-it to proceed"
+                $"removing pg {pg} permanently discards any writes stored only on this OSD; "
+                    + "consider exporting it first, and pass --yes-i-really-mean-it to proceed"
             );
         }
 
-        if (!force)
+        if (!parsed.GetValue(ForceOption))
         {
             await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
-        if (
-            pg == PersistentMapStore.MetaCollection
-            || !await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, stopping)
-        )
+        if (pg == PersistentMapStore.MetaCollection)
         {
-            throw new OsdStartException(ErrorCode.PgNotFound, $"pg {pg} does not exist in {directory}; {ListHint}");
+            throw CreatePgNotFoundError(pg, directory);
+        }
+
+        bool wasRemoved = await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, stopping);
+        if (!wasRemoved)
+        {
+            throw CreatePgNotFoundError(pg, directory);
         }
 
         Console.WriteLine($"removed pg {pg}");
         return 0;
     }
 
-    private static async Task<int> BenchAsync(
-        string directory,
-        int bytes,
-        int writers,
-        int seconds,
-        CancellationToken stopping
-    )
+    private static async Task<int> BenchAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
-        if (bytes is < 1 or > 4 << 20 || writers is < 1 or > 1024 || seconds is < 1 or > 3600)
+        string directory = GetDataDirectory(config);
+        int bytes = parsed.GetValue(BytesOption);
+        int writers = parsed.GetValue(WritersOption);
+        int seconds = parsed.GetValue(SecondsOption);
+
+        bool isValidSize = bytes is >= 1 and <= MaxBenchBytes;
+        bool isValidConcurrency = writers is >= 1 and <= MaxBenchWriters;
+        bool isValidDuration = seconds is >= 1 and <= MaxBenchSeconds;
+        if (!isValidSize || !isValidConcurrency || !isValidDuration)
         {
             throw new ConfigException(
                 ErrorCode.InvalidArgument,
-                "--bytes must be between 1 and 4194304, --writers between 1 and 1024, and --seconds between 1 and 3600"
+                $"--bytes must be between 1 and {MaxBenchBytes}, --writers between 1 and {MaxBenchWriters}, "
+                    + $"and --seconds between 1 and {MaxBenchSeconds}"
             );
         }
 
-        StoreBenchResult result = await TranslatePgErrorAsync(
-            StoreTool.BenchAsync(directory, bytes, writers, TimeSpan.FromSeconds(seconds), stopping),
-            ErrorCode.AlreadyExists
-        );
-        Console.WriteLine(
-            string.Create(
-                CultureInfo.InvariantCulture,
-                $"{result.Writes} durable writes of {bytes} bytes in {result.Elapsed.TotalSeconds:F1} s, queue depth {result.Writers}: "
-                    + $"{result.Writes / result.Elapsed.TotalSeconds:F0} IOPS, {result.Bytes / result.Elapsed.TotalSeconds / 1e6:F1} MB/s, "
-                    + $"median {result.Median.TotalMicroseconds:F0} us, p99 {result.Percentile99.TotalMicroseconds:F0} us"
-            )
-        );
+        TimeSpan duration = TimeSpan.FromSeconds(seconds);
+        Task<StoreBenchResult> running = StoreTool.BenchAsync(directory, bytes, writers, duration, stopping);
+        StoreBenchResult result = await TranslatePgErrorAsync(running, ErrorCode.AlreadyExists);
+        Console.WriteLine(FormatBenchResult(result, bytes));
         return 0;
     }
 
-    private static async Task<int> RepairAsync(
-        CairnConfig config,
-        bool truncate,
-        bool confirmed,
-        bool force,
-        CancellationToken stopping
-    )
+    private static string FormatBenchResult(StoreBenchResult result, int bytesPerWrite)
     {
-        string directory = config.GetText("osd_data");
-        if (!truncate)
+        double seconds = result.Elapsed.TotalSeconds;
+        double iops = result.Writes / seconds;
+        double megabytesPerSecond = result.Bytes / seconds / 1e6;
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{result.Writes} durable writes of {bytesPerWrite} bytes in {seconds:F1} s, "
+                + $"queue depth {result.Writers}: {iops:F0} IOPS, {megabytesPerSecond:F1} MB/s, "
+                + $"median {result.Median.TotalMicroseconds:F0} us, p99 {result.Percentile99.TotalMicroseconds:F0} us"
+        );
+    }
+
+    private static async Task<int> RepairAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
+    {
+        string directory = GetDataDirectory(config);
+        if (!parsed.GetValue(TruncateOption))
         {
             throw new ConfigException(ErrorCode.InvalidArgument, "no repair action specified; use --truncate-wal");
         }
@@ -442,7 +449,7 @@ internal static class StoreCommands
         string loss =
             $"{corruption.Description}; transactions {corruption.FirstLost} to {corruption.LastLost}, "
             + "including some acknowledged to clients, would be lost on this OSD";
-        if (!confirmed)
+        if (!parsed.GetValue(ConfirmOption))
         {
             throw new OsdStartException(
                 ErrorCode.ConfirmationRequired,
@@ -451,18 +458,22 @@ internal static class StoreCommands
             );
         }
 
-        if (!force)
+        if (!parsed.GetValue(ForceOption))
         {
             await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
         StoreTool.TruncateWal(directory);
         Console.WriteLine(
-            $"truncated the WAL ({corruption.Description}): discarded transactions {corruption.FirstLost} to {corruption.LastLost}"
+            $"truncated the WAL ({corruption.Description}): "
+                + $"discarded transactions {corruption.FirstLost} to {corruption.LastLost}"
         );
         return 0;
     }
 
+    /// <summary>
+    /// Asks the monitors whether the PGs can do without this OSD's data, and throws unless they confirm it.
+    /// </summary>
     internal static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
     {
         const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
@@ -473,16 +484,17 @@ internal static class StoreCommands
             Discard = true,
             Osds = { id },
         };
+
         SafetyReply reply;
         try
         {
             using EntityIdentity identity = EntityIdentity.Load(
                 config.TlsDirectory,
                 config.Entity,
-                config.GetText("osd_data")
+                GetDataDirectory(config)
             );
             await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
-            reply = await monitors.CallAsync((m, call) => m.AskSafetyAsync(request, call), stopping);
+            reply = await monitors.CallAsync((client, call) => client.AskSafetyAsync(request, call), stopping);
         }
         catch (MonitorException e)
         {
@@ -503,7 +515,8 @@ internal static class StoreCommands
     }
 
     /// <summary>
-    /// The store tool rejects a missing or existing PG with an <see cref="ArgumentException"/> that names no parameter.
+    /// Awaits a store operation, and gives its PG error this code. The store tool rejects a missing or existing PG with
+    /// an <see cref="ArgumentException"/> that names no parameter.
     /// </summary>
     private static async Task<T> TranslatePgErrorAsync<T>(Task<T> operation, ErrorCode code)
     {
@@ -517,11 +530,39 @@ internal static class StoreCommands
         }
     }
 
-    private static PgId ParsePg(string text) =>
-        PgId.TryParseWithShard(text, out PgId pg)
-            ? pg
-            : throw new ConfigException(
+    private static OsdStartException CreatePgNotFoundError(PgId pg, string directory) =>
+        new(ErrorCode.PgNotFound, $"pg {pg} does not exist in {directory}; {ListHint}");
+
+    private static string GetDataDirectory(CairnConfig config) => config.GetText("osd_data");
+
+    private static string GetFile(ParseResult parsed) =>
+        KernelPath.ResolveParents(parsed.GetRequiredValue(FileArgument));
+
+    private static Stream CreateOutput(string file) =>
+        file == "-" ? Console.OpenStandardOutput() : new FileStream(file, FileMode.CreateNew);
+
+    private static PgId ParsePg(string text)
+    {
+        if (!PgId.TryParseWithShard(text, out PgId pg))
+        {
+            throw new ConfigException(
                 ErrorCode.InvalidArgument,
                 $"invalid PG ID '{text}': expected POOL-ID.PG-NUMBER, such as 1.2f"
             );
+        }
+
+        return pg;
+    }
+
+    /// <summary>Parses NAME or NAMESPACE/NAME.</summary>
+    private static ObjectId ParseObject(long pool, string text)
+    {
+        int slash = text.IndexOf('/', StringComparison.Ordinal);
+        if (slash < 0)
+        {
+            return new ObjectId(pool, "", text);
+        }
+
+        return new ObjectId(pool, text[..slash], text[(slash + 1)..]);
+    }
 }

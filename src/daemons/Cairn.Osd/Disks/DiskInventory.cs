@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net.Sockets;
 using Cairn.Hosting.Wire;
 using Cairn.Maps.Stats;
+using Cairn.Store;
 using Cairn.Store.Tools;
 using Disk = Cairn.Hosting.Wire.ListDisksReply.Types.Disk;
 
@@ -41,6 +42,9 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         "fd",
     ];
 
+    /// <summary>The sysfs attributes that may contain a disk's serial number, in order of preference.</summary>
+    private static readonly string[] SerialAttributes = ["device/serial", "serial", "device/wwid"];
+
     public static DiskInventory CreateForLocalHost(Guid fsid) =>
         new("/dev", DeviceClassDetector.FindSysfsDirectory, fsid);
 
@@ -71,35 +75,43 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
 
     /// <summary>Describes a disk without opening it.</summary>
     /// <param name="path">The path of an entire disk, or an empty string, for which null is returned.</param>
-    public static OsdDisk? Describe(string path) =>
-        path.Length > 0 && Path.Combine("/sys/class/block", Path.GetFileName(path)) is var sys
-            ? new OsdDisk
-            {
-                Path = path,
-                Bytes = ulong.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out ulong size)
-                    ? size * SectorBytes
-                    : 0,
-                Model = ReadSysfsAttribute(sys, "device/model"),
-                Serial = ReadSerial(sys),
-            }
-            : null;
+    public static OsdDisk? Describe(string path)
+    {
+        if (path.Length == 0)
+        {
+            return null;
+        }
+
+        string sys = Path.Combine("/sys/class/block", Path.GetFileName(path));
+        return new OsdDisk
+        {
+            Path = path,
+            Bytes = (ulong)ReadSizeInBytes(sys),
+            Model = ReadSysfsAttribute(sys, "device/model"),
+            Serial = ReadSerial(sys),
+        };
+    }
 
     /// <summary>Lists entire disks, as well as partitions and composite devices that contain a store.</summary>
     public List<Disk> List()
     {
         List<Disk> disks = [];
-        foreach (
-            FileInfo node in new DirectoryInfo(devices)
-                .EnumerateFiles()
-                .OrderBy(static f => f.Name, StringComparer.Ordinal)
-        )
+        IEnumerable<FileInfo> nodes = new DirectoryInfo(devices).EnumerateFiles();
+        foreach (FileInfo node in nodes.OrderBy(static file => file.Name, StringComparer.Ordinal))
         {
-            if (
-                node.LinkTarget is null
-                && !ExcludedPrefixes.Any(prefix => node.Name.StartsWith(prefix, StringComparison.Ordinal))
-                && findSysfsDirectory(node.FullName) is { } sys
-                && InspectDisk(node.FullName, sys) is { } disk
-            )
+            if (node.LinkTarget is not null || IsExcluded(node.Name))
+            {
+                continue;
+            }
+
+            string? sys = findSysfsDirectory(node.FullName);
+            if (sys is null)
+            {
+                continue;
+            }
+
+            Disk? disk = InspectDisk(node.FullName, sys);
+            if (disk is not null)
             {
                 disks.Add(disk);
             }
@@ -108,19 +120,25 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         return disks;
     }
 
+    private static bool IsExcluded(string name) =>
+        ExcludedPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
+
+    /// <summary>Describes a block device and its contents, or returns null if it should not be listed.</summary>
+    /// <param name="path">The device node.</param>
+    /// <param name="sys">The device's sysfs directory.</param>
     private Disk? InspectDisk(string path, string sys)
     {
-        long bytes = long.TryParse(ReadSysfsAttribute(sys, "size"), CultureInfo.InvariantCulture, out long sectors)
-            ? sectors * SectorBytes
-            : 0;
+        // A drive without a medium has no size, and a decrypted store is only a second view of another disk.
+        long bytes = ReadSizeInBytes(sys);
         if (bytes == 0 || DeviceClassDetector.IsDecryptedStore(sys))
         {
-            return null; // A drive without a medium, or a second view of a disk.
+            return null;
         }
 
         DiskContent content = DiskTool.Inspect(path);
-        bool isPartition = File.Exists(Path.Combine(sys, "partition"));
-        if ((isPartition || HasEntries(sys, "slaves")) && content.Owner is null)
+        bool isPartition = IsPartition(sys);
+        bool isEntireDisk = !isPartition && !HasEntries(sys, "slaves");
+        if (!isEntireDisk && content.Owner is null)
         {
             return null;
         }
@@ -137,27 +155,90 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         };
     }
 
-    private string GetUnavailableReason(string sys, long bytes, DiskContent content) =>
-        content.Owner is { } owner
-            ? $"{content}{(owner.Fsid == fsid ? "" : fsid == Guid.Empty ? $" of cluster {owner.Fsid}" : " of another cluster")}"
-                + (content.IsEncrypted ? ", encrypted" : "")
-        : Directory.EnumerateDirectories(sys).Any(static part => File.Exists(Path.Combine(part, "partition")))
-            ? "has partitions"
-        : HasEntries(sys, "holders") ? "is in use by another block device"
-        : content.Kind != DiskContentKind.Empty ? content.ToString()
-        : ReadSysfsAttribute(sys, "ro") == "1" ? "is read-only"
-        : ReadSysfsAttribute(sys, "removable") == "1" ? "is removable"
-        : bytes < MinBytes ? "is smaller than 1 GiB"
-        : "";
+    /// <summary>Returns the reason why a disk cannot be used for a new OSD, or an empty string if it is free.</summary>
+    private string GetUnavailableReason(string sys, long bytes, DiskContent content)
+    {
+        if (content.Owner is not null)
+        {
+            string encryption = content.IsEncrypted ? ", encrypted" : "";
+            return $"{content}{DescribeCluster(content.Owner)}{encryption}";
+        }
 
-    private static string ReadSerial(string sys) =>
-        ((string[])["device/serial", "serial", "device/wwid"])
-            .Select(name => ReadSysfsAttribute(sys, name))
-            .FirstOrDefault(static text => text.Length > 0, "");
+        if (Directory.EnumerateDirectories(sys).Any(IsPartition))
+        {
+            return "has partitions";
+        }
 
-    private static bool HasEntries(string sys, string name) =>
-        Directory.Exists(Path.Combine(sys, name))
-        && Directory.EnumerateFileSystemEntries(Path.Combine(sys, name)).Any();
+        if (HasEntries(sys, "holders"))
+        {
+            return "is in use by another block device";
+        }
+
+        if (content.Kind != DiskContentKind.Empty)
+        {
+            return content.ToString();
+        }
+
+        if (ReadSysfsAttribute(sys, "ro") == "1")
+        {
+            return "is read-only";
+        }
+
+        if (ReadSysfsAttribute(sys, "removable") == "1")
+        {
+            return "is removable";
+        }
+
+        if (bytes < MinBytes)
+        {
+            return "is smaller than 1 GiB";
+        }
+
+        return "";
+    }
+
+    /// <summary>
+    /// Returns the text that follows the name of a store's OSD. It is empty for an OSD of this cluster.
+    /// </summary>
+    private string DescribeCluster(StoreIdentity owner)
+    {
+        if (owner.Fsid == fsid)
+        {
+            return "";
+        }
+
+        bool hasCluster = fsid != Guid.Empty;
+        return hasCluster ? " of another cluster" : $" of cluster {owner.Fsid}";
+    }
+
+    /// <summary>Returns the size of a device, or 0 if it is unknown.</summary>
+    private static long ReadSizeInBytes(string sys)
+    {
+        string text = ReadSysfsAttribute(sys, "size");
+        return long.TryParse(text, CultureInfo.InvariantCulture, out long sectors) ? sectors * SectorBytes : 0;
+    }
+
+    private static string ReadSerial(string sys)
+    {
+        foreach (string attribute in SerialAttributes)
+        {
+            string serial = ReadSysfsAttribute(sys, attribute);
+            if (serial.Length > 0)
+            {
+                return serial;
+            }
+        }
+
+        return "";
+    }
+
+    private static bool IsPartition(string sys) => File.Exists(Path.Combine(sys, "partition"));
+
+    private static bool HasEntries(string sys, string name)
+    {
+        string directory = Path.Combine(sys, name);
+        return Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any();
+    }
 
     private static string ReadSysfsAttribute(string sys, string name)
     {
@@ -167,7 +248,8 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return ""; // Each driver provides different files.
+            // A missing attribute is normal, because each driver provides different files.
+            return "";
         }
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Store;
 using Cairn.Store.Tools;
 
 namespace Cairn.Osd.Disks;
@@ -11,16 +12,33 @@ internal static class ZapPolicy
 {
     /// <param name="map">The cluster's newest map. It is needed only for a store of this cluster.</param>
     /// <returns>The reason not to wipe the disk, or null if there is none.</returns>
-    public static string? GetRefusalReason(DiskContent content, Guid fsid, OsdMap? map) =>
-        content switch
+    public static string? GetRefusalReason(DiskContent content, Guid fsid, OsdMap? map)
+    {
+        if (content.Kind == DiskContentKind.Empty)
         {
-            { Kind: DiskContentKind.Empty } => null,
-            { Owner: null } => content.ToString(),
-            { Owner: var owner } when owner.Fsid != fsid => $"contains {content} of another cluster ({owner.Fsid})",
-            { Owner: var owner }
-                when map!.GetOsd(new OsdId(owner.OsdId)) is { Destroyed: false } osd && osd.Uuid == owner.OsdUuid =>
-                $"contains {content}, which is still part of the cluster; run 'cairn osd replace {owner.OsdId}' or 'cairn osd retire "
-                    + $"{owner.OsdId}' first",
-            _ => null,
-        };
+            return null;
+        }
+
+        StoreIdentity? owner = content.Owner;
+        if (owner is null)
+        {
+            return content.ToString();
+        }
+
+        if (owner.Fsid != fsid)
+        {
+            return $"contains {content} of another cluster ({owner.Fsid})";
+        }
+
+        // A replacement reuses the ID of an OSD, but has a new UUID.
+        OsdState? osd = map!.GetOsd(new OsdId(owner.OsdId));
+        bool isInCluster = osd is not null && !osd.Destroyed && osd.Uuid == owner.OsdUuid;
+        if (isInCluster)
+        {
+            return $"contains {content}, which is still part of the cluster; "
+                + $"run 'cairn osd replace {owner.OsdId}' or 'cairn osd retire {owner.OsdId}' first";
+        }
+
+        return null;
+    }
 }

@@ -1,9 +1,11 @@
+using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Cairn.Linux;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
+using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Cairn.Store;
 using Cairn.Store.Tools;
@@ -31,11 +33,8 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         Secret key = await CreateKeyAsync(policy, token);
         foreach ((int index, LuksDevice device) in devices.Index())
         {
-            await device.FormatAsync(
-                key.Value.Memory,
-                [.. LuksDevice.RandomKeyOptions, .. LuksLabel.GetFormatOptions(owner, index > 0)],
-                token
-            );
+            string[] labelOptions = LuksLabel.GetFormatOptions(owner, isFast: index > 0);
+            await device.FormatAsync(key.Value.Memory, [.. LuksDevice.RandomKeyOptions, .. labelOptions], token);
             await AddTokenAsync(device, key, policy, token);
         }
     }
@@ -43,22 +42,40 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     /// <summary>Fetches the keys. Any that the monitors have lost, but can unseal, are stored there again.</summary>
     public async Task<Secret[]> FetchKeysAsync(CancellationToken token)
     {
-        Secret[] stored = [.. (await store.GetAsync([], token)).Secrets];
-        ByteString[] lost =
-        [
-            .. (await ReadTokensAsync(token))
-                .Where(t => !stored.Any(key => key.Name == t.Name))
-                .Select(static t => t.Sealed)
-                .Distinct(),
-        ];
-        Secret[] unsealed = lost is [] ? [] : [.. (await store.GetAsync(lost, token)).Unsealed];
+        GetSecretsReply storedReply = await store.GetAsync(sealedKeys: [], token);
+        Secret[] stored = [.. storedReply.Secrets];
+
+        List<KeyToken> keyTokens = await ReadTokensAsync(token);
+        ByteString[] lost = [.. keyTokens.Where(IsLost).Select(static keyToken => keyToken.Sealed).Distinct()];
+        if (lost.Length == 0)
+        {
+            return stored;
+        }
+
+        GetSecretsReply unsealReply = await store.GetAsync(lost, token);
+        Secret[] unsealed = [.. unsealReply.Unsealed];
         await StoreKeysAsync(unsealed, token);
         return [.. stored, .. unsealed];
+
+        bool IsLost(KeyToken keyToken) => !stored.Any(key => key.Name == keyToken.Name);
     }
 
     /// <summary>Reads the keys from the headers, without the monitors.</summary>
-    public async Task<Secret[]> UnsealKeysAsync(RecoveryKey recoveryKey, CancellationToken token) =>
-        [.. (await ReadTokensAsync(token)).Select(t => recoveryKey.TryUnseal(t.Sealed)).OfType<Secret>().Distinct()];
+    public async Task<Secret[]> UnsealKeysAsync(RecoveryKey recoveryKey, CancellationToken token)
+    {
+        List<KeyToken> keyTokens = await ReadTokensAsync(token);
+        List<Secret> keys = [];
+        foreach (KeyToken keyToken in keyTokens)
+        {
+            Secret? key = recoveryKey.TryUnseal(keyToken.Sealed);
+            if (key is not null && !keys.Contains(key))
+            {
+                keys.Add(key);
+            }
+        }
+
+        return [.. keys];
+    }
 
     public async Task StoreKeysAsync(IEnumerable<Secret> keys, CancellationToken token)
     {
@@ -70,14 +87,21 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
 
     /// <summary>Returns a key that unlocks the device.</summary>
     /// <exception cref="OsdStartException">None of them does.</exception>
-    public async Task<Secret> FindKeyAsync(LuksDevice device, Secret[] keys, CancellationToken token) =>
-        await WhereAsync(keys, key => device.TestAsync(key.Value.Memory, null, token)) is [var found, ..]
-            ? found
-            : throw new OsdStartException(
+    public async Task<Secret> FindKeyAsync(LuksDevice device, Secret[] keys, CancellationToken token)
+    {
+        List<Secret> working = await WhereAsync(keys, key => device.TestAsync(key.Value.Memory, slot: null, token));
+        if (working.Count == 0)
+        {
+            throw new OsdStartException(
                 ErrorCode.WrongKey,
-                $"no key was found that unlocks {device.Path}; run 'cairn-osd unlock --id {owner.OsdId} --recovery-key FILE' with the "
+                $"no key was found that unlocks {device.Path}; "
+                    + $"run 'cairn-osd unlock --id {owner.OsdId} --recovery-key FILE' with the "
                     + $"recovery key that was current when {Name} last ran"
             );
+        }
+
+        return working[0];
+    }
 
     /// <summary>
     /// Makes one change toward the state in which the key of the policy's epoch is the only one. The next change
@@ -87,45 +111,51 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     public async Task<bool> AdvanceRotationAsync(EncryptionPolicy policy, CancellationToken token)
     {
         Secret[] keys = await FetchKeysAsync(token);
-        if (keys.Any(k => DiskKeyName.Parse(k.Name)?.Epoch > policy.KeyEpoch))
+        if (keys.Any(key => GetEpoch(key) > policy.KeyEpoch))
         {
             return false; // The caller's map is outdated.
         }
 
-        // This fails before a new key is stored, which would make the monitors take an OSD that cannot be unlocked for
-        // a healthy one.
+        // If no key unlocks a device, the rotation must fail before it stores a new key. The monitors would otherwise
+        // take an OSD that cannot be unlocked for a healthy one.
         Secret[] working = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
 
         // A rotation is finished before the next one starts, because a header has room for only 14 tokens.
-        Secret wanted = keys.MaxBy(static k => DiskKeyName.Parse(k.Name)?.Epoch)!;
+        Secret wanted = keys.MaxBy(GetEpoch)!;
         foreach ((LuksDevice device, Secret existing) in devices.Zip(working))
         {
-            if (await ChooseStepAsync(device, existing, wanted, policy, token) is { } step)
+            bool hasChanged = await AdvanceHeaderAsync(device, existing, wanted, policy, token);
+            if (hasChanged)
             {
-                await step();
                 return true;
             }
         }
 
-        if (Array.Find(keys, k => k.Name != wanted.Name) is { } old)
+        // Every header now has only the wanted key, so the monitors no longer need the others.
+        Secret? oldKey = Array.Find(keys, key => key.Name != wanted.Name);
+        if (oldKey is not null)
         {
-            await store.ApplyAsync(
-                new Command
-                {
-                    SecretRemove = new Secret { Owner = Name, Name = old.Name },
-                },
-                token
-            );
+            var removal = new Secret { Owner = Name, Name = oldKey.Name };
+            await store.ApplyAsync(new Command { SecretRemove = removal }, token);
             return true;
         }
 
-        bool isOutdated = wanted.Name != GetKeyName(policy);
-        await (isOutdated ? CreateKeyAsync(policy, token) : Task.CompletedTask);
-        return isOutdated;
+        // The previous rotation is complete. Storing a key for the policy's epoch starts the next one.
+        if (wanted.Name != GetKeyName(policy))
+        {
+            await CreateKeyAsync(policy, token);
+            return true;
+        }
+
+        return false;
     }
 
-    /// <returns>The next change to the device's header, or null if it has only the wanted key.</returns>
-    private static async Task<Func<Task>?> ChooseStepAsync(
+    /// <summary>
+    /// Makes the next change to a device's header. In order, it adds the wanted key's token, adds its keyslot, removes
+    /// the other keyslots, and removes the other tokens.
+    /// </summary>
+    /// <returns>False if the header already has only the wanted key.</returns>
+    private static async Task<bool> AdvanceHeaderAsync(
         LuksDevice device,
         Secret existing,
         Secret wanted,
@@ -133,27 +163,53 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         CancellationToken token
     )
     {
-        (int[] slots, (int, JsonNode)[] json) = await device.ReadHeaderAsync(token);
-        KeyToken[] tokens = ParseTokens(json);
-        List<int> own = await WhereAsync(slots, slot => device.TestAsync(wanted.Value.Memory, slot, token));
-        return !tokens.Any(t => t.Name == wanted.Name) ? () => AddTokenAsync(device, wanted, policy, token)
-            : own is [] ? () => device.AddKeyAsync(existing.Value.Memory, wanted.Value.Memory, token)
-            : slots.Except(own).ToArray() is [var other, ..]
-                ? () => device.KillSlotAsync(other, wanted.Value.Memory, token)
-            : Array.Find(tokens, t => t.Name != wanted.Name) is { } old ? () => device.RemoveTokenAsync(old.Id, token)
-            : null;
+        (int[] slots, (int Id, JsonNode Json)[] headerTokens) = await device.ReadHeaderAsync(token);
+        List<KeyToken> keyTokens = ParseTokens(headerTokens);
+        List<int> wantedSlots = await WhereAsync(slots, slot => device.TestAsync(wanted.Value.Memory, slot, token));
+
+        bool hasWantedToken = keyTokens.Exists(keyToken => keyToken.Name == wanted.Name);
+        if (!hasWantedToken)
+        {
+            await AddTokenAsync(device, wanted, policy, token);
+            return true;
+        }
+
+        if (wantedSlots.Count == 0)
+        {
+            await device.AddKeyAsync(existing.Value.Memory, wanted.Value.Memory, token);
+            return true;
+        }
+
+        int[] oldSlots = [.. slots.Except(wantedSlots)];
+        if (oldSlots.Length > 0)
+        {
+            await device.KillSlotAsync(oldSlots[0], wanted.Value.Memory, token);
+            return true;
+        }
+
+        KeyToken? oldToken = keyTokens.Find(keyToken => keyToken.Name != wanted.Name);
+        if (oldToken is not null)
+        {
+            await device.RemoveTokenAsync(oldToken.Id, token);
+            return true;
+        }
+
+        return false;
     }
 
-    private static async Task<List<T>> WhereAsync<T>(T[] items, Func<T, Task<bool>> test) =>
-        [
-            .. items
-                .Zip(await Task.WhenAll(items.Select(test)))
-                .Where(static pair => pair.Second)
-                .Select(static pair => pair.First),
-        ];
+    /// <summary>Tests all items concurrently, and returns those that pass, in their original order.</summary>
+    private static async Task<List<T>> WhereAsync<T>(T[] items, Func<T, Task<bool>> test)
+    {
+        bool[] hasPassed = await Task.WhenAll(items.Select(test));
+        return [.. items.Where((_, index) => hasPassed[index])];
+    }
+
+    /// <summary>Returns the epoch of a key, or null if the secret is not a disk key.</summary>
+    private static uint? GetEpoch(Secret key) => DiskKeyName.Parse(key.Name)?.Epoch;
 
     private string GetKeyName(EncryptionPolicy policy) => $"{new DiskKeyName(owner.OsdUuid, policy.KeyEpoch)}";
 
+    /// <summary>Generates the key of the policy's epoch, and stores it in the monitors.</summary>
     private async Task<Secret> CreateKeyAsync(EncryptionPolicy policy, CancellationToken token)
     {
         Secret key = new()
@@ -166,6 +222,7 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         return key;
     }
 
+    /// <summary>Seals a key for the recovery key, and stores it in a token of the device's header.</summary>
     private static async Task AddTokenAsync(
         LuksDevice device,
         Secret key,
@@ -184,17 +241,38 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         await device.AddTokenAsync(json, token);
     }
 
-    private async Task<IEnumerable<KeyToken>> ReadTokensAsync(CancellationToken token) =>
-        (await Task.WhenAll(devices.Select(device => device.ReadHeaderAsync(token)))).SelectMany(static header =>
-            ParseTokens(header.Tokens)
-        );
+    /// <summary>Reads the sealed keys from the headers of all devices.</summary>
+    private async Task<List<KeyToken>> ReadTokensAsync(CancellationToken token)
+    {
+        var headers = await Task.WhenAll(devices.Select(device => device.ReadHeaderAsync(token)));
+        return [.. headers.SelectMany(static header => ParseTokens(header.Tokens))];
+    }
 
-    private static KeyToken[] ParseTokens((int Id, JsonNode Json)[] tokens) =>
-        [
-            .. from token in tokens
-            where $"{token.Json["type"]}" == TokenType && System.Buffers.Text.Base64.IsValid($"{token.Json["sealed"]}")
-            select new KeyToken(token.Id, $"{token.Json["name"]}", ByteString.FromBase64($"{token.Json["sealed"]}")),
-        ];
+    /// <summary>
+    /// Returns the tokens that contain a sealed key. Tokens of other types, and malformed ones, are skipped.
+    /// </summary>
+    private static List<KeyToken> ParseTokens((int Id, JsonNode Json)[] tokens)
+    {
+        List<KeyToken> keyTokens = [];
+        foreach ((int id, JsonNode json) in tokens)
+        {
+            string type = $"{json["type"]}";
+            if (type != TokenType)
+            {
+                continue;
+            }
 
+            string sealedKey = $"{json["sealed"]}";
+            if (Base64.IsValid(sealedKey))
+            {
+                string name = $"{json["name"]}";
+                keyTokens.Add(new KeyToken(id, name, ByteString.FromBase64(sealedKey)));
+            }
+        }
+
+        return keyTokens;
+    }
+
+    /// <summary>A token in a LUKS header that contains a key sealed for the recovery key.</summary>
     private sealed record KeyToken(int Id, string Name, ByteString Sealed);
 }

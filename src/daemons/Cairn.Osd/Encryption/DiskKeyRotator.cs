@@ -19,16 +19,24 @@ internal sealed class DiskKeyRotator(
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        for (uint finished = 0; ; )
+        uint finishedEpoch = 0;
+        while (true)
         {
             try
             {
                 EncryptionPolicy policy = getPolicy();
-                if (policy.KeyEpoch == finished || !await keys.AdvanceRotationAsync(policy, stopping))
+                if (policy.KeyEpoch != finishedEpoch)
                 {
-                    finished = policy.KeyEpoch;
-                    await Task.Delay(PollInterval, time, stopping);
+                    bool hasAdvanced = await keys.AdvanceRotationAsync(policy, stopping);
+                    if (hasAdvanced)
+                    {
+                        continue;
+                    }
+
+                    finishedEpoch = policy.KeyEpoch;
                 }
+
+                await Task.Delay(PollInterval, time, stopping);
             }
             catch (Exception e) when (e is IOException or MonitorException or OsdStartException)
             {

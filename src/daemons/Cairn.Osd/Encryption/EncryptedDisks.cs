@@ -13,41 +13,49 @@ internal sealed class EncryptedDisks
     /// <summary>The names of the mappings start with this, which distinguishes them from real disks.</summary>
     public const string NamePrefix = "cairn-osd.";
 
-    private const string Directory = "/dev/mapper/";
+    private const string MappingPrefix = "/dev/mapper/" + NamePrefix;
 
-    private readonly (LuksDevice Device, string Mapping)[] _all;
+    /// <summary>The data device, followed by the DB device if there is one.</summary>
+    private readonly List<MappedDevice> _all = [];
     private readonly CairnConfig _config;
 
     /// <exception cref="ConfigException">The OSD is not encrypted, or only partly.</exception>
     public EncryptedDisks(CairnConfig config)
     {
         _config = config;
-        _all =
-        [
-            .. from role in (string[])["block", "db"]
-            let device = config.GetText($"osd_luks_{role}")
-            let mapping = config.GetText($"osd_store_{role}")
-            where role == "block" || device.Length > 0 || mapping.Length > 0
-            select device.Length > 0 && mapping.StartsWith(Directory + NamePrefix, StringComparison.Ordinal)
-                ? (new LuksDevice(device), mapping)
-                : throw new ConfigException(
+
+        string[] roles = ["block", "db"];
+        foreach (string role in roles)
+        {
+            string device = config.GetText($"osd_luks_{role}");
+            string mapping = config.GetText($"osd_store_{role}");
+            bool isUnset = device.Length == 0 && mapping.Length == 0;
+            if (role == "db" && isUnset)
+            {
+                continue; // The DB device is optional.
+            }
+
+            if (device.Length == 0 || !mapping.StartsWith(MappingPrefix, StringComparison.Ordinal))
+            {
+                throw new ConfigException(
                     ErrorCode.OptionMissing,
-                    $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, and an osd_store_{role} that "
-                        + $"starts with {Directory}{NamePrefix}"
-                ),
-        ];
+                    $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, "
+                        + $"and an osd_store_{role} that starts with {MappingPrefix}"
+                );
+            }
+
+            _all.Add(new MappedDevice(new LuksDevice(device), mapping));
+        }
     }
 
     public bool IsUnlocked => _all.All(static disk => File.Exists(disk.Mapping));
 
     /// <summary>Returns the configured LUKS devices. There are none if the OSD is not encrypted.</summary>
-    public static LuksDevice[] GetDevices(CairnConfig config) =>
-        [
-            .. ((string[])["osd_luks_block", "osd_luks_db"])
-                .Select(config.GetText)
-                .Where(static p => p != "")
-                .Select(static p => new LuksDevice(p)),
-        ];
+    public static LuksDevice[] GetDevices(CairnConfig config)
+    {
+        string[] paths = [config.GetText("osd_luks_block"), config.GetText("osd_luks_db")];
+        return [.. paths.Where(static path => path != "").Select(static path => new LuksDevice(path))];
+    }
 
     /// <summary>Formats empty devices, and leaves them unlocked and ready for mkfs.</summary>
     public async Task CreateAsync(
@@ -71,36 +79,40 @@ internal sealed class EncryptedDisks
 
         DiskKeyManager manager = new(owner, GetDevices(_config), store);
         await manager.FormatAsync(policy, token);
-        await UnlockAsync(manager, await manager.FetchKeysAsync(token), token);
-        foreach ((_, string mapping) in _all)
+        Secret[] keys = await manager.FetchKeysAsync(token);
+        await UnlockAsync(manager, keys, token);
+
+        // The zeros of an empty disk decrypt to noise, which mkfs would take for data.
+        foreach (MappedDevice disk in _all)
         {
-            using LockedDisk decrypted = DiskTool.OpenExclusive(mapping);
-            decrypted.Wipe(); // The zeros of an empty disk decrypt to noise, which mkfs would take for data.
+            using LockedDisk decrypted = DiskTool.OpenExclusive(disk.Mapping);
+            decrypted.Wipe();
         }
     }
 
     /// <summary>Checks that the devices are this OSD's, and returns the manager of their key.</summary>
     public DiskKeyManager OpenKeys(int id, IDiskKeyStore store)
     {
-        DiskContent[] found = [.. _all.Select(static disk => DiskTool.Inspect(disk.Device.Path))];
-        foreach ((int i, DiskContent content) in found.Index())
+        DiskContent[] contents = [.. _all.Select(static disk => DiskTool.Inspect(disk.Device.Path))];
+        StoreIdentity? dataOwner = contents[0].Owner;
+        foreach ((int index, DiskContent content) in contents.Index())
         {
-            if (
-                content is not { IsEncrypted: true, Owner: { } owner }
-                || (owner.Fsid, owner.OsdId) != (_config.Fsid, id)
-                || owner != found[0].Owner
-                || (content.Kind == DiskContentKind.WalAndIndex) != (i > 0)
-            )
+            bool isDbDevice = index > 0;
+            bool containsDb = content.Kind == DiskContentKind.WalAndIndex;
+            bool isExpectedDevice =
+                IsEncryptedStoreOf(content, id) && content.Owner == dataOwner && containsDb == isDbDevice;
+            if (!isExpectedDevice)
             {
+                string role = isDbDevice ? "DB" : "data";
+                string description = content.Owner is null ? $"{content}" : $"contains {content}";
                 throw new OsdStartException(
                     ErrorCode.StoreMismatch,
-                    $"{_all[i].Device.Path} is not the encrypted {(i > 0 ? "DB" : "data")} device of osd.{id}: "
-                        + $"it {(content.Owner is null ? "" : "contains ")}{content}"
+                    $"{_all[index].Device.Path} is not the encrypted {role} device of osd.{id}: it {description}"
                 );
             }
         }
 
-        return new DiskKeyManager(found[0].Owner!, GetDevices(_config), store);
+        return new DiskKeyManager(dataOwner!, GetDevices(_config), store);
     }
 
     /// <summary>Unlocks the devices that are still locked.</summary>
@@ -109,21 +121,41 @@ internal sealed class EncryptedDisks
         foreach ((LuksDevice device, string mapping) in _all)
         {
             Secret key = await manager.FindKeyAsync(device, keys, token);
-            if (
-                !File.Exists(mapping)
-                && !await device.TryOpenAsync(Path.GetFileName(mapping), key.Value.Memory, [], token)
-            )
+            if (File.Exists(mapping))
+            {
+                continue;
+            }
+
+            bool isOpen = await device.TryOpenAsync(Path.GetFileName(mapping), key.Value.Memory, [], token);
+            if (!isOpen)
             {
                 throw new IOException($"the key of {device.Path} was replaced while it was being unlocked");
             }
         }
     }
 
+    /// <summary>Locks the devices that are unlocked.</summary>
     public async Task LockAsync(CancellationToken token)
     {
-        foreach ((_, string mapping) in _all.Where(static disk => File.Exists(disk.Mapping)))
+        foreach (MappedDevice disk in _all)
         {
-            await LuksDevice.CloseAsync(Path.GetFileName(mapping), isDeferred: false, token);
+            if (File.Exists(disk.Mapping))
+            {
+                await LuksDevice.CloseAsync(Path.GetFileName(disk.Mapping), isDeferred: false, token);
+            }
         }
     }
+
+    private bool IsEncryptedStoreOf(DiskContent content, int id)
+    {
+        if (!content.IsEncrypted || content.Owner is null)
+        {
+            return false;
+        }
+
+        return content.Owner.Fsid == _config.Fsid && content.Owner.OsdId == id;
+    }
+
+    /// <summary>A LUKS device, and the path at which its decrypted contents appear while it is unlocked.</summary>
+    private readonly record struct MappedDevice(LuksDevice Device, string Mapping);
 }

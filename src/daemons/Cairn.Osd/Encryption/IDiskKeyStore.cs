@@ -17,17 +17,18 @@ internal interface IDiskKeyStore
 
 internal sealed class MonitorDiskKeyStore(MonitorSession monitors) : IDiskKeyStore
 {
-    public Task<GetSecretsReply> GetAsync(IEnumerable<ByteString> sealedKeys, CancellationToken token) =>
-        monitors.CallAsync(
-            (m, call) => m.GetSecretsAsync(new GetSecretsRequest { Sealed = { sealedKeys } }, call),
-            token
-        );
+    public Task<GetSecretsReply> GetAsync(IEnumerable<ByteString> sealedKeys, CancellationToken token)
+    {
+        var request = new GetSecretsRequest { Sealed = { sealedKeys } };
+        return monitors.CallAsync((client, call) => client.GetSecretsAsync(request, call), token);
+    }
 
     public async Task ApplyAsync(Command command, CancellationToken token)
     {
-        if (await monitors.SubmitCommandAsync(command, token) is { Status: not CommandStatus.Ok } refusal)
+        CommandResult result = await monitors.SubmitCommandAsync(command, token);
+        if (result.Status != CommandStatus.Ok)
         {
-            throw new OsdStartException(refusal.Code, refusal.Message);
+            throw new OsdStartException(result.Code, result.Message);
         }
     }
 }

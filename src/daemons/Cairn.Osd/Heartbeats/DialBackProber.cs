@@ -22,9 +22,13 @@ internal sealed class DialBackProber(
 
     public async Task<DialBackResult> ProbeAsync(OsdId osd)
     {
-        HostPort[] addresses = maps.Newest.GetOsd(osd) is { } state
-            ? [.. addressSelector.GetHeartbeatAddresses(state).Select(static r => r.Address)]
-            : [];
+        OsdState? state = maps.Newest.GetOsd(osd);
+        if (state is null)
+        {
+            return DialBackResult.NotTried;
+        }
+
+        HostPort[] addresses = [.. addressSelector.GetHeartbeatAddresses(state).Select(static path => path.Address)];
         if (addresses.Length == 0)
         {
             return DialBackResult.NotTried;
@@ -32,10 +36,12 @@ internal sealed class DialBackProber(
 
         try
         {
-            using var limit = new CancellationTokenSource(ConnectTimeout, connector.Time);
+            using var timeout = new CancellationTokenSource(ConnectTimeout, connector.Time);
+            EntityName name = EntityName.Osd(osd.Value);
             foreach (HostPort address in addresses)
             {
-                (await connector.ConnectAsync(address, EntityName.Osd(osd.Value), this, limit.Token)).Close();
+                DataConnection connection = await connector.ConnectAsync(address, name, this, timeout.Token);
+                connection.Close();
             }
 
             return DialBackResult.Reachable;

@@ -48,16 +48,18 @@ internal sealed class HeartbeatConnection(
             connection.Close();
         }
 
-        if (frame is PingReplyFrame reply && reply.From == peer)
+        if (frame is not PingReplyFrame reply || reply.From != peer)
         {
-            if (reply.Reach == DialBackResult.NotTried)
-            {
-                service.OnPingReply(peer, upFrom, network, reply.Stamp);
-            }
-            else
-            {
-                service.OnDialBackResult(reply.Reach);
-            }
+            return;
+        }
+
+        if (reply.Reach == DialBackResult.NotTried)
+        {
+            service.OnPingReply(peer, upFrom, network, reply.Stamp);
+        }
+        else
+        {
+            service.OnDialBackResult(reply.Reach);
         }
     }
 
@@ -70,9 +72,11 @@ internal sealed class HeartbeatConnection(
         }
     }
 
+    /// <summary>Forgets a closed connection, unless a newer one has already replaced it.</summary>
     private void ClearConnection(DataConnection connection) =>
         Interlocked.CompareExchange(ref _connection, null, connection);
 
+    /// <summary>Tries to connect until it succeeds or <see cref="Close"/> is called.</summary>
     private async Task ConnectAsync()
     {
         while (!_stopping.IsCancellationRequested)
@@ -85,21 +89,10 @@ internal sealed class HeartbeatConnection(
                     this,
                     _stopping.Token
                 );
-                _connection = connection;
-                if (_stopping.IsCancellationRequested)
-                {
-                    connection.Close(); // Close was called before the connection was established.
-                }
-
-                if (connection.IsClosed)
-                {
-                    ClearConnection(connection); // OnClosed will reconnect, or has already started to.
-                }
-
+                AdoptConnection(connection);
                 return;
             }
-            catch (IOException e)
-                when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+            catch (IOException e) when (IsConnectionRefused(e))
             {
                 service.OnConnectionRefused(peer, upFrom, network);
             }
@@ -122,4 +115,23 @@ internal sealed class HeartbeatConnection(
             }
         }
     }
+
+    private void AdoptConnection(DataConnection connection)
+    {
+        _connection = connection;
+        if (_stopping.IsCancellationRequested)
+        {
+            // Close was called before the connection was established, so it could not close this connection.
+            connection.Close();
+        }
+
+        if (connection.IsClosed)
+        {
+            // OnClosed will reconnect, or has already started to.
+            ClearConnection(connection);
+        }
+    }
+
+    private static bool IsConnectionRefused(IOException exception) =>
+        exception.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused };
 }

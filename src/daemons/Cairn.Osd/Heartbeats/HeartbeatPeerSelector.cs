@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 
 namespace Cairn.Osd.Heartbeats;
@@ -11,51 +12,79 @@ internal static class HeartbeatPeerSelector
 {
     public const int MinPeers = 10;
 
+    /// <summary>Returns the peers in the order of their IDs, each with its current incarnation.</summary>
     public static IReadOnlyList<(OsdId Osd, Epoch UpFrom)> Select(OsdMap map, OsdId whoami, IEnumerable<OsdId> pgPeers)
     {
         var chosen = new SortedDictionary<OsdId, Epoch>();
         foreach (OsdId osd in pgPeers)
         {
-            Add(osd);
+            AddIfUpPeer(chosen, map, whoami, osd);
         }
 
-        // Always select the nearest up OSDs on both sides, so that every OSD is monitored even before it has a PG.
-        int count = map.Osds.Length;
-        bool hasNext = false,
-            hasPrevious = false;
-        for (int distance = 1; distance < count && (chosen.Count < MinPeers || !hasNext || !hasPrevious); distance++)
-        {
-            hasNext |= Add(new OsdId((whoami.Value + distance) % count));
-            hasPrevious |= Add(new OsdId((whoami.Value - distance + count) % count));
-        }
-
-        // Also select one OSD on the same host. The monitors count all reporters on a host as one, so the reporters
-        // should be on different hosts.
-        if (map.Crush.Tree.GetParents(whoami.Value) is [int host, ..])
-        {
-            _ = map
-                .Crush.Tree.GetDevicesUnder(host)
-                .OrderBy(osd => (osd - whoami.Value + count) % count)
-                .Any(osd => Add(new OsdId(osd)));
-        }
-
+        AddNeighbors(chosen, map, whoami);
+        AddPeerOnSameHost(chosen, map, whoami);
         foreach (OsdId osd in SelectDownWitnesses(map, whoami))
         {
             chosen[osd] = map.GetOsd(osd)!.UpFrom;
         }
 
-        return [.. chosen.Select(p => (p.Key, p.Value))];
+        return [.. chosen.Select(static peer => (peer.Key, peer.Value))];
+    }
 
-        bool Add(OsdId osd)
+    /// <summary>
+    /// Adds OSDs with neighboring IDs until there are enough peers. The nearest up OSDs on both sides are always added,
+    /// so that every OSD is monitored even before it has a PG.
+    /// </summary>
+    private static void AddNeighbors(SortedDictionary<OsdId, Epoch> chosen, OsdMap map, OsdId whoami)
+    {
+        int count = map.Osds.Length;
+        bool hasNext = false;
+        bool hasPrevious = false;
+        for (int distance = 1; distance < count; distance++)
         {
-            if (osd == whoami || map.GetOsd(osd) is not { Up: true } state)
+            if (chosen.Count >= MinPeers && hasNext && hasPrevious)
             {
-                return false;
+                return;
             }
 
-            chosen[osd] = state.UpFrom;
-            return true;
+            var next = new OsdId((whoami.Value + distance) % count);
+            hasNext |= AddIfUpPeer(chosen, map, whoami, next);
+
+            var previous = new OsdId((whoami.Value - distance + count) % count);
+            hasPrevious |= AddIfUpPeer(chosen, map, whoami, previous);
         }
+    }
+
+    /// <summary>
+    /// Adds one OSD on the same host. The monitors count all reporters on a host as one, so the reporters
+    /// should be on different hosts.
+    /// </summary>
+    private static void AddPeerOnSameHost(SortedDictionary<OsdId, Epoch> chosen, OsdMap map, OsdId whoami)
+    {
+        IEnumerable<int> localOsds = GetOsdsOnSameHost(map, whoami);
+        foreach (int osd in OrderByDistance(localOsds, map, whoami))
+        {
+            bool isChosen = AddIfUpPeer(chosen, map, whoami, new OsdId(osd));
+            if (isChosen)
+            {
+                return;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Adds an OSD, unless it is down or is this OSD. Returns true if it is now among the chosen peers.
+    /// </summary>
+    private static bool AddIfUpPeer(SortedDictionary<OsdId, Epoch> chosen, OsdMap map, OsdId whoami, OsdId osd)
+    {
+        OsdState? state = map.GetOsd(osd);
+        if (osd == whoami || state is null || !state.Up)
+        {
+            return false;
+        }
+
+        chosen[osd] = state.UpFrom;
+        return true;
     }
 
     /// <summary>
@@ -70,19 +99,30 @@ internal static class HeartbeatPeerSelector
             return [];
         }
 
+        IEnumerable<int> allOsds = Enumerable.Range(0, map.Osds.Length);
+        int[] downOsds = [.. allOsds.Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false })];
+        int upCount = map.Osds.Count(static state => state is { Up: true });
+        if (downOsds.Length <= upCount)
+        {
+            return [];
+        }
+
+        IEnumerable<int> localOsds = GetOsdsOnSameHost(map, whoami);
+        IEnumerable<int> candidates = downOsds.Except([whoami.Value, .. localOsds]);
+        return OrderByDistance(candidates, map, whoami).Take(MinPeers).Select(static osd => new OsdId(osd));
+    }
+
+    /// <summary>Returns the OSDs in this OSD's CRUSH bucket, including itself, or none if it is in no bucket.</summary>
+    private static ImmutableSortedSet<int> GetOsdsOnSameHost(OsdMap map, OsdId whoami)
+    {
+        ImmutableArray<int> parents = map.Crush.Tree.GetParents(whoami.Value);
+        return parents.IsEmpty ? [] : map.Crush.Tree.GetDevicesUnder(parents[0]);
+    }
+
+    /// <summary>Sorts OSDs by ID, starting at this OSD's ID and wrapping around.</summary>
+    private static IEnumerable<int> OrderByDistance(IEnumerable<int> osds, OsdMap map, OsdId whoami)
+    {
         int count = map.Osds.Length;
-        int[] down =
-        [
-            .. Enumerable.Range(0, count).Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false }),
-        ];
-        IEnumerable<int> local = map.Crush.Tree.GetParents(whoami.Value) is [int host, ..]
-            ? map.Crush.Tree.GetDevicesUnder(host)
-            : [];
-        return down.Length <= map.Osds.Count(static o => o is { Up: true })
-            ? []
-            : down.Except([whoami.Value, .. local])
-                .OrderBy(osd => (osd - whoami.Value + count) % count)
-                .Take(MinPeers)
-                .Select(static osd => new OsdId(osd));
+        return osds.OrderBy(osd => (osd - whoami.Value + count) % count);
     }
 }

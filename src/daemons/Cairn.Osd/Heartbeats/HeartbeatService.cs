@@ -31,6 +31,8 @@ internal sealed class HeartbeatService(
     ILogger logger
 )
 {
+    private const ulong NanosecondsPerMs = 1_000_000;
+
     /// <summary>
     /// The timeout of a failure report. A report becomes stale if it is delayed, for example while the monitors have no
     /// leader; the next one carries the current state.
@@ -60,6 +62,10 @@ internal sealed class HeartbeatService(
         }
     }
 
+    /// <summary>The value for a ping's stamp, which the peer returns in its reply.</summary>
+    private ulong CurrentStamp => (ulong)clock.MonotonicMs * NanosecondsPerMs;
+
+    /// <summary>Selects the heartbeat peers for a new map, and opens and closes connections accordingly.</summary>
     public void SetPeers(OsdMap map, IEnumerable<OsdId> pgPeers)
     {
         IReadOnlyList<(OsdId Osd, Epoch UpFrom)> peers = HeartbeatPeerSelector.Select(map, whoami, pgPeers);
@@ -68,7 +74,17 @@ internal sealed class HeartbeatService(
             _table.SetPeers(peers, clock.MonotonicMs, osd => addressSelector.SharesClusterNetwork(map.GetOsd(osd)!));
         }
 
-        var wanted = peers.ToDictionary(static p => p.Osd, static p => p.UpFrom);
+        CloseObsoleteLinks(peers);
+        foreach ((OsdId osd, Epoch upFrom) in peers)
+        {
+            OpenMissingLinks(osd, upFrom, map.GetOsd(osd)!);
+        }
+    }
+
+    /// <summary>Closes the connections to OSDs that are no longer peers or have restarted.</summary>
+    private void CloseObsoleteLinks(IReadOnlyList<(OsdId Osd, Epoch UpFrom)> peers)
+    {
+        var wanted = peers.ToDictionary(static peer => peer.Osd, static peer => peer.UpFrom);
         foreach (((OsdId osd, PeerNetwork network), HeartbeatConnection link) in _links)
         {
             if (!wanted.TryGetValue(osd, out Epoch upFrom) || upFrom != link.UpFrom)
@@ -77,17 +93,17 @@ internal sealed class HeartbeatService(
                 link.Close();
             }
         }
+    }
 
-        foreach ((OsdId osd, Epoch upFrom) in peers)
+    private void OpenMissingLinks(OsdId osd, Epoch upFrom, OsdState state)
+    {
+        foreach ((PeerNetwork network, HostPort address) in addressSelector.GetHeartbeatAddresses(state))
         {
-            foreach ((PeerNetwork network, HostPort address) in addressSelector.GetHeartbeatAddresses(map.GetOsd(osd)!))
+            if (!_links.ContainsKey((osd, network)))
             {
-                if (!_links.ContainsKey((osd, network)))
-                {
-                    var link = new HeartbeatConnection(osd, upFrom, network, address, connector, this);
-                    _links[(osd, network)] = link;
-                    link.Start();
-                }
+                var link = new HeartbeatConnection(osd, upFrom, network, address, connector, this);
+                _links[(osd, network)] = link;
+                link.Start();
             }
         }
     }
@@ -97,17 +113,7 @@ internal sealed class HeartbeatService(
     {
         lock (_lock)
         {
-            return
-            [
-                .. _table
-                    .ListSlowPeers()
-                    .Select(static s => new SlowPeer
-                    {
-                        Osd = s.Osd.Value,
-                        OnClusterNetwork = s.Network == PeerNetwork.Cluster,
-                        RoundTripMs = (ulong)s.RoundTripMs,
-                    }),
-            ];
+            return [.. _table.ListSlowPeers().Select(ToWire)];
         }
     }
 
@@ -121,34 +127,35 @@ internal sealed class HeartbeatService(
     private async Task PingLoopAsync(CancellationToken stopping)
     {
         using var timer = new PeriodicTimer(interval, clock.Time);
-        using ITimer failure = clock.Time.CreateTimer(
+        using ITimer failureTimer = clock.Time.CreateTimer(
             _ => ScheduleFailureReport(),
             null,
             Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan
         );
+
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            long untilFailure;
+            long msUntilFailure;
             lock (_lock)
             {
                 _table.RecordPing(clock.MonotonicMs);
-                untilFailure = _table.GetMsUntilNextFailure(clock.MonotonicMs);
+                msUntilFailure = _table.GetMsUntilNextFailure(clock.MonotonicMs);
             }
 
-            if (untilFailure < interval.TotalMilliseconds)
+            if (msUntilFailure < interval.TotalMilliseconds)
             {
                 // Clients are blocked until the failure is reported, so do not wait for the next ping.
-                failure.Change(TimeSpan.FromMilliseconds(untilFailure), Timeout.InfiniteTimeSpan);
+                failureTimer.Change(TimeSpan.FromMilliseconds(msUntilFailure), Timeout.InfiniteTimeSpan);
             }
 
-            var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000);
+            var ping = new PingFrame(whoami, maps.Newest.Epoch, CurrentStamp);
             foreach (HeartbeatConnection link in _links.Values)
             {
                 link.Send(ping);
             }
 
-            // This also repeats the reports for OSDs that the monitors have not marked down yet.
+            // A report after every ping also repeats the failures of OSDs that the monitors have not marked down yet.
             ScheduleFailureReport();
         }
     }
@@ -164,32 +171,20 @@ internal sealed class HeartbeatService(
                 failures = _table.GetFailures(clock.MonotonicMs);
             }
 
-            foreach (PeerFailure failure in failures.Where(static f => f.IsNew))
+            foreach (PeerFailure failure in failures.Where(static failure => failure.IsNew))
             {
-                string where = failure.FailedNetwork is null
-                    ? ""
-                    : $" on the {GetNetworkName(failure.FailedNetwork)} network";
-                logger.PeerFailed(
-                    failure.Osd,
-                    where,
-                    failure.FailedForMs,
-                    failure.ConnectionRefused ? " (connection refused)" : ""
-                );
+                LogFailure(failure);
             }
 
-            await ReportFailuresAsync(
-                failures.Select(static f => new OsdFailureRequest.Types.Failure
-                {
-                    Osd = f.Osd.Value,
-                    UpFrom = f.UpFrom.Value,
-                    Kind = f.ConnectionRefused ? FailureKind.ProcessGone : FailureKind.NoAnswer,
-                    FailedForMs = (ulong)Math.Max(0, f.FailedForMs),
-                    Network = GetNetworkName(f.FailedNetwork),
-                }),
-                ReportTimeout,
-                stopping
-            );
+            await ReportFailuresAsync(failures.Select(ToWire), ReportTimeout, stopping);
         }
+    }
+
+    private void LogFailure(PeerFailure failure)
+    {
+        string where = failure.FailedNetwork is null ? "" : $" on the {GetNetworkName(failure.FailedNetwork)} network";
+        string cause = failure.ConnectionRefused ? " (connection refused)" : "";
+        logger.PeerFailed(failure.Osd, where, failure.FailedForMs, cause);
     }
 
     private async Task ReportFailuresAsync(
@@ -231,27 +226,25 @@ internal sealed class HeartbeatService(
     /// </summary>
     public Task<bool> IsReachableAsync(CancellationToken cancellationToken)
     {
-        var ping = new PingFrame(whoami, maps.Newest.Epoch, (ulong)clock.MonotonicMs * 1_000_000, dialBack: true);
-        HeartbeatConnection[] links = [.. _links.Values.Where(static l => l.IsConnected)];
+        var ping = new PingFrame(whoami, maps.Newest.Epoch, CurrentStamp, dialBack: true);
+        HeartbeatConnection[] links = [.. _links.Values.Where(static link => link.IsConnected)];
         var reachabilityCheck = new ReachabilityCheck(links.Length);
         Volatile.Write(ref _reachabilityCheck, reachabilityCheck);
+
         foreach (HeartbeatConnection link in links)
         {
             link.Send(ping);
         }
 
-        return reachabilityCheck.IsReachableAsync(
-            DialBackProber.ConnectTimeout + interval,
-            clock.Time,
-            cancellationToken
-        );
+        TimeSpan timeout = DialBackProber.ConnectTimeout + interval;
+        return reachabilityCheck.IsReachableAsync(timeout, clock.Time, cancellationToken);
     }
 
     internal void OnDialBackResult(DialBackResult reach) => Volatile.Read(ref _reachabilityCheck)?.RecordResult(reach);
 
     internal void OnPingReply(OsdId osd, Epoch upFrom, PeerNetwork network, ulong stamp)
     {
-        long sentMs = (long)(stamp / 1_000_000);
+        long sentMs = (long)(stamp / NanosecondsPerMs);
         long latencyMs = clock.MonotonicMs - sentMs;
         if (latencyMs > Volatile.Read(ref _maxResponseMs))
         {
@@ -266,19 +259,15 @@ internal sealed class HeartbeatService(
 
         if (shouldRetract)
         {
+            var retraction = new OsdFailureRequest.Types.Failure
+            {
+                Osd = osd.Value,
+                UpFrom = upFrom.Value,
+                Kind = FailureKind.StillAlive,
+            };
+
             // The retraction is sent only once, so it has no timeout.
-            _ = ReportFailuresAsync(
-                [
-                    new OsdFailureRequest.Types.Failure
-                    {
-                        Osd = osd.Value,
-                        UpFrom = upFrom.Value,
-                        Kind = FailureKind.StillAlive,
-                    },
-                ],
-                Timeout.InfiniteTimeSpan,
-                CancellationToken.None
-            );
+            _ = ReportFailuresAsync([retraction], Timeout.InfiniteTimeSpan, CancellationToken.None);
         }
     }
 
@@ -295,6 +284,24 @@ internal sealed class HeartbeatService(
             ScheduleFailureReport();
         }
     }
+
+    private static SlowPeer ToWire(SlowPeerPath path) =>
+        new()
+        {
+            Osd = path.Osd.Value,
+            OnClusterNetwork = path.Network == PeerNetwork.Cluster,
+            RoundTripMs = (ulong)path.RoundTripMs,
+        };
+
+    private static OsdFailureRequest.Types.Failure ToWire(PeerFailure failure) =>
+        new()
+        {
+            Osd = failure.Osd.Value,
+            UpFrom = failure.UpFrom.Value,
+            Kind = failure.ConnectionRefused ? FailureKind.ProcessGone : FailureKind.NoAnswer,
+            FailedForMs = (ulong)Math.Max(0, failure.FailedForMs),
+            Network = GetNetworkName(failure.FailedNetwork),
+        };
 
     private static string GetNetworkName(PeerNetwork? network) =>
         network switch

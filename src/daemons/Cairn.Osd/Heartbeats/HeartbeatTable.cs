@@ -23,6 +23,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     private const long SlowDurationMs = 60_000;
 
     private readonly SortedDictionary<OsdId, Peer> _peers = [];
+
+    /// <summary>The time of the last ping, or null if none has been sent yet.</summary>
     private long? _pingedMs;
 
     public IEnumerable<OsdId> Peers => _peers.Keys;
@@ -43,22 +45,20 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             wanted[osd] = upFrom;
         }
 
-        foreach (
-            OsdId removed in _peers
-                .Keys.Where(o => !wanted.TryGetValue(o, out Epoch e) || e != _peers[o].UpFrom)
-                .ToList()
-        )
+        List<OsdId> obsolete = [.. _peers.Keys.Where(osd => !IsWanted(osd))];
+        foreach (OsdId osd in obsolete)
         {
-            _peers.Remove(removed);
+            _peers.Remove(osd);
         }
 
         foreach ((OsdId osd, Epoch upFrom) in wanted)
         {
-            _peers.TryAdd(
-                osd,
-                new Peer(upFrom, hasTwoNetworks?.Invoke(osd) == true ? [new(nowMs), new(nowMs)] : [new(nowMs)])
-            );
+            bool isOnClusterNetwork = hasTwoNetworks is not null && hasTwoNetworks(osd);
+            PeerNetworkState[] paths = isOnClusterNetwork ? [new(nowMs), new(nowMs)] : [new(nowMs)];
+            _peers.TryAdd(osd, new Peer(upFrom, paths));
         }
+
+        bool IsWanted(OsdId osd) => wanted.TryGetValue(osd, out Epoch upFrom) && upFrom == _peers[osd].UpFrom;
     }
 
     /// <summary>Records that a ping was sent to all peers.</summary>
@@ -75,35 +75,41 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// <returns>True if the peer had been reported as failed, and the report must be retracted.</returns>
     public bool RecordReply(OsdId osd, long pingSentMs, PeerNetwork network = PeerNetwork.Public, long latencyMs = 0)
     {
-        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.GetPath(network) is not { } peerNetworkState)
+        if (!_peers.TryGetValue(osd, out Peer? peer))
         {
             return false;
         }
 
-        peerNetworkState.LastAliveMs = Math.Max(peerNetworkState.LastAliveMs, pingSentMs);
-        peerNetworkState.Reported = peerNetworkState.ConnectionRefused = false;
-        peerNetworkState.Slow =
-            latencyMs < SlowThresholdMs
-                ? null
-                : (
-                    peerNetworkState.Slow?.SinceMs ?? pingSentMs,
-                    Math.Min(peerNetworkState.Slow?.MinLatencyMs ?? latencyMs, latencyMs)
-                );
-        bool shouldRetract = peer.Reported && !peer.Paths.Any(static w => w.Reported);
-        peer.Reported &= !shouldRetract;
-        return shouldRetract;
+        PeerNetworkState? path = peer.GetPath(network);
+        if (path is null)
+        {
+            return false;
+        }
+
+        path.LastAliveMs = Math.Max(path.LastAliveMs, pingSentMs);
+        path.ConnectionRefused = false;
+        path.Reported = false;
+        path.RecordLatency(pingSentMs, latencyMs);
+
+        if (!peer.Reported || peer.HasReportedPath)
+        {
+            return false;
+        }
+
+        peer.Reported = false;
+        return true;
     }
 
     /// <summary>Lists the peers whose responses on a network have all been slow for at least a minute.</summary>
-    public IEnumerable<(OsdId Osd, PeerNetwork Network, long RoundTripMs)> ListSlowPeers()
+    public IEnumerable<SlowPeerPath> ListSlowPeers()
     {
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            foreach ((int network, PeerNetworkState peerNetworkState) in peer.Paths.Index())
+            foreach ((int network, PeerNetworkState path) in peer.Paths.Index())
             {
-                if (peerNetworkState.Slow is { } slow && peerNetworkState.LastAliveMs - slow.SinceMs >= SlowDurationMs)
+                if (path.Slow is SlowReplies slow && path.LastAliveMs - slow.SinceMs >= SlowDurationMs)
                 {
-                    yield return (osd, (PeerNetwork)network, slow.MinLatencyMs);
+                    yield return new SlowPeerPath(osd, (PeerNetwork)network, slow.MinLatencyMs);
                 }
             }
         }
@@ -115,26 +121,37 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// <returns>True if this is a new failure that must be reported immediately.</returns>
     public bool RecordConnectionRefused(OsdId osd, Epoch upFrom, PeerNetwork network = PeerNetwork.Public)
     {
-        if (
-            !_peers.TryGetValue(osd, out Peer? peer)
-            || peer.UpFrom != upFrom
-            || peer.GetPath(network) is not { ConnectionRefused: false } peerNetworkState
-        )
+        if (!_peers.TryGetValue(osd, out Peer? peer) || peer.UpFrom != upFrom)
         {
             return false;
         }
 
-        peerNetworkState.ConnectionRefused = true;
+        PeerNetworkState? path = peer.GetPath(network);
+        if (path is null || path.ConnectionRefused)
+        {
+            return false;
+        }
+
+        path.ConnectionRefused = true;
         return true;
     }
 
-    /// <summary>Returns the time until the next peer would fail if no more replies arrived.</summary>
-    public long GetMsUntilNextFailure(long nowMs) =>
-        Math.Max(
-            0,
-            _peers.Values.Where(static p => !p.Reported).Min(static p => (long?)p.LastAliveMs) + graceMs + 1 - nowMs
-                ?? long.MaxValue
-        );
+    /// <summary>
+    /// Returns the time until the next peer would fail if no more replies arrived, or <see cref="long.MaxValue"/> if no
+    /// peer is left that could fail.
+    /// </summary>
+    public long GetMsUntilNextFailure(long nowMs)
+    {
+        IEnumerable<Peer> unreported = _peers.Values.Where(static peer => !peer.Reported);
+        long? oldestAliveMs = unreported.Min(static peer => (long?)peer.LastAliveMs);
+        if (oldestAliveMs is null)
+        {
+            return long.MaxValue;
+        }
+
+        long failsAtMs = oldestAliveMs.Value + graceMs + 1;
+        return Math.Max(0, failsAtMs - nowMs);
+    }
 
     /// <summary>
     /// Lists the failed peers to report now. A peer is listed on every call until it responds or the map marks it down.
@@ -142,39 +159,50 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     public IReadOnlyList<PeerFailure> GetFailures(long nowMs)
     {
         CompensateForPause(nowMs);
+
         var failures = new List<PeerFailure>();
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            foreach (PeerNetworkState peerNetworkState in peer.Paths)
+            foreach (PeerNetworkState path in peer.Paths)
             {
-                peerNetworkState.Reported =
-                    peerNetworkState.ConnectionRefused || nowMs - peerNetworkState.LastAliveMs > graceMs;
+                bool hasTimedOut = nowMs - path.LastAliveMs > graceMs;
+                path.Reported = path.ConnectionRefused || hasTimedOut;
             }
 
-            if (peer.Paths.Any(static w => w.Reported))
+            if (!peer.HasReportedPath)
             {
-                // The other network is considered healthy only if it has responded since then, because both may have
-                // failed at nearly the same time.
-                int other = Array.FindIndex(peer.Paths, w =>
-                    !w.Reported && w.LastAliveMs > peer.LastAliveMs + intervalMs
-                );
-                PeerNetwork? failedNetwork = other < 0 ? null : (PeerNetwork)(1 - other);
-                bool hasExited = peer.Paths.Any(static w => w.ConnectionRefused);
-                failures.Add(
-                    new PeerFailure(
-                        osd,
-                        peer.UpFrom,
-                        hasExited,
-                        nowMs - peer.LastAliveMs,
-                        IsNew: !peer.Reported,
-                        failedNetwork
-                    )
-                );
-                peer.Reported = true;
+                continue;
             }
+
+            var failure = new PeerFailure(
+                osd,
+                peer.UpFrom,
+                ConnectionRefused: peer.Paths.Any(static path => path.ConnectionRefused),
+                FailedForMs: nowMs - peer.LastAliveMs,
+                IsNew: !peer.Reported,
+                FailedNetwork: FindOnlyFailedNetwork(peer)
+            );
+            failures.Add(failure);
+            peer.Reported = true;
         }
 
         return failures;
+    }
+
+    /// <summary>Returns the network on which a peer has failed, or null if it is not healthy on another one.</summary>
+    private PeerNetwork? FindOnlyFailedNetwork(Peer peer)
+    {
+        // Both networks may have failed at nearly the same time. One is therefore considered healthy only if the peer
+        // has responded on it more than an interval after its last response on the other.
+        long healthyAfterMs = peer.LastAliveMs + intervalMs;
+        int healthyIndex = Array.FindIndex(peer.Paths, path => !path.Reported && path.LastAliveMs > healthyAfterMs);
+        if (healthyIndex < 0)
+        {
+            return null;
+        }
+
+        var healthyNetwork = (PeerNetwork)healthyIndex;
+        return healthyNetwork == PeerNetwork.Public ? PeerNetwork.Cluster : PeerNetwork.Public;
     }
 
     /// <summary>
@@ -184,17 +212,18 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// </summary>
     private void CompensateForPause(long nowMs)
     {
-        long lateMs = nowMs - (_pingedMs ?? nowMs) - intervalMs;
+        long sinceLastPingMs = nowMs - (_pingedMs ?? nowMs);
+        long lateMs = sinceLastPingMs - intervalMs;
         if (lateMs <= intervalMs)
         {
             return;
         }
 
         _pingedMs += lateMs;
-        foreach (PeerNetworkState peerNetworkState in _peers.Values.SelectMany(static p => p.Paths))
+        foreach (PeerNetworkState path in _peers.Values.SelectMany(static peer => peer.Paths))
         {
-            peerNetworkState.LastAliveMs = Math.Min(nowMs, peerNetworkState.LastAliveMs + lateMs);
-            peerNetworkState.Slow = null;
+            path.LastAliveMs = Math.Min(nowMs, path.LastAliveMs + lateMs);
+            path.Slow = null;
         }
     }
 
@@ -206,9 +235,12 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         public PeerNetworkState[] Paths { get; } = paths;
 
         /// <summary>The last time at which the peer is known to have been reachable on all of its networks.</summary>
-        public long LastAliveMs => Paths.Min(static w => w.LastAliveMs);
+        public long LastAliveMs => Paths.Min(static path => path.LastAliveMs);
 
+        /// <summary>Whether the peer has been reported as failed, and the report has not been retracted.</summary>
         public bool Reported { get; set; }
+
+        public bool HasReportedPath => Paths.Any(static path => path.Reported);
 
         public PeerNetworkState? GetPath(PeerNetwork network) => Paths.ElementAtOrDefault((int)network);
     }
@@ -220,14 +252,32 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
         public bool ConnectionRefused { get; set; }
 
+        /// <summary>
+        /// Whether the last check found that the peer has failed on this network, with no reply since.
+        /// </summary>
         public bool Reported { get; set; }
 
-        /// <summary>
-        /// The start of the current run of slow replies and the fastest of them, or null if the last reply was not
-        /// slow.
-        /// </summary>
-        public (long SinceMs, long MinLatencyMs)? Slow { get; set; }
+        /// <summary>The current run of slow replies, or null if the last reply was not slow.</summary>
+        public SlowReplies? Slow { get; set; }
+
+        /// <summary>Starts, extends or ends the run of slow replies.</summary>
+        public void RecordLatency(long pingSentMs, long latencyMs)
+        {
+            if (latencyMs < SlowThresholdMs)
+            {
+                Slow = null;
+                return;
+            }
+
+            SlowReplies run = Slow ?? new SlowReplies(pingSentMs, latencyMs);
+            Slow = run with { MinLatencyMs = Math.Min(run.MinLatencyMs, latencyMs) };
+        }
     }
+
+    /// <summary>An uninterrupted run of slow replies.</summary>
+    /// <param name="SinceMs">The time at which the first of these pings was sent.</param>
+    /// <param name="MinLatencyMs">The latency of the fastest of these replies.</param>
+    private readonly record struct SlowReplies(long SinceMs, long MinLatencyMs);
 }
 
 /// <summary>A peer that has failed.</summary>

@@ -12,14 +12,20 @@ internal sealed class ReachabilityCheck(int peerCount)
     private readonly TaskCompletionSource<bool> _isReachable = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _failures;
 
+    /// <summary>Records one peer's attempt. One success decides the check, and so do failures of all peers.</summary>
     public void RecordResult(DialBackResult reach)
     {
-        if (
-            reach == DialBackResult.Reachable
-            || (reach == DialBackResult.Unreachable && Interlocked.Increment(ref _failures) == peerCount)
-        )
+        if (reach == DialBackResult.Reachable)
         {
-            _isReachable.TrySetResult(reach == DialBackResult.Reachable);
+            _isReachable.TrySetResult(true);
+        }
+        else if (reach == DialBackResult.Unreachable)
+        {
+            int failures = Interlocked.Increment(ref _failures);
+            if (failures == peerCount)
+            {
+                _isReachable.TrySetResult(false);
+            }
         }
     }
 
@@ -29,9 +35,14 @@ internal sealed class ReachabilityCheck(int peerCount)
     /// </returns>
     public async Task<bool> IsReachableAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
     {
+        if (peerCount == 0)
+        {
+            return true;
+        }
+
         try
         {
-            return peerCount == 0 || await _isReachable.Task.WaitAsync(timeout, time, cancellationToken);
+            return await _isReachable.Task.WaitAsync(timeout, time, cancellationToken);
         }
         catch (TimeoutException)
         {

@@ -19,16 +19,19 @@ internal sealed class DiskLatencyTracker(IObjectStore store)
     private readonly LatencyWindow _reads = new();
     private int _seconds;
 
-    /// <summary>Called every second.</summary>
+    /// <summary>Takes a sample at the end of each interval. It must be called every second.</summary>
     public void Tick()
     {
-        if (++_seconds % IntervalSeconds == 0)
+        _seconds++;
+        if (_seconds % IntervalSeconds != 0)
         {
-            lock (_lock)
-            {
-                _commits.Add(store.CommitLatency.GetMedianUsAndReset());
-                _reads.Add(store.ReadLatency.GetMedianUsAndReset());
-            }
+            return;
+        }
+
+        lock (_lock)
+        {
+            _commits.Add(store.CommitLatency.GetMedianUsAndReset());
+            _reads.Add(store.ReadLatency.GetMedianUsAndReset());
         }
     }
 

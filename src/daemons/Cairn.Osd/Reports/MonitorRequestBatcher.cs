@@ -15,17 +15,22 @@ namespace Cairn.Osd.Reports;
 internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitors, SharedMapCache maps, ILogger logger)
 {
     private readonly Lock _lock = new();
-    private readonly SortedDictionary<PgId, (ImmutableArray<OsdId> Acting, Epoch Epoch)> _pgTemps = [];
+    private readonly SortedDictionary<PgId, PendingPgTemp> _pgTemps = [];
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
     );
+
+    /// <summary>The highest requested up_thru that has not been sent yet, or none.</summary>
     private Epoch _upThru;
 
     public void RequestUpThru(Epoch epoch)
     {
         lock (_lock)
         {
-            _upThru = epoch > _upThru ? epoch : _upThru;
+            if (epoch > _upThru)
+            {
+                _upThru = epoch;
+            }
         }
 
         _wake.Writer.TryWrite(true);
@@ -35,7 +40,7 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
     {
         lock (_lock)
         {
-            _pgTemps[pg] = (acting, epoch);
+            _pgTemps[pg] = new PendingPgTemp(pg, acting, epoch);
         }
 
         _wake.Writer.TryWrite(true);
@@ -59,21 +64,13 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
     private async Task SendAsync(CancellationToken stopping)
     {
         Epoch upThru;
-        List<OsdPgTempRequest> temps;
+        List<OsdPgTempRequest> pgTempRequests;
         uint upFrom = maps.Newest.GetOsd(whoami)?.UpFrom.Value ?? 0;
         lock (_lock)
         {
             upThru = _upThru;
             _upThru = Epoch.None;
-            // A call carries a single epoch, so send one call per epoch that requests are based on.
-            temps =
-            [
-                .. _pgTemps
-                    .GroupBy(static t => t.Value.Epoch)
-                    .Select(group =>
-                        CreatePgTempRequest(group.Key, upFrom, group.Select(static t => (t.Key, t.Value.Acting)))
-                    ),
-            ];
+            pgTempRequests = CreatePgTempRequests(upFrom);
             _pgTemps.Clear();
         }
 
@@ -88,31 +85,42 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
             await monitors.CallAsync((client, options) => client.OsdAliveAsync(request, options), stopping);
         }
 
-        foreach (OsdPgTempRequest request in temps)
+        foreach (OsdPgTempRequest request in pgTempRequests)
         {
             await monitors.CallAsync((client, options) => client.OsdPgTempAsync(request, options), stopping);
         }
     }
 
-    private OsdPgTempRequest CreatePgTempRequest(
-        Epoch epoch,
-        uint upFrom,
-        IEnumerable<(PgId Pg, ImmutableArray<OsdId> Acting)> entries
-    )
+    /// <summary>
+    /// Builds the calls for the pending pg_temp requests. A call carries a single epoch, so there is one call for each
+    /// epoch that requests are based on. The caller holds the lock.
+    /// </summary>
+    private List<OsdPgTempRequest> CreatePgTempRequests(uint upFrom)
     {
-        var request = new OsdPgTempRequest
+        List<OsdPgTempRequest> requests = [];
+        foreach (IGrouping<Epoch, PendingPgTemp> group in _pgTemps.Values.GroupBy(static pending => pending.Epoch))
         {
-            Osd = whoami.Value,
-            UpFrom = upFrom,
-            Epoch = epoch.Value,
-        };
-        foreach ((PgId pg, ImmutableArray<OsdId> acting) in entries)
-        {
-            var entry = new OsdPgTempRequest.Types.Entry { Pool = pg.Pool, Seed = pg.Seed };
-            entry.Acting.AddRange(acting.Select(static o => o.Value));
-            request.Entries.Add(entry);
+            var request = new OsdPgTempRequest
+            {
+                Osd = whoami.Value,
+                UpFrom = upFrom,
+                Epoch = group.Key.Value,
+            };
+            foreach (PendingPgTemp pending in group)
+            {
+                var entry = new OsdPgTempRequest.Types.Entry { Pool = pending.Pg.Pool, Seed = pending.Pg.Seed };
+                entry.Acting.AddRange(pending.Acting.Select(static osd => osd.Value));
+                request.Entries.Add(entry);
+            }
+
+            requests.Add(request);
         }
 
-        return request;
+        return requests;
     }
+
+    /// <summary>
+    /// The acting set that a PG has requested, and the epoch of the map that the request is based on.
+    /// </summary>
+    private readonly record struct PendingPgTemp(PgId Pg, ImmutableArray<OsdId> Acting, Epoch Epoch);
 }

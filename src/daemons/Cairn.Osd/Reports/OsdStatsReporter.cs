@@ -14,6 +14,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Reports;
 
 /// <summary>Reports OSD and PG statistics to the monitors, periodically and shortly after a PG changes state.</summary>
+/// <param name="onOptions">Receives the digest of the central configuration from each reply.</param>
 internal sealed class OsdStatsReporter(
     OsdId whoami,
     PgStatsTable pgStats,
@@ -60,63 +61,50 @@ internal sealed class OsdStatsReporter(
             Newest = newest.ToWire(),
             IsStarting = true,
         };
-        return (
-            await monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping)
-        ).HistoryLoss;
+        ReportStatsReply reply = await SendAsync(request, stopping);
+        return reply.HistoryLoss;
     }
 
     public async Task RunAsync(CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)
         {
-            using (var timeout = new TimeoutSource(interval(), clock.Time, stopping))
-            {
-                try
-                {
-                    await _wake.Reader.ReadAsync(timeout.Token);
-                    await Task.Delay(BatchDelay, clock.Time, stopping);
-                }
-                catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
-                {
-                    // The report interval has elapsed.
-                }
-            }
-
+            await WaitForNextReportAsync(stopping);
             await ReportAsync(stopping);
+        }
+    }
+
+    /// <summary>
+    /// Waits until shortly after a report has been scheduled, or until the report interval has elapsed.
+    /// </summary>
+    private async Task WaitForNextReportAsync(CancellationToken stopping)
+    {
+        using var timeout = new TimeoutSource(interval(), clock.Time, stopping);
+        try
+        {
+            await _wake.Reader.ReadAsync(timeout.Token);
+            await Task.Delay(BatchDelay, clock.Time, stopping);
+        }
+        catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
+        {
+            // The report interval has elapsed.
         }
     }
 
     private async Task ReportAsync(CancellationToken stopping)
     {
         OsdMap map = maps.Newest;
-        IReadOnlyList<PgStats> stats = pgStats.CollectForReport(_resendAll);
-        var request = new ReportStatsRequest
-        {
-            Osd = describeOsd(),
-            LeaderTerm = _leaderTerm,
-            Newest = map.ToWire(),
-        };
-        request.Osd.ClockAheadMs = _clockAheadMs;
-        request.Load.AddRange(
-            ClientLoadAggregator.GetTopClients(
-                shards.All.SelectMany(static s => s.OpCounters.Clients.Rates),
-                MaxReportedClients
-            )
-        );
-        request.Pgs.AddRange(
-            stats.Where(s => map.Pools.ContainsKey(s.Pg.Pool)).Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size))
-        );
+        IReadOnlyList<PgStats> stats = pgStats.CollectForReport(all: _resendAll);
+        ReportStatsRequest request = CreateReport(map, stats);
         try
         {
             long sentMs = clock.Now.UnixMs;
-            ReportStatsReply reply = await monitors.CallAsync(
-                (client, options) => client.ReportStatsAsync(request, options),
-                stopping
-            );
-            _clockAheadMs =
-                reply.UnixMs == 0 ? 0 : -ClockOffsetEstimator.EstimateMs(sentMs, reply.UnixMs, clock.Now.UnixMs);
+            ReportStatsReply reply = await SendAsync(request, stopping);
+            _clockAheadMs = EstimateClockAheadMs(sentMs, reply.UnixMs);
             _leaderTerm = reply.LeaderTerm;
+
             await onOptions(reply.ConfigDigest, stopping);
+
             _resendAll = reply.ResendAll;
             if (reply.ResendAll)
             {
@@ -129,4 +117,44 @@ internal sealed class OsdStatsReporter(
             logger.ReportFailed(e.Message);
         }
     }
+
+    private ReportStatsRequest CreateReport(OsdMap map, IReadOnlyList<PgStats> stats)
+    {
+        var request = new ReportStatsRequest
+        {
+            Osd = describeOsd(),
+            LeaderTerm = _leaderTerm,
+            Newest = map.ToWire(),
+        };
+        request.Osd.ClockAheadMs = _clockAheadMs;
+
+        IEnumerable<ClientLoad> loads = shards.All.SelectMany(static shard => shard.OpCounters.Clients.Rates);
+        request.Load.AddRange(ClientLoadAggregator.GetTopClients(loads, MaxReportedClients));
+
+        foreach (PgStats pg in stats)
+        {
+            if (map.Pools.TryGetValue(pg.Pg.Pool, out Pool? pool))
+            {
+                request.Pgs.Add(pg.ToWire(pool.Size));
+            }
+        }
+
+        return request;
+    }
+
+    /// <summary>
+    /// Estimates how far this OSD's clock is ahead, or returns 0 if the reply did not include a time.
+    /// </summary>
+    private long EstimateClockAheadMs(long sentUnixMs, long monitorUnixMs)
+    {
+        if (monitorUnixMs == 0)
+        {
+            return 0;
+        }
+
+        return -ClockOffsetEstimator.EstimateMs(sentUnixMs, monitorUnixMs, clock.Now.UnixMs);
+    }
+
+    private Task<ReportStatsReply> SendAsync(ReportStatsRequest request, CancellationToken stopping) =>
+        monitors.CallAsync((client, options) => client.ReportStatsAsync(request, options), stopping);
 }

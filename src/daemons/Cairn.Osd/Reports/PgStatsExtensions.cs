@@ -45,14 +45,17 @@ internal static class PgStatsExtensions
             NamespacesRemovedThrough = stats.TrimmedThrough.Value,
             SnapshotsTrimmedThrough = stats.TrimmedThrough.Value,
         };
-        wire.Up.AddRange(stats.Up.Select(static o => o.Value));
-        wire.Acting.AddRange(stats.Acting.Select(static o => o.Value));
-        wire.ScrubErrorsByOsd.AddRange(
-            stats.ScrubErrorsByOsd.Select(static c => new ScrubErrorCount { Osd = c.Key.Value, Errors = (uint)c.Value })
-        );
-        wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static o => o.Value));
-        wire.BlockedBy.AddRange(stats.BlockedBy.Select(static o => o.Value));
+
+        wire.Up.AddRange(stats.Up.Select(static osd => osd.Value));
+        wire.Acting.AddRange(stats.Acting.Select(static osd => osd.Value));
+        wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static osd => osd.Value));
+        wire.BlockedBy.AddRange(stats.BlockedBy.Select(static osd => osd.Value));
         wire.MissingShards.Add(stats.MissingShards.ToDictionary(static p => p.Shard.Value, static p => p.Osd.Value));
+        foreach ((OsdId osd, int errors) in stats.ScrubErrorsByOsd)
+        {
+            wire.ScrubErrorsByOsd.Add(new ScrubErrorCount { Osd = osd.Value, Errors = (uint)errors });
+        }
+
         return wire;
     }
 }

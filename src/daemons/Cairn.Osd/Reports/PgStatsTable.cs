@@ -33,17 +33,20 @@ internal sealed class PgStatsTable
 
     public void Publish(PgStats stats)
     {
-        bool changed;
+        bool hasNewState;
         lock (_lock)
         {
-            changed = !_latest.TryGetValue(stats.Pg, out PgStats? before) || before.State != stats.State;
+            PgStats? before = _latest.GetValueOrDefault(stats.Pg);
+            hasNewState = before is null || before.State != stats.State;
+
             _recoveredObjects += GetCounterDelta(before?.RecoveredObjects ?? 0, stats.RecoveredObjects);
             _recoveredBytes += GetCounterDelta(before?.RecoveredBytes ?? 0, stats.RecoveredBytes);
+
             _latest[stats.Pg] = stats;
             _changed.Add(stats.Pg);
         }
 
-        if (changed)
+        if (hasNewState)
         {
             StateChanged();
         }
@@ -64,9 +67,9 @@ internal sealed class PgStatsTable
     {
         lock (_lock)
         {
-            List<PgStats> taken = all ? [.. _latest.Values] : [.. _changed.Select(pg => _latest[pg])];
+            List<PgStats> report = all ? [.. _latest.Values] : [.. _changed.Select(pg => _latest[pg])];
             _changed.Clear();
-            return taken;
+            return report;
         }
     }
 
