@@ -354,7 +354,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     private string AuthorizeStop(ServerCallContext context)
     {
         Credential peer = context.GetPeerCredential();
-        string? refusal = daemon.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
+        string? refusal = daemon.AccessPolicy.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
         if (refusal is not null)
         {
             throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
@@ -389,7 +389,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         Credential caller = context.GetPeerCredential();
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
-        string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.GetRpcRefusalReason(caller);
+        string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.AccessPolicy.GetRpcRefusalReason(caller);
         if (refusal is not null)
         {
             throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);

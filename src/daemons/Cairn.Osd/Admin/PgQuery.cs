@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Pg.Intervals;

@@ -21,8 +21,8 @@ namespace Cairn.Osd.Commands;
 /// <summary><c>cairn-osd --id N</c>: runs the OSD until it is stopped.</summary>
 internal static class RunCommand
 {
-    // The shutdown has a timeout, because gRPC calls that wait for a primary may wait forever, but systemd and `cairn
-    // dev down` do not.
+    // gRPC calls that wait for a primary may wait forever, but systemd and `cairn dev down` do not wait forever for the
+    // OSD to stop.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
@@ -145,8 +145,8 @@ internal static class RunCommand
 
     private static void MapGrpcServices(WebApplication host, OsdDaemon daemon, GrpcClientLimiter clientLimiter)
     {
-        clientLimiter.HasCapabilities = daemon.HasAnyAccess;
-        clientLimiter.AllowsLargeRequests = daemon.CanWrite;
+        clientLimiter.HasCapabilities = daemon.AccessPolicy.HasAnyAccess;
+        clientLimiter.AllowsLargeRequests = daemon.AccessPolicy.CanWrite;
         host.Use(clientLimiter.ServeAsync);
 
         host.MapGrpcService<OsdAdminService>();
@@ -214,7 +214,7 @@ internal static class RunCommand
     {
         OsdDaemon daemon = services.GetRequiredService<OsdDaemon>();
         return new PeerAuthInterceptor(
-            daemon.GetRpcRefusalReason,
+            daemon.AccessPolicy.GetRpcRefusalReason,
             nameof(OsdAdminService.StopOsd),
             nameof(OsdAdminService.GetNewestMap),
             nameof(OsdAdminService.GetKnownMaps)
