@@ -1,8 +1,6 @@
-using System.Runtime.CompilerServices;
+using System.Diagnostics.CodeAnalysis;
 using Cairn.Client;
-using Cairn.Maps;
 using Cairn.Maps.Auth;
-using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Nbd.Protocol;
 using Cairn.Volumes;
@@ -14,6 +12,11 @@ namespace Cairn.Nbd.Serving;
 /// Exports volumes under the name POOL/VOLUME. A volume is opened when the first client connects and closed when the
 /// last one disconnects.
 /// </summary>
+/// <remarks>
+/// Clients that use the same volume in the same mode share one reference-counted <see cref="Export"/>. An export whose
+/// count has reached zero stays in the table until its volume is closed, so that a new client waits for that before it
+/// opens the volume again.
+/// </remarks>
 /// <param name="client">The cluster client that serves all exports.</param>
 /// <param name="allowedExports">The volumes to export. If the list is empty, all are exported.</param>
 /// <param name="isReadOnly">Whether all exports are read-only.</param>
@@ -35,8 +38,8 @@ internal sealed class ExportManager(
 )
 {
     private readonly Lock _lock = new();
-    private readonly SemaphoreSlim _listGate = new(1, 1);
-    private readonly Dictionary<(long Pool, string Id, long Snapshot, VolumeMode Mode), Export> _open = [];
+    private readonly Dictionary<ExportKey, Export> _open = [];
+    private readonly ExportResolver _resolver = new(client, allowedExports, isReadOnly, isShared);
 
     /// <summary>Determines which clients may write.</summary>
     public WriterAdmissionPolicy WriterAdmissionPolicy { get; } = new(endpointId, writers);
@@ -66,19 +69,21 @@ internal sealed class ExportManager(
         CancellationToken cancellationToken
     )
     {
-        (VolumePool pool, VolumeInfo info, _) = await FindAsync(name, caller, resumed, cancellationToken)
+        ResolvedExport found = await _resolver
+            .FindAsync(name, caller, resumed, cancellationToken)
             .ConfigureAwait(false);
-        IReadOnlyList<VolumeSnapshot> snapshots = includeSnapshots
-            ? await pool.Snapshots.ListAsync(info, cancellationToken).ConfigureAwait(false)
-            : [];
-        return new ExportInfo(info.ToString(), info.Size, IsReadOnly(info, caller))
+        VolumeInfo info = found.Info;
+
+        IReadOnlyList<VolumeSnapshot> snapshots = [];
+        if (includeSnapshots)
         {
-            Snapshots =
-            [
-                .. snapshots
-                    .TakeWhile(s => s.Id != info.SnapshotId)
-                    .Select(static s => KeyValuePair.Create(s.Label, s.Id)),
-            ],
+            snapshots = await found.Pool.Snapshots.ListAsync(info, cancellationToken).ConfigureAwait(false);
+        }
+
+        IEnumerable<VolumeSnapshot> earlier = snapshots.TakeWhile(snapshot => snapshot.Id != info.SnapshotId);
+        return new ExportInfo(info.ToString(), info.Size, _resolver.IsReadOnly(info, caller))
+        {
+            Snapshots = [.. earlier.Select(static snapshot => KeyValuePair.Create(snapshot.Label, snapshot.Id))],
         };
     }
 
@@ -98,31 +103,25 @@ internal sealed class ExportManager(
         CancellationToken cancellationToken
     )
     {
-        (VolumePool pool, VolumeInfo info, bool shares) = await FindAsync(name, caller, resumed, cancellationToken)
+        ResolvedExport found = await _resolver
+            .FindAsync(name, caller, resumed, cancellationToken)
             .ConfigureAwait(false);
 
         // A client asks for the same name when it reconnects, even if that is one from before a move.
-        string path = resumed is null && ExportName.Parse(name) is { } given ? $"{given}" : $"{info}";
-        Export export = await OpenAsync(
-                pool,
-                info,
-                path,
-                GetMode(IsReadOnly(info, caller), shares),
-                isNewClient,
-                cancellationToken
-            )
-            .ConfigureAwait(false);
+        ExportName? requestedName = resumed is null ? ExportName.Parse(name) : null;
+        string path = requestedName?.ToString() ?? found.Info.ToString();
+        VolumeMode mode = GetMode(_resolver.IsReadOnly(found.Info, caller), found.IsShared);
+        OpenRequest request = new(found.Pool, found.Info, path, mode, isNewClient);
+        Export export = await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
+
         if (!IsAuthorized(export.Volume, caller))
         {
             await CloseAsync(export).ConfigureAwait(false);
-            throw CreateAccessDeniedException($"the parent of '{name}'", caller);
+            throw ExportResolver.CreateAccessDeniedException($"the parent of '{name}'", caller);
         }
 
-        if (
-            resumed is { Snapshot: 0 }
-            && export.Volume.Handle!.Record.GetInvalidationReason(resumed.Version, client.Entity, client.HostName)
-                is { } reason
-        )
+        string? reason = GetInvalidationReason(export, resumed);
+        if (reason is not null)
         {
             await CloseAsync(export).ConfigureAwait(false);
             throw new VolumeException(ErrorCode.VolumeInvalidated, $"{reason}; restart this client");
@@ -146,32 +145,29 @@ internal sealed class ExportManager(
         CancellationToken cancellationToken
     )
     {
-        (VolumePool pool, VolumeInfo info) = await FindByIdAsync(poolId, id, snapshot, cancellationToken)
+        (VolumePool pool, VolumeInfo info) = await _resolver
+            .FindByIdAsync(poolId, id, snapshot, cancellationToken)
             .ConfigureAwait(false);
         try
         {
-            VolumeMode mode = GetMode(IsReadOnly(info, null), shares);
-            return await OpenAsync(pool, info, path: "", mode, isNewClient: null, cancellationToken)
-                .ConfigureAwait(false);
+            VolumeMode mode = GetMode(_resolver.IsReadOnly(info, caller: null), shares);
+            OpenRequest request = new(pool, info, Path: "", mode, IsNewClient: null);
+            return await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
         }
-        catch (VolumeException e)
-            when (e.Reason
-                    is ErrorCode.VolumeInvalidated
-                        or ErrorCode.VolumeRestoring
-                        or ErrorCode.VolumeIncomplete
-                        or ErrorCode.VolumeReadOnly
-            )
+        catch (VolumeException e) when (PreventsResume(e.Reason))
         {
             throw new VolumeNotFoundException(e.Message, e.Reason);
         }
     }
 
+    /// <summary>Drops a reference to an export, and closes its volume if that was the last one.</summary>
     /// <param name="mayReconnect">Whether the client may reconnect to this server and resume.</param>
     public async Task CloseAsync(Export export, bool mayReconnect = false)
     {
         lock (_lock)
         {
-            if (--export.ReferenceCount > 0)
+            export.ReferenceCount--;
+            if (export.ReferenceCount > 0)
             {
                 return;
             }
@@ -179,68 +175,26 @@ internal sealed class ExportManager(
 
         // If the lock is released while a writer may still return, the monitors have to record whether another writer
         // intervenes.
-        export.Volume.ClientsMayReconnect =
-            mayReconnect
-            || (
-                export.Volume is { ExclusiveLock.AcquiredEpoch: > 0, Lost.IsCompleted: false }
-                && WriterAdmissionPolicy.HasRecordedWriter(export.Volume)
-            );
+        Volume volume = export.Volume;
+        volume.ClientsMayReconnect =
+            mayReconnect || (OwnsLock(volume) && WriterAdmissionPolicy.HasRecordedWriter(volume));
         try
         {
-            await export.Volume.DisposeAsync().ConfigureAwait(false);
+            await volume.DisposeAsync().ConfigureAwait(false);
         }
         finally
         {
-            lock (_lock)
-            {
-                var key = GetKey(export.Volume.Info, GetMode(export.Volume.IsReadOnly, export.Volume.IsShared));
-                if (_open.GetValueOrDefault(key) == export)
-                {
-                    _open.Remove(key);
-                }
-            }
-
+            RemoveClosedExport(export);
             export.SetClosed();
         }
     }
 
-    /// <summary>
-    /// Lists the exports that this client may use, in pages that are not empty. A page is fetched when it is needed.
-    /// </summary>
-    public async IAsyncEnumerable<string[]> ListAsync(
-        ClientPermissions? caller,
-        [EnumeratorCancellation] CancellationToken cancellationToken
-    )
-    {
-        foreach (
-            string pool in allowedExports.Count > 0
-                ? allowedExports.Select(static n => n.Pool).Distinct()
-                : client.Map.Pools.Values.Select(static p => p.Name)
-        )
-        {
-            string after = "";
-            do
-            {
-                (string[] names, after) = await ListPageAsync(pool, after, caller, cancellationToken)
-                    .ConfigureAwait(false);
-                if (names.Length > 0)
-                {
-                    yield return names;
-                }
-            } while (after.Length > 0);
-        }
-    }
+    /// <inheritdoc cref="ExportResolver.ListAsync"/>
+    public IAsyncEnumerable<string[]> ListAsync(ClientPermissions? caller, CancellationToken cancellationToken) =>
+        _resolver.ListAsync(caller, cancellationToken);
 
-    /// <summary>
-    /// Whether the client may still use the volume according to the newest map. The server reads the ancestors of a
-    /// clone with its own capabilities, so the client needs access to them too.
-    /// </summary>
-    public bool IsAuthorized(Volume volume, ClientPermissions? caller) =>
-        caller is null
-        || (
-            Allows(caller, volume.Info, volume.IsReadOnly ? Access.Read : Access.Read | Access.Write)
-            && volume.Ancestors.All(ancestor => Allows(caller, ancestor, Access.Read))
-        );
+    /// <inheritdoc cref="ExportResolver.IsAuthorized"/>
+    public bool IsAuthorized(Volume volume, ClientPermissions? caller) => _resolver.IsAuthorized(volume, caller);
 
     /// <summary>
     /// Returns the handles that are open for writing on an export's volume now, in all other processes.
@@ -248,18 +202,12 @@ internal sealed class ExportManager(
     public async Task<VolumeHandle[]> ListWritableHandlesAsync(Export export, CancellationToken cancellationToken)
     {
         VolumeInfo info = export.Volume.Info;
-        VolumeCommand describe = new()
-        {
-            Volumes =
-            {
-                new VolumeTarget { Pool = info.PoolId, Id = info.Id },
-            },
-            Describe = new(),
-        };
+        VolumeTarget target = new() { Pool = info.PoolId, Id = info.Id };
+        VolumeCommand describe = new() { Volumes = { target }, Describe = new() };
         VolumeReply reply = await export
             .Volume.Handle!.Catalog.SendAsync(describe, cancellationToken)
             .ConfigureAwait(false);
-        return [.. reply.Volumes[0].Handles.Where(h => h.Writable && h.Client.Id != client.Id)];
+        return [.. reply.Volumes[0].Handles.Where(handle => handle.Writable && handle.Client.Id != client.Id)];
     }
 
     /// <summary>Logs when volumes become blocked or resume.</summary>
@@ -281,54 +229,54 @@ internal sealed class ExportManager(
         }
     }
 
-    /// <summary>
-    /// Each mode has its own export, so that no client inherits the mode of another. Only one of them can own the lock.
-    /// </summary>
-    private static (long, string, long, VolumeMode) GetKey(VolumeInfo info, VolumeMode mode) =>
-        (info.Identity.Pool, info.Identity.Id, info.SnapshotId, mode);
+    private static ExportKey GetKey(VolumeInfo info, VolumeMode mode) =>
+        new(info.Identity.Pool, info.Identity.Id, info.SnapshotId, mode);
 
-    private static VolumeMode GetMode(bool readOnly, bool shares) =>
-        readOnly ? VolumeMode.Read
-        : shares ? VolumeMode.Write | VolumeMode.Shared
-        : VolumeMode.Write;
-
-    private static async Task<(VolumePool, VolumeInfo)> AtSnapshotAsync(
-        Task<(VolumePool, VolumeInfo)> finding,
-        string? snapshot,
-        CancellationToken cancellationToken
-    )
+    private static VolumeMode GetMode(bool readOnly, bool shares)
     {
-        (VolumePool pool, VolumeInfo info) = await finding.ConfigureAwait(false);
-        info = snapshot is null
-            ? info
-            : (await pool.Snapshots.GetAsync(info, snapshot, cancellationToken).ConfigureAwait(false)).Volume;
-        return (pool, info);
+        if (readOnly)
+        {
+            return VolumeMode.Read;
+        }
+
+        return shares ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
     }
 
-    private static ExportException CreateAccessDeniedException(string what, ClientPermissions? caller) =>
-        new(
-            OptionReplyType.Policy,
-            $"{caller?.Entity} is not allowed to use {what}; check its capabilities with 'cairn auth get {caller?.Entity}'"
-        );
+    private static bool OwnsLock(Volume volume) => volume.ExclusiveLock.AcquiredEpoch > 0 && !volume.Lost.IsCompleted;
 
-    /// <param name="path">See <see cref="VolumeOpen.ExportName"/>.</param>
-    /// <param name="isNewClient">Null for a device that is resumed, which refers to its volume by ID.</param>
-    private async Task<Export> OpenAsync(
-        VolumePool pool,
-        VolumeInfo info,
-        string path,
-        VolumeMode mode,
-        Func<bool>? isNewClient,
-        CancellationToken cancellationToken
-    )
+    /// <summary>Whether a failure to open a device's volume is treated as if the volume no longer existed.</summary>
+    private static bool PreventsResume(ErrorCode reason) =>
+        reason
+            is ErrorCode.VolumeInvalidated
+                or ErrorCode.VolumeRestoring
+                or ErrorCode.VolumeIncomplete
+                or ErrorCode.VolumeReadOnly;
+
+    /// <summary>
+    /// Returns why a reconnecting client can no longer use the live volume that it had open, or null if it can.
+    /// </summary>
+    private string? GetInvalidationReason(Export export, ExportBinding? resumed)
     {
+        if (resumed is null || resumed.Snapshot != 0)
+        {
+            return null;
+        }
+
+        return export.Volume.Handle!.Record.GetInvalidationReason(resumed.Version, client.Entity, client.HostName);
+    }
+
+    /// <summary>Returns an export with one reference for the caller.</summary>
+    private async Task<Export> ReuseOrCreateExportAsync(OpenRequest request, CancellationToken cancellationToken)
+    {
+        ExportKey key = GetKey(request.Info, request.Mode);
         while (true)
         {
-            if (TryAddReference(GetKey(info, mode), out Export? existing))
+            if (TryAddReference(key, out Export? existing))
             {
-                if (await TryReuseExportAsync(existing!, isNewClient).ConfigureAwait(false))
+                bool isUsable = await TryReuseExportAsync(existing, request).ConfigureAwait(false);
+                if (isUsable)
                 {
-                    return existing!;
+                    return existing;
                 }
 
                 continue;
@@ -342,16 +290,16 @@ internal sealed class ExportManager(
                 continue;
             }
 
-            Export opened = await CreateExportAsync(pool, info, path, mode, isNewClient, cancellationToken)
-                .ConfigureAwait(false);
+            Export opened = await CreateExportAsync(request, cancellationToken).ConfigureAwait(false);
             lock (_lock)
             {
-                if (_open.TryAdd(GetKey(info, mode), opened))
+                if (_open.TryAdd(key, opened))
                 {
                     return opened;
                 }
             }
 
+            // Another client has opened the volume at the same time, so the next iteration finds its export.
             await opened.Volume.DisposeAsync().ConfigureAwait(false);
         }
     }
@@ -360,9 +308,10 @@ internal sealed class ExportManager(
     /// Brings an open export up to date for a new client. If the client cannot use it, its reference is dropped.
     /// </summary>
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
-    private async Task<bool> TryReuseExportAsync(Export export, Func<bool>? isNewClient)
+    private async Task<bool> TryReuseExportAsync(Export export, OpenRequest request)
     {
-        if (export.ResumeRefusal is { } refusal && isNewClient?.Invoke() != true)
+        VolumeException? refusal = export.ResumeRefusal;
+        if (refusal is not null && !request.IsFromNewClient())
         {
             await CloseAsync(export).ConfigureAwait(false);
             throw new VolumeException(refusal.Reason, refusal.Message);
@@ -388,229 +337,102 @@ internal sealed class ExportManager(
     /// <summary>
     /// Opens a volume, unless its content was replaced while the client may have had it open through an earlier server.
     /// </summary>
-    private async Task<Export> CreateExportAsync(
-        VolumePool pool,
-        VolumeInfo info,
-        string path,
-        VolumeMode mode,
-        Func<bool>? isNewClient,
-        CancellationToken cancellationToken
-    )
+    private async Task<Export> CreateExportAsync(OpenRequest request, CancellationToken cancellationToken)
     {
-        string name = info.SnapshotId == 0 ? path : "";
-        Task<Volume> TryOpenAsync(bool isResuming) =>
-            pool.OpenAsync(
-                info,
-                info.SnapshotId == 0 ? "" : $"{info.SnapshotId}",
-                mode,
-                new VolumeOpen
-                {
-                    Endpoint = endpointId,
-                    Resuming = isResuming,
-                    ExportName = name,
-                },
-                cancellationToken
-            );
         try
         {
-            return new Export(await TryOpenAsync(isResuming: true).ConfigureAwait(false)) { ReferenceCount = 1 };
+            Volume volume = await OpenVolumeAsync(request, isResuming: true, cancellationToken).ConfigureAwait(false);
+            return new Export(volume) { ReferenceCount = 1 };
         }
-        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated && isNewClient?.Invoke() == true)
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated && request.IsFromNewClient())
         {
-            return new Export(await TryOpenAsync(isResuming: false).ConfigureAwait(false))
-            {
-                ReferenceCount = 1,
-                ResumeRefusal = e,
-            };
+            // This client has not seen the old content, but the export must still refuse clients that may have.
+            Volume volume = await OpenVolumeAsync(request, isResuming: false, cancellationToken).ConfigureAwait(false);
+            return new Export(volume) { ReferenceCount = 1, ResumeRefusal = e };
         }
     }
 
-    /// <summary>
-    /// Fetches one page at a time for all clients, and keeps only its names, because a client may never read them.
-    /// </summary>
-    private async Task<(string[] Names, string NextId)> ListPageAsync(
-        string pool,
-        string afterId,
-        ClientPermissions? caller,
-        CancellationToken cancellationToken
-    )
+    /// <param name="isResuming">See <see cref="VolumeOpen.Resuming"/>.</param>
+    private Task<Volume> OpenVolumeAsync(OpenRequest request, bool isResuming, CancellationToken cancellationToken)
     {
-        await _listGate.WaitAsync(cancellationToken).ConfigureAwait(false);
-        try
+        bool isSnapshot = request.Info.SnapshotId != 0;
+        string snapshot = isSnapshot ? $"{request.Info.SnapshotId}" : "";
+        VolumeOpen open = new()
         {
-            VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
-            VolumeCommand list = new() { List = new VolumeList { AfterId = afterId } };
-            VolumeReply page = await volumes.SendAsync(default, list, cancellationToken).ConfigureAwait(false);
-            IEnumerable<string> names = page
-                .Volumes.Select(v => VolumeInfo.From(volumes.Context, v.Record))
-                .Where(v => Allows(caller, v, Access.Read))
-                .Select(static v => v.ToString());
-            return (
-                [.. names.Where(name => allowedExports.Count == 0 || allowedExports.Any(n => n.ToString() == name))],
-                page.NextId
-            );
-        }
-        catch (CairnException e) when (e.Status is CairnStatus.PermissionDenied or CairnStatus.NoSuchPool)
-        {
-            return ([], ""); // The pool no longer exists, or this server has no access to it.
-        }
-        finally
-        {
-            _listGate.Release();
-        }
+            Endpoint = endpointId,
+            Resuming = isResuming,
+            ExportName = isSnapshot ? "" : request.Path,
+        };
+        return request.Pool.OpenAsync(request.Info, snapshot, request.Mode, open, cancellationToken);
     }
 
-    /// <returns>
-    /// Whether a reference was added. If not, the result is an export of the volume that is being closed, or null.
-    /// </returns>
-    private bool TryAddReference((long, string, long, VolumeMode Mode) key, out Export? export)
+    /// <summary>Adds a reference to the export with this key, if it is open and usable.</summary>
+    /// <param name="export">
+    /// The export if a reference was added. Otherwise an export of the same volume that is being closed, or null.
+    /// </param>
+    private bool TryAddReference(ExportKey key, [NotNullWhen(true)] out Export? export)
     {
         lock (_lock)
         {
-            if (_open.TryGetValue(key, out export) && export.ReferenceCount > 0 && export.Volume.Lost.IsCompleted)
+            if (_open.TryGetValue(key, out export))
             {
-                // Its current users keep it. A new user reopens the volume and may write to it again.
+                bool isClosing = export.ReferenceCount <= 0;
+                if (isClosing)
+                {
+                    return false;
+                }
+
+                if (!export.Volume.Lost.IsCompleted)
+                {
+                    export.ReferenceCount++;
+                    return true;
+                }
+
+                // The export has lost its lock. Its current users keep it, but a new user reopens the volume and may
+                // write to it again.
                 _open.Remove(key);
-                export = null;
             }
 
-            Export? otherMode = _open.GetValueOrDefault(key with { Mode = key.Mode ^ VolumeMode.Shared });
-            export ??= otherMode?.ReferenceCount == 0 ? otherMode : null;
-            bool isOpen = export?.ReferenceCount > 0;
-            if (isOpen)
+            ExportKey otherModeKey = key with { Mode = key.Mode ^ VolumeMode.Shared };
+            Export? otherMode = _open.GetValueOrDefault(otherModeKey);
+            export = otherMode?.ReferenceCount == 0 ? otherMode : null;
+            return false;
+        }
+    }
+
+    /// <summary>Removes an export from the table, unless a newer one has taken its place.</summary>
+    private void RemoveClosedExport(Export export)
+    {
+        lock (_lock)
+        {
+            VolumeMode mode = GetMode(export.Volume.IsReadOnly, export.Volume.IsShared);
+            ExportKey key = GetKey(export.Volume.Info, mode);
+            if (_open.GetValueOrDefault(key) == export)
             {
-                export!.ReferenceCount++;
+                _open.Remove(key);
             }
-
-            return isOpen;
-        }
-    }
-
-    /// <summary>Resolves an export's name. A caller without access does not learn whether it exists.</summary>
-    private async Task<(VolumePool Pool, VolumeInfo Info, bool Shares)> FindAsync(
-        string name,
-        ClientPermissions? caller,
-        ExportBinding? resumed,
-        CancellationToken cancellationToken
-    )
-    {
-        ExportName? wanted = name.Length == 0 && allowedExports.Count == 1 ? allowedExports[0] : ExportName.Parse(name);
-        string? volume = wanted?.ToString().Split('@')[0]; // Access to a volume includes its snapshots.
-        ExportName[] offered = [.. allowedExports.Where(n => n.ToString() == volume || n == wanted)];
-        if (wanted is not { } found || (allowedExports.Count > 0 && offered.Length == 0))
-        {
-            throw new ExportException(
-                OptionReplyType.Unknown,
-                $"export '{name}' does not exist; export names have the form POOL/NAME or POOL/NAME:shared"
-            );
-        }
-
-        try
-        {
-            (VolumePool pool, VolumeInfo info) = await ResolveAsync(found, resumed, cancellationToken)
-                .ConfigureAwait(false);
-            return Allows(caller, info, Access.Read)
-                ? (pool, info, isShared || found.IsShared || offered.Any(static n => n.IsShared))
-                : throw CreateAccessDeniedException($"'{name}'", caller);
-        }
-        catch (CairnException)
-            when (caller?.GetCaps(client.Map).Allows(Access.Read, found.Pool, VolumeNamespace.Prefix, "") == false)
-        {
-            throw CreateAccessDeniedException($"'{name}'", caller);
         }
     }
 
     /// <summary>
-    /// A client that reconnects follows its volume through a rename. If another volume has taken the name, it is
-    /// unknown which of the two the client means, since it might be opening a new disk.
+    /// Each mode has its own export, so that no client inherits the mode of another. Only one of them can own the lock.
     /// </summary>
-    private async Task<(VolumePool, VolumeInfo)> ResolveAsync(
-        ExportName name,
-        ExportBinding? resumed,
-        CancellationToken cancellationToken
+    private readonly record struct ExportKey(long Pool, string Id, long Snapshot, VolumeMode Mode);
+
+    /// <summary>What a client or a device wants to open.</summary>
+    /// <param name="Path">See <see cref="VolumeOpen.ExportName"/>.</param>
+    /// <param name="IsNewClient">Null for a device that is resumed, which refers to its volume by ID.</param>
+    private readonly record struct OpenRequest(
+        VolumePool Pool,
+        VolumeInfo Info,
+        string Path,
+        VolumeMode Mode,
+        Func<bool>? IsNewClient
     )
     {
-        try
-        {
-            string[] parts = name.Volume.Split('@', 2);
-            (VolumePool pool, VolumeInfo info) = await AtSnapshotAsync(
-                    FindByNameAsync(name.Pool, parts[0], cancellationToken),
-                    parts.ElementAtOrDefault(1),
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-            return resumed is null || (info.Identity, info.SnapshotId) == ((resumed.Pool, resumed.Id), resumed.Snapshot)
-                ? (pool, info)
-                : throw new VolumeException(
-                    ErrorCode.VolumeInvalidated,
-                    $"'{name}' no longer refers to the volume or snapshot that this client opened; restart this client"
-                );
-        }
-        catch (CairnException e) when (resumed is not null && e is VolumeNotFoundException or PoolNotFoundException)
-        {
-            return await FindByIdAsync(resumed.Pool, resumed.Id, resumed.Snapshot, cancellationToken)
-                .ConfigureAwait(false);
-        }
+        /// <summary>
+        /// Whether the client is certain not to have used an earlier server. This is expensive to find out.
+        /// </summary>
+        public bool IsFromNewClient() => IsNewClient is not null && IsNewClient();
     }
-
-    /// <summary>
-    /// A name also refers to the volume that had it before a move, even if its pool has been removed since.
-    /// </summary>
-    private async Task<(VolumePool, VolumeInfo)> FindByNameAsync(
-        string pool,
-        string name,
-        CancellationToken cancellationToken
-    )
-    {
-        Task<PoolContext> opening = client.OpenPoolAsync(pool, cancellationToken);
-        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        long id =
-            opening.Exception?.InnerException is PoolNotFoundException
-                ? -1
-                : (await opening.ConfigureAwait(false)).PoolId;
-        try
-        {
-            return await VolumePool
-                .FindAsync(client, new VolumeTarget { Pool = id, Name = name }, $"{pool}/{name}", cancellationToken)
-                .ConfigureAwait(false);
-        }
-        catch (PoolNotFoundException)
-        {
-            throw new PoolNotFoundException($"pool '{pool}' does not exist");
-        }
-    }
-
-    private async Task<(VolumePool, VolumeInfo)> FindByIdAsync(
-        long poolId,
-        string id,
-        long snapshot,
-        CancellationToken cancellationToken
-    )
-    {
-        try
-        {
-            return await AtSnapshotAsync(
-                    VolumePool.FindAsync(client, poolId, id, cancellationToken),
-                    snapshot == 0 ? null : $"{snapshot}",
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-        }
-        catch (PoolNotFoundException)
-        {
-            throw new VolumeNotFoundException($"pool {poolId} of volume {id} no longer exists", ErrorCode.PoolNotFound);
-        }
-    }
-
-    private bool IsReadOnly(VolumeInfo volume, ClientPermissions? caller) =>
-        isReadOnly || volume.SnapshotId != 0 || !Allows(caller, volume, Access.Write);
-
-    private bool Allows(ClientPermissions? caller, VolumeInfo volume, Access needed) =>
-        caller is null
-        || (
-            client.Map is OsdMap map
-            && !caller.IsBlocklisted(map, 0)
-            && map.Pools.TryGetValue(volume.PoolId, out Pool? pool)
-            && caller.GetCaps(map).Allows(needed, pool.Name, VolumeNamespace.GetName(volume.Id), "")
-        );
 }
