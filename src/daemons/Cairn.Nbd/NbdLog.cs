@@ -63,14 +63,16 @@ internal static partial class NbdLog
     [LoggerMessage(
         5019,
         LogLevel.Warning,
-        "cannot save the list of connected NBD clients: {Reason}; after a restart, they cannot reconnect to a renamed volume"
+        "cannot save the list of connected NBD clients: {Reason}; "
+            + "after a restart, they cannot reconnect to a renamed volume"
     )]
     public static partial void CannotRecordClients(this ILogger logger, string reason);
 
     [LoggerMessage(
         5020,
         LogLevel.Warning,
-        "clients that connect to {Address} will reject the certificate of {Entity}, which does not contain that address; issue one with "
+        "clients that connect to {Address} will reject the certificate of {Entity}, "
+            + "which does not contain that address; issue one with "
             + "'cairn auth issue {Client} --host ADDRESS --keep-old'"
     )]
     public static partial void CertificateLacksAddress(

@@ -21,7 +21,8 @@ internal static class HostIdentity
 
         // The commands are joined with && because the log puts a message on one line.
         string create =
-            $"To create client.{host} for the volumes in POOL, run these commands on a host that has the administrator's key:\n"
+            $"To create client.{host} for the volumes in POOL, "
+            + "run these commands on a host that has the administrator's key:\n"
             + $"  cairn auth add client.{host} mon \"profile volumes pool=POOL\" osd \"profile volumes pool=POOL\" &&\n"
             + $"  cairn auth token client.{host}\n"
             + "Then run these commands on this host, replacing TOKEN with the token that was printed:\n"

@@ -15,7 +15,8 @@ namespace Cairn.Nbd.Commands;
 internal static class NbdCommandLine
 {
     /// <summary>
-    /// EX_CONFIG. The unit is not restarted, which would repeat the instructions in its log ten times per second.
+    /// EX_CONFIG. After this exit code, systemd does not restart the service, which would repeat the instructions in
+    /// its log ten times per second.
     /// </summary>
     private const int NoRestartExitCode = 78;
 
@@ -59,19 +60,23 @@ internal static class NbdCommandLine
     {
         Description = "Export all volumes read-only.",
     };
+
     private static readonly Option<bool> Shared = new("--shared")
     {
         Description =
-            "Allow other hosts to write to the volumes concurrently, as required by cluster file systems. All hosts must use this option.",
+            "Allow other hosts to write to the volumes concurrently, as required by cluster file systems. "
+            + "All hosts must use this option.",
     };
 
     private static readonly Option<bool> Attach = new("--attach")
     {
         Description =
-            "Allow volumes to be attached to this host as block devices with 'cairn volume attach'. Requires root privileges.",
+            "Allow volumes to be attached to this host as block devices with 'cairn volume attach'. "
+            + "Requires root privileges.",
     };
 
     private static readonly Option<bool> Tls = new("--tls") { Description = "Require TLS for local clients as well." };
+
     private static readonly Option<bool> AllowAllLocalUsers = new("--allow-all-local-users")
     {
         Description =
@@ -107,57 +112,7 @@ internal static class NbdCommandLine
             Set,
             Json,
         };
-        root.SetAction(
-            async (parsed, stopping) =>
-            {
-                try
-                {
-                    string? id =
-                        parsed.GetValue(Id) == HostIdentity.Placeholder
-                            ? SelectHostIdentity(parsed)
-                            : parsed.GetValue(Id);
-                    NbdOptions options = new()
-                    {
-                        Config = LoadConfig(parsed, id),
-                        Volumes = [.. (parsed.GetValue(Volumes) ?? []).Select(ParseVolume)],
-                        Sockets = [.. (parsed.GetValue(Sockets) ?? []).Select(KernelPath.ResolveParents)],
-                        Addresses = [.. (parsed.GetValue(Addresses) ?? []).Select(HostPort.Parse)],
-                        AllowsAttach = parsed.GetValue(Attach),
-                        Driver = driver ?? new KernelNbdDriver(),
-                        IsReadOnly = parsed.GetValue(ReadOnly),
-                        IsShared = parsed.GetValue(Shared),
-                        Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
-                        OnReady = parsed.GetValue(Json)
-                            ? list => parsed.InvocationConfiguration.Output.WriteLine(FormatReady(list))
-                            : null,
-                    };
-                    await ServeCommand.RunAsync(options, stopping);
-                    return 0;
-                }
-                catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-                {
-                    return 0;
-                }
-                catch (Exception e)
-                    when (e
-                            is ConfigException
-                                or IdentityException
-                                or MonitorException
-                                or IOException
-                                or FormatException
-                                or UnauthorizedAccessException
-                    )
-                {
-                    ErrorCode code = CairnException.GetErrorCode(e);
-                    await parsed.InvocationConfiguration.Error.WriteLineAsync(
-                        parsed.GetValue(Json)
-                            ? $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(e.Message)}}}"
-                            : code.Format($"cairn-nbd: {e.Message}")
-                    );
-                    return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
-                }
-            }
-        );
+        root.SetAction((parsed, stopping) => RunAsync(parsed, driver, stopping));
         root.HelpName = "cairn-nbd";
         return root;
     }
@@ -165,19 +120,96 @@ internal static class NbdCommandLine
     public static string FormatReady(IEnumerable<string> addresses) =>
         $"{{\"listening\":[{string.Join(',', addresses.Select(Quote))}]}}";
 
+    /// <returns>The exit code of the process.</returns>
+    private static async Task<int> RunAsync(ParseResult parsed, INbdDriver? driver, CancellationToken stopping)
+    {
+        try
+        {
+            NbdOptions options = CreateOptions(parsed, driver);
+            await ServeCommand.RunAsync(options, stopping);
+            return 0;
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        {
+            return 0;
+        }
+        catch (Exception e) when (IsExpectedError(e))
+        {
+            string message = FormatError(parsed, e);
+            await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
+            return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
+        }
+    }
+
+    private static NbdOptions CreateOptions(ParseResult parsed, INbdDriver? driver)
+    {
+        string? id = parsed.GetValue(Id);
+        if (id == HostIdentity.Placeholder)
+        {
+            id = SelectHostIdentity(parsed);
+        }
+
+        Action<IEnumerable<string>>? onReady = null;
+        if (parsed.GetValue(Json))
+        {
+            onReady = listening => parsed.InvocationConfiguration.Output.WriteLine(FormatReady(listening));
+        }
+
+        string[] volumes = parsed.GetValue(Volumes) ?? [];
+        string[] sockets = parsed.GetValue(Sockets) ?? [];
+        string[] addresses = parsed.GetValue(Addresses) ?? [];
+        return new NbdOptions
+        {
+            Config = LoadConfig(parsed, id),
+            Volumes = [.. volumes.Select(ParseVolume)],
+            Sockets = [.. sockets.Select(KernelPath.ResolveParents)],
+            Addresses = [.. addresses.Select(HostPort.Parse)],
+            AllowsAttach = parsed.GetValue(Attach),
+            Driver = driver ?? new KernelNbdDriver(),
+            IsReadOnly = parsed.GetValue(ReadOnly),
+            IsShared = parsed.GetValue(Shared),
+            Tls = new TlsPolicy(parsed.GetValue(Tls), parsed.GetValue(AllowAllLocalUsers)),
+            OnReady = onReady,
+        };
+    }
+
+    /// <summary>Whether an exception is reported as a message, without a stack trace.</summary>
+    private static bool IsExpectedError(Exception e) =>
+        e
+            is ConfigException
+                or IdentityException
+                or MonitorException
+                or IOException
+                or FormatException
+                or UnauthorizedAccessException;
+
+    private static string FormatError(ParseResult parsed, Exception error)
+    {
+        ErrorCode code = CairnException.GetErrorCode(error);
+        if (parsed.GetValue(Json))
+        {
+            return $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(error.Message)}}}";
+        }
+
+        return code.Format($"cairn-nbd: {error.Message}");
+    }
+
     private static string Quote(string text) => $"\"{JsonEncodedText.Encode(text)}\"";
 
-    private static CairnConfig LoadConfig(ParseResult parsed, string? id) =>
-        KnownOptions.LoadConfig(
-            parsed.GetValue(Conf),
-            $"client.{id}",
-            NbdOptions.ParseOverrides(parsed.GetValue(Set) ?? [])
-        );
+    private static CairnConfig LoadConfig(ParseResult parsed, string? id)
+    {
+        string[] overrides = parsed.GetValue(Set) ?? [];
+        return KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(overrides));
+    }
 
     private static string SelectHostIdentity(ParseResult parsed) =>
-        HostIdentity.Select(Environment.MachineName, id =>
-            File.Exists(Path.Combine(LoadConfig(parsed, id).TlsDirectory, $"client.{id}.key"))
-        );
+        HostIdentity.Select(Environment.MachineName, id => HasKey(parsed, id));
+
+    private static bool HasKey(ParseResult parsed, string id)
+    {
+        string directory = LoadConfig(parsed, id).TlsDirectory;
+        return File.Exists(Path.Combine(directory, $"client.{id}.key"));
+    }
 
     private static ExportName ParseVolume(string text) =>
         ExportName.Parse(text)

@@ -35,7 +35,7 @@ internal sealed record NbdOptions
     /// <summary>Whether volumes may be attached as block devices of this host.</summary>
     public bool AllowsAttach { get; init; }
 
-    /// <summary>Tests replace the driver on hosts whose kernel has none.</summary>
+    /// <summary>The kernel's NBD driver. Tests replace it on hosts whose kernel has none.</summary>
     public required INbdDriver Driver { get; init; }
 
     public TlsPolicy Tls { get; init; }
@@ -43,16 +43,19 @@ internal sealed record NbdOptions
     /// <summary>Called with the listening addresses once the server has connected to the cluster.</summary>
     public Action<IEnumerable<string>>? OnReady { get; init; }
 
+    /// <summary>Parses the values of <c>--set</c>, and appends the options that the server always overrides.</summary>
     /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
     public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>
-        pairs
-            .Select(static pair =>
-                pair.Split('=', 2) is [var name, var value]
-                    ? new KeyValuePair<string, string>(name, value)
-                    : throw new ConfigException(
-                        ErrorCode.ConfigSyntax,
-                        $"invalid --set value '{pair}': expected NAME=VALUE"
-                    )
-            )
-            .Concat(ForcedOptions);
+        pairs.Select(ParseOverride).Concat(ForcedOptions);
+
+    private static KeyValuePair<string, string> ParseOverride(string pair)
+    {
+        string[] parts = pair.Split('=', 2);
+        if (parts.Length != 2)
+        {
+            throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE");
+        }
+
+        return KeyValuePair.Create(parts[0], parts[1]);
+    }
 }

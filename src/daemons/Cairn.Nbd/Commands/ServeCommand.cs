@@ -21,7 +21,6 @@ internal static class ServeCommand
     public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
     {
         string? reclaimWarning = options.AllowsAttach ? ReclaimDeadlockGuard.Enable() : null;
-        TimeProvider time = TimeProvider.System;
         using ILoggerFactory logging = LoggerFactory.Create(AddLogging);
         ILogger logger = logging.CreateLogger("Cairn.Nbd");
         if (reclaimWarning is not null)
@@ -34,57 +33,22 @@ internal static class ServeCommand
         string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
         try
         {
-            listening.ForEach(socket => options.Tls.ValidateListener(socket.LocalEndPoint!));
+            foreach (Socket socket in listening)
+            {
+                options.Tls.ValidateListener(socket.LocalEndPoint!);
+            }
+
             // Report a missing key before anything waits for the cluster.
             CheckIdentity(options, listening, logger);
-            SystemdNotifier systemd = new();
-            RequestBudget budget = new(BufferBytes);
-            LocalWriterRegistry writers = new();
-            TaskCompletionSource<IDeviceVolumeProvider> connected = new(
-                TaskCreationOptions.RunContinuationsAsynchronously
-            );
-            // Start this before connecting, so that devices can be detached while the cluster is down. Their users may
-            // be waiting for that.
-            await using AttachServer? attachServer = options.AllowsAttach
-                ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
-                : null;
-            if (attachServer is not null)
-            {
-                systemd.Notify(ServiceState.Ready);
-            }
-
-            CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
-            await using CairnClient client = await ConnectAsync(
-                cluster,
-                retryForever: attachServer is not null,
-                logger,
-                stopping
-            );
-            systemd.Notify(ServiceState.Ready);
-            options.OnReady?.Invoke(listening.Select(static socket => $"{socket.LocalEndPoint}"));
-            ExportManager exportManager = new(
-                client,
-                options.Volumes,
-                options.IsReadOnly,
-                options.IsShared,
-                endpointId,
-                writers,
-                logger
-            );
-            if (attachServer is not null)
-            {
-                LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
-                connected.SetResult(new DeviceVolumeProvider(exportManager, ids));
-            }
-
-            NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
-            await server.RunAsync(listening, stopping);
-            systemd.Notify(ServiceState.Stopping);
-            await (attachServer?.WhenStoppedAsync() ?? Task.CompletedTask);
+            await ConnectAndServeAsync(options, listening, endpointId, logging, logger, stopping);
         }
         finally
         {
-            listening.ForEach(static socket => socket.Dispose());
+            foreach (Socket socket in listening)
+            {
+                socket.Dispose();
+            }
+
             foreach (string path in paths)
             {
                 ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
@@ -92,17 +56,77 @@ internal static class ServeCommand
         }
     }
 
+    /// <summary>
+    /// Connects to the cluster, and then serves NBD clients and attached devices until it is stopped.
+    /// </summary>
+    private static async Task ConnectAndServeAsync(
+        NbdOptions options,
+        List<Socket> listening,
+        string endpointId,
+        ILoggerFactory logging,
+        ILogger logger,
+        CancellationToken stopping
+    )
+    {
+        TimeProvider time = TimeProvider.System;
+        SystemdNotifier systemd = new();
+        RequestBudget budget = new(BufferBytes);
+        LocalWriterRegistry writers = new();
+        TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        // The attach server starts before the cluster is connected, so that devices can be detached while the cluster
+        // is down. Their users may be waiting for that.
+        await using AttachServer? attachServer = options.AllowsAttach
+            ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
+            : null;
+        if (attachServer is not null)
+        {
+            systemd.Notify(ServiceState.Ready);
+        }
+
+        CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
+        bool retryForever = attachServer is not null;
+        await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
+        systemd.Notify(ServiceState.Ready);
+        options.OnReady?.Invoke(listening.Select(static socket => $"{socket.LocalEndPoint}"));
+
+        ExportManager exportManager = new(
+            client,
+            options.Volumes,
+            options.IsReadOnly,
+            options.IsShared,
+            endpointId,
+            writers,
+            logger
+        );
+        if (attachServer is not null)
+        {
+            LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
+            connected.SetResult(new DeviceVolumeProvider(exportManager, ids));
+        }
+
+        NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
+        await server.RunAsync(listening, stopping);
+
+        systemd.Notify(ServiceState.Stopping);
+        if (attachServer is not null)
+        {
+            await attachServer.WhenStoppedAsync();
+        }
+    }
+
+    /// <summary>
+    /// Loads this server's key, and warns about each TLS address that its certificate does not cover.
+    /// </summary>
     private static void CheckIdentity(NbdOptions options, List<Socket> listening, ILogger logger)
     {
         using EntityIdentity identity = EntityIdentity.Load(options.Config.TlsDirectory, options.Config.Entity);
+        string entity = $"{identity.Name}";
         foreach (IPEndPoint address in listening.Select(static s => s.LocalEndPoint).OfType<IPEndPoint>())
         {
-            if (
-                options.Tls.IsRequired(address)
-                && !TlsPolicy.CanServe(identity.Certificate, $"{identity.Name}", address.Address)
-            )
+            if (options.Tls.IsRequired(address) && !TlsPolicy.CanServe(identity.Certificate, entity, address.Address))
             {
-                logger.CertificateLacksAddress($"{address}", $"{identity.Name}", $"{identity.Name}");
+                logger.CertificateLacksAddress($"{address}", entity, entity);
             }
         }
     }
@@ -114,20 +138,20 @@ internal static class ServeCommand
     )
     {
         List<Socket> listening = [.. ListenerSocketFactory.GetSystemdSockets()];
-        IReadOnlyList<string> paths =
-            options.AllowsAttach || options.Sockets.Count + options.Addresses.Count + listening.Count > 0
-                ? options.Sockets
-                :
-                [
-                    ListenerSocketFactory.GetDefaultPath(
-                        Environment.IsPrivilegedProcess,
-                        Environment.GetEnvironmentVariable
-                    ),
-                ];
+
+        IReadOnlyList<string> paths = options.Sockets;
+        bool hasAddress = listening.Count > 0 || options.Sockets.Count > 0 || options.Addresses.Count > 0;
+        if (!hasAddress && !options.AllowsAttach)
+        {
+            bool isRoot = Environment.IsPrivilegedProcess;
+            paths = [ListenerSocketFactory.GetDefaultPath(isRoot, Environment.GetEnvironmentVariable)];
+        }
+
         listening.AddRange(paths.Select(ListenerSocketFactory.ListenUnix));
         foreach (HostPort address in options.Addresses)
         {
-            listening.Add(await ListenerSocketFactory.ListenTcpAsync(address, stopping));
+            Socket socket = await ListenerSocketFactory.ListenTcpAsync(address, stopping);
+            listening.Add(socket);
         }
 
         return (listening, paths);

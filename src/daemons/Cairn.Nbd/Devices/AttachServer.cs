@@ -59,22 +59,15 @@ internal sealed class AttachServer : IAsyncDisposable
         );
         FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping)
             .ConfigureAwait(false);
-        DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
         FreezeSession.ThawAfterCrash(FrozenPath);
-        DeviceManager devices = new(
-            deviceContext,
-            new DeviceSymlinkManager(deviceContext, LinkDirectory, UdevControlPath),
-            new(RunDirectory),
-            cluster
-        );
+
+        DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
+        DeviceSymlinkManager links = new(deviceContext, LinkDirectory, UdevControlPath);
+        DeviceMarkers markers = new(RunDirectory);
+        DeviceManager devices = new(deviceContext, links, markers, cluster);
         devices.Start();
-        string socket = Path.Combine(RunDirectory, "control");
-        File.Delete(socket);
-        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket, time);
-        builder.Services.AddSingleton(devices);
-        builder.Services.AddSingleton(time);
-        WebApplication control = builder.Build();
-        control.MapGrpcService<HostVolumesService>();
+
+        WebApplication control = BuildControlServer(devices, time);
         await control.StartAsync(stopping).ConfigureAwait(false);
         return new AttachServer(processLock, control, devices);
     }
@@ -86,6 +79,22 @@ internal sealed class AttachServer : IAsyncDisposable
     {
         await _control.DisposeAsync().ConfigureAwait(false);
         await _lock.DisposeAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Builds the server for <see cref="HostVolumesService"/>, in place of the previous process's socket.
+    /// </summary>
+    private static WebApplication BuildControlServer(DeviceManager devices, TimeProvider time)
+    {
+        string socketPath = Path.Combine(RunDirectory, "control");
+        File.Delete(socketPath);
+
+        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socketPath, time);
+        builder.Services.AddSingleton(devices);
+        builder.Services.AddSingleton(time);
+        WebApplication control = builder.Build();
+        control.MapGrpcService<HostVolumesService>();
+        return control;
     }
 
     /// <summary>

@@ -55,16 +55,34 @@ internal sealed class AttachedDevice
     public bool IsLockLost => LockLostReason is not null || Handover?.IsLost == true || Export.Volume.Lost.IsCompleted;
 
     /// <summary>The device's current problem, or an empty string if it is healthy.</summary>
-    public string Problem =>
-        IsLockLost ? $"{LockLostReason ?? "was taken over by another process"}; unmount and detach it"
-        : Export.Volume.WaitReason is { } reason ? $"blocked: {reason}"
-        : "";
+    public string Problem
+    {
+        get
+        {
+            if (IsLockLost)
+            {
+                string cause = LockLostReason ?? "was taken over by another process";
+                return $"{cause}; unmount and detach it";
+            }
+
+            string? waitReason = Export.Volume.WaitReason;
+            return waitReason is null ? "" : $"blocked: {waitReason}";
+        }
+    }
 
     /// <summary>The error code for <see cref="Problem"/>, or null if the device works.</summary>
-    public ErrorCode? Code =>
-        IsLockLost ? ErrorCode.VolumeFenced
-        : Export.Volume.WaitReason is null ? null
-        : ErrorCode.Unavailable;
+    public ErrorCode? Code
+    {
+        get
+        {
+            if (IsLockLost)
+            {
+                return ErrorCode.VolumeFenced;
+            }
+
+            return Export.Volume.WaitReason is null ? null : ErrorCode.Unavailable;
+        }
+    }
 
     /// <summary>
     /// Completes when serving has stopped, because the device was stopped or removed, or this process is shutting down.
@@ -87,6 +105,8 @@ internal sealed class AttachedDevice
     {
         AttachedDevice device = new(context, backend, export, sources) { _size = export.Volume.Size };
         (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
+
+        // The kernel may send requests before the call that creates the device returns.
         Task serving = device.ServeAsync(serverEnd);
         using (kernelEnd)
         {
@@ -162,12 +182,17 @@ internal sealed class AttachedDevice
     public static Task RunBlockingAsync(Action call) =>
         Task.Factory.StartNew(call, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
+    /// <summary>Creates a source that is canceled when either this device or the process stops.</summary>
+    private CancellationTokenSource CreateLinkedStopSource() =>
+        CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
+
+    /// <summary>
+    /// Offers the kernel a new socket whenever the current one closes, until the device is stopped or removed.
+    /// </summary>
+    /// <param name="serving">Completes when the current socket has closed.</param>
     private async Task RunReconnectLoopAsync(Task serving)
     {
-        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(
-            _stopping.Token,
-            _context.Stopping
-        );
+        using CancellationTokenSource linked = CreateLinkedStopSource();
         while (true)
         {
             await serving.ConfigureAwait(false);
@@ -215,11 +240,8 @@ internal sealed class AttachedDevice
         using LoopChannel channel = new(socket, loop);
         RequestBudget.Share share = _context.Budget.CreateShare();
         ReplySender sender = new(channel, loop, share.Release);
-        using CancellationTokenSource linked = CancellationTokenSource.CreateLinkedTokenSource(
-            _stopping.Token,
-            _context.Stopping
-        );
-        Func<Task>? admit = Handover is { } handover ? () => handover.AdmitAsync(linked.Token) : null;
+        using CancellationTokenSource linked = CreateLinkedStopSource();
+        Func<Task>? admit = Handover is null ? null : () => Handover.AdmitAsync(linked.Token);
 
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's
         // new contents.
@@ -227,12 +249,15 @@ internal sealed class AttachedDevice
             new BufferedChannelReader(channel),
             sender,
             Export,
-            default,
+            negotiatedOptions: default,
             share,
-            () => !IsLockLost,
+            isAuthorized: () => !IsLockLost,
             admit,
             onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason)
         );
+
+        // When the process shuts down, the requests that were received are still answered. When only this device is
+        // stopped, they are not.
         using (_context.Stopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
         using (_stopping.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
         {

@@ -10,6 +10,11 @@ namespace Cairn.Nbd.Devices;
 /// Serves the volumes that are attached as block devices of this host. The kernel maintains the list of devices, even
 /// after the process that created them has exited. This class tracks what serves each of them.
 /// </summary>
+/// <remarks>
+/// A new process resumes every device that it finds in the kernel, and learns the rest from
+/// <see cref="DeviceMarkers"/>. A device is marked as detached before it is disconnected, so if this process dies in
+/// between, the next one completes the detach instead of resuming the device.
+/// </remarks>
 /// <param name="cluster">
 /// Completes when the cluster is connected. Work that does not need the cluster does not wait for it.
 /// </param>
@@ -20,17 +25,22 @@ internal sealed class DeviceManager(
     Task<IDeviceVolumeProvider> cluster
 )
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SizePollInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The same limit as for other clients. The kernel resends unanswered requests to the next process.
+    /// How long a shutdown waits for requests, which is as long as for other clients. The kernel resends unanswered
+    /// requests to the next process.
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
     private readonly SemaphoreSlim _attachGate = new(1, 1);
+
+    /// <summary>The devices that this process serves, by their numbers.</summary>
     private readonly ConcurrentDictionary<int, AttachedDevice> _served = [];
-    private readonly Dictionary<(long, string, long), Task> _resuming = [];
+
+    /// <summary>The tasks that resume the previous process's devices, by <see cref="DeviceBackendId.Key"/>.</summary>
+    private readonly Dictionary<(long Pool, string Id, long Snapshot), Task> _resuming = [];
 
     /// <summary>Resumes the devices of the previous process. Call this first, and only once.</summary>
     public void Start()
@@ -71,41 +81,22 @@ internal sealed class DeviceManager(
     )
     {
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
-        Export? export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
-        VolumeInfo info = export.Volume.Info;
-
-        // The caller may know the volume by a name from before a move, and expects that path.
-        string name =
-            ExportName.Parse(volume) is { } given && (guest is not null || info.SnapshotId == 0)
-                ? $"{given}"
-                : $"{info}";
-        DeviceBackendId backend = new(
-            name,
-            info.Identity.Pool,
-            info.Identity.Id,
-            isReadOnly || info.SnapshotId != 0,
-            export.Volume.IsShared,
-            info.SnapshotId
-        )
-        {
-            IsForGuests = guest is not null,
-        };
+        Export export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
+        DeviceBackendId backend = CreateBackendId(volume, export, isReadOnly, isForGuests: guest is not null);
+        bool deviceOwnsExport = false;
         try
         {
             await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
-            if (backend.IsExclusive && !context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id)))
+            RegisterWriter(volume, backend);
+
+            // A device with a handover acquires the lock by itself.
+            string[] sources = [];
+            if (!backend.IsReadOnly && FindServed(backend)?.Handover is null)
             {
-                throw new AttachException(
-                    ErrorCode.VolumeInUse,
-                    $"volume {volume} is open for writing by an NBD client on this host; stop that client first"
-                );
+                sources = await LockAsync(volumes, export, backend, guest, takeOver, cancellationToken)
+                    .ConfigureAwait(false);
             }
 
-            string[] sources =
-                backend.IsReadOnly || FindServed(backend)?.Handover is not null
-                    ? []
-                    : await LockAsync(volumes, export, backend, guest, takeOver, cancellationToken)
-                        .ConfigureAwait(false);
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
             try
             {
@@ -114,17 +105,14 @@ internal sealed class DeviceManager(
                 if (device is null)
                 {
                     device = await AttachedDevice.ConnectAsync(context, backend, export, sources).ConfigureAwait(false);
-                    export = null; // The device owns it now.
+                    deviceOwnsExport = true;
                     markers.Reset(device.Number);
                     markers.Incoming.Add(device.Number, sources);
                     RegisterDevice(volumes, device);
                     context.Logger.DeviceAttached(device.Number, volume);
                 }
 
-                markers.Guests.Add(
-                    device.Number,
-                    markers.Guests.Get(device.Number).Union(guest is null ? [] : [guest.Name])
-                );
+                AddGuest(device.Number, guest);
                 await links.AddAsync(device.Number, device.Backend).ConfigureAwait(false);
                 return GetStatus(device.Number, device.Backend);
             }
@@ -135,7 +123,7 @@ internal sealed class DeviceManager(
         }
         finally
         {
-            if (export is not null)
+            if (!deviceOwnsExport)
             {
                 context.Writers.RemoveDevice(backend);
                 await volumes.CloseAsync(export).ConfigureAwait(false);
@@ -147,35 +135,33 @@ internal sealed class DeviceManager(
     /// <param name="volume">The name under which one volume was attached, or an empty string for all.</param>
     public async Task ReleaseAsync(string guest, string volume)
     {
-        bool IsUsed((int Number, DeviceBackendId Backend) d) =>
-            !markers.Detached.Contains(d.Number)
-            && (volume.Length == 0 || d.Backend.Volume == volume)
-            && markers.Guests.Get(d.Number).Contains(guest);
-        if (!ListKernelDevices().Any(IsUsed))
+        if (!FindDevicesOfGuest(guest, volume).Any())
         {
-            _ =
-                volume.Length == 0
-                    ? 0
-                    : throw new AttachException(
-                        ErrorCode.VolumeNotAttached,
-                        $"volume {volume} is not attached for {guest} under that name; see 'cairn volume attached'"
-                    );
-            return;
+            if (volume.Length == 0)
+            {
+                return;
+            }
+
+            throw new AttachException(
+                ErrorCode.VolumeNotAttached,
+                $"volume {volume} is not attached for {guest} under that name; see 'cairn volume attached'"
+            );
         }
 
         List<Task> closing = [];
         await _attachGate.WaitAsync().ConfigureAwait(false);
         try
         {
-            foreach ((int number, DeviceBackendId backend) in ListKernelDevices().Where(IsUsed).ToArray())
+            foreach ((int number, DeviceBackendId backend) in FindDevicesOfGuest(guest, volume).ToArray())
             {
-                string[] others = [.. markers.Guests.Get(number).Except([guest])];
-                closing.Add(
-                    others.Length > 0
-                        ? Task.CompletedTask
-                        : await DisconnectAsync(number, backend).ConfigureAwait(false)
-                );
-                markers.Guests.Add(number, others);
+                string[] otherGuests = [.. markers.Guests.Get(number).Except([guest])];
+                if (otherGuests.Length == 0)
+                {
+                    Task closed = await DisconnectAsync(number, backend).ConfigureAwait(false);
+                    closing.Add(closed);
+                }
+
+                markers.Guests.Add(number, otherGuests);
             }
         }
         finally
@@ -204,52 +190,31 @@ internal sealed class DeviceManager(
     )
     {
         volume = ExportName.Parse(volume)?.ToString() ?? volume;
-        (int Number, DeviceBackendId Backend)[] all =
-        [
-            .. ListKernelDevices()
-                .Where(d => !markers.Detached.Contains(d.Number) && (id == "" || GetId(d.Number, d.Backend) == id)),
-        ];
-        (int number, DeviceBackendId? backend) = Array.Find(all, d => d.Backend.Volume == volume)
-            is { Backend: not null } match
-            ? match
-            : Array.Find(all, d =>
-                _served.GetValueOrDefault(d.Number)?.Volume == volume
-                || (d.Backend.Snapshot != 0 && volume == $"{d.Backend.Volume.Split('@')[0]}@{d.Backend.Snapshot}")
-            );
-        if (backend is null)
+        KernelDevice? device = FindDeviceToDetach(volume, id);
+        if (device is null)
         {
             throw new AttachException(ErrorCode.VolumeNotAttached, $"volume {volume} is not attached to this host");
         }
 
-        if (!force && markers.Guests.Get(number) is [var guest, ..])
+        IDisposable? claim = null;
+        if (!force)
         {
-            throw new AttachException(
-                ErrorCode.VolumeMounted,
-                $"virtual machine {guest} uses {volume}; if it no longer does, run 'cairn volume detach {backend.Volume} --vm {guest}'"
-            );
+            RequireNoGuests(volume, device);
+            claim = await FlushAndClaimAsync(volume, device).ConfigureAwait(false);
         }
 
-        // If another process has taken over the volume, dirty data can no longer be written.
-        bool flush = _served.GetValueOrDefault(number) is not { IsLockLost: true };
-        Task closing;
-        using (
-            force
-                ? null
-                : await AttachedDevice
-                    .RunBlockingAsync(() => context.Driver.OpenExclusive(number, flush))
-                    .ConfigureAwait(false)
-                    ?? throw new AttachException(
-                        ErrorCode.VolumeMounted,
-                        $"volume {volume} is in use; unmount {links.GetLinkPath(backend)} first"
-                    )
-        )
+        Task closed;
+        using (claim)
         {
             // The flush can outlast the caller, which may since have given the device to a new user.
             cancellationToken.ThrowIfCancellationRequested();
-            closing = await DisconnectAsync(number, backend).ConfigureAwait(false);
+            closed = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
         }
 
-        await (force ? Task.CompletedTask : closing).ConfigureAwait(false);
+        if (!force)
+        {
+            await closed.ConfigureAwait(false);
+        }
     }
 
     /// <summary>
@@ -262,6 +227,31 @@ internal sealed class DeviceManager(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
+    /// <param name="volume">The export name that the caller asked for.</param>
+    private static DeviceBackendId CreateBackendId(string volume, Export export, bool isReadOnly, bool isForGuests)
+    {
+        VolumeInfo info = export.Volume.Info;
+        bool isSnapshot = info.SnapshotId != 0;
+
+        // The caller may know the volume by a name from before a move, and expects that path.
+        ExportName? requestedName = ExportName.Parse(volume);
+        bool keepsRequestedName = requestedName is not null && (isForGuests || !isSnapshot);
+        string name = keepsRequestedName ? $"{requestedName}" : $"{info}";
+
+        return new DeviceBackendId(
+            name,
+            info.Identity.Pool,
+            info.Identity.Id,
+            IsReadOnly: isReadOnly || isSnapshot,
+            export.Volume.IsShared,
+            info.SnapshotId
+        )
+        {
+            IsForGuests = isForGuests,
+        };
+    }
+
+    /// <summary>Acquires the lock for a writable device, unless its guest is migrating to this host.</summary>
     /// <returns>The endpoints from which the lock is taken over later, or none if it has been acquired.</returns>
     private static async Task<string[]> LockAsync(
         IDeviceVolumeProvider volumes,
@@ -276,36 +266,152 @@ internal sealed class DeviceManager(
         {
             // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
             // other.
-            VolumeHandle[] others = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
-            string[] sources = [.. export.Volume.Objects.GetLock().Owners.Select(static o => o.Endpoint)];
+            VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
+            string[] sources = [.. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint)];
             if (guest.IsIncoming)
             {
-                // If the name has passed to another volume, the running guest must not get that one.
-                return others.Length > 0 && sources.Length > 0 && !sources.Contains("")
-                    ? sources
-                    : throw new AttachException(
-                        ErrorCode.Refused,
-                        $"cannot receive {guest.Name}: no other host has locked volume {backend.Volume}; was it renamed?"
-                    );
+                RequireMigrationSource(guest, backend, otherWriters, sources);
+                return sources;
             }
 
-            takeOver = others is not [var other, ..]
-                ? true
-                : throw new AttachException(
+            if (otherWriters.Length > 0)
+            {
+                throw new AttachException(
                     ErrorCode.VolumeInUse,
-                    $"volume {backend.Volume} is open for writing on {other.Client.Host}; stop its user there. If that host has failed, wait a "
-                        + $"minute, or run 'cairn volume break-lock {export.Volume.Info}'"
+                    $"volume {backend.Volume} is open for writing on {otherWriters[0].Client.Host}; "
+                        + "stop its user there. If that host has failed, wait a minute, "
+                        + $"or run 'cairn volume break-lock {export.Volume.Info}'"
                 );
+            }
+
+            // No process on another host has the volume open for writing, so its lock can be taken over.
+            takeOver = true;
         }
 
-        return
-            await volumes.AcquireLockOrGetConflictAsync(export, takeOver, token).ConfigureAwait(false)
-                is not { } conflict
-            ? []
-            : throw new AttachException(
+        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, takeOver, token).ConfigureAwait(false);
+        if (conflict is not null)
+        {
+            throw new AttachException(
                 ErrorCode.VolumeInUse,
                 $"volume {backend.Volume} {conflict}; detach it on that host, or use --break-lock to take over the lock"
             );
+        }
+
+        return [];
+    }
+
+    /// <summary>
+    /// Requires that another host has locked the volume of a migrating guest. If the name has passed to another volume,
+    /// the running guest must not get that one.
+    /// </summary>
+    /// <param name="sources">The endpoints of the lock's owners.</param>
+    private static void RequireMigrationSource(
+        Guest guest,
+        DeviceBackendId backend,
+        VolumeHandle[] otherWriters,
+        string[] sources
+    )
+    {
+        bool areSourcesKnown = sources.Length > 0 && !sources.Contains("");
+        if (otherWriters.Length == 0 || !areSourcesKnown)
+        {
+            throw new AttachException(
+                ErrorCode.Refused,
+                $"cannot receive {guest.Name}: no other host has locked volume {backend.Volume}; was it renamed?"
+            );
+        }
+    }
+
+    /// <summary>Registers an exclusive device as its volume's writer in this process.</summary>
+    private void RegisterWriter(string volume, DeviceBackendId backend)
+    {
+        if (!backend.IsExclusive)
+        {
+            return;
+        }
+
+        if (!context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id)))
+        {
+            throw new AttachException(
+                ErrorCode.VolumeInUse,
+                $"volume {volume} is open for writing by an NBD client on this host; stop that client first"
+            );
+        }
+    }
+
+    /// <summary>Writes a device's list of virtual machines, with this one added if there is one.</summary>
+    private void AddGuest(int number, Guest? guest)
+    {
+        string[] added = guest is null ? [] : [guest.Name];
+        IEnumerable<string> guests = markers.Guests.Get(number).Union(added);
+        markers.Guests.Add(number, guests);
+    }
+
+    /// <param name="volume">The name under which one volume was attached, or an empty string for all.</param>
+    private IEnumerable<KernelDevice> FindDevicesOfGuest(string guest, string volume) =>
+        ListAttachedDevices()
+            .Where(device => volume.Length == 0 || device.Backend.Volume == volume)
+            .Where(device => markers.Guests.Get(device.Number).Contains(guest));
+
+    /// <summary>
+    /// Finds a device by any name of its volume. The name under which it was attached takes precedence.
+    /// </summary>
+    /// <param name="id">The volume's ID, or an empty string for any.</param>
+    private KernelDevice? FindDeviceToDetach(string volume, string id)
+    {
+        List<KernelDevice> candidates =
+        [
+            .. ListAttachedDevices().Where(d => id == "" || GetId(d.Number, d.Backend) == id),
+        ];
+        return candidates.Find(device => device.Backend.Volume == volume)
+            ?? candidates.Find(device => HasAlternativeName(device, volume));
+    }
+
+    /// <summary>Whether this is the current name of the device's volume, or names its snapshot by ID.</summary>
+    private bool HasAlternativeName(KernelDevice device, string name)
+    {
+        string? currentName = _served.GetValueOrDefault(device.Number)?.Volume;
+        if (currentName == name)
+        {
+            return true;
+        }
+
+        DeviceBackendId backend = device.Backend;
+        string volume = backend.Volume.Split('@')[0];
+        return backend.Snapshot != 0 && name == $"{volume}@{backend.Snapshot}";
+    }
+
+    private void RequireNoGuests(string volume, KernelDevice device)
+    {
+        string[] guests = markers.Guests.Get(device.Number);
+        if (guests.Length > 0)
+        {
+            throw new AttachException(
+                ErrorCode.VolumeMounted,
+                $"virtual machine {guests[0]} uses {volume}; "
+                    + $"if it no longer does, run 'cairn volume detach {device.Backend.Volume} --vm {guests[0]}'"
+            );
+        }
+    }
+
+    /// <returns>A claim that keeps the device from being mounted until it is disposed.</returns>
+    /// <exception cref="AttachException">The device is in use.</exception>
+    private async Task<IDisposable> FlushAndClaimAsync(string volume, KernelDevice device)
+    {
+        // If another process has taken over the volume, dirty data can no longer be written.
+        bool flush = _served.GetValueOrDefault(device.Number) is not { IsLockLost: true };
+        IDisposable? claim = await AttachedDevice
+            .RunBlockingAsync(() => context.Driver.OpenExclusive(device.Number, flush))
+            .ConfigureAwait(false);
+        if (claim is null)
+        {
+            throw new AttachException(
+                ErrorCode.VolumeMounted,
+                $"volume {volume} is in use; unmount {links.GetLinkPath(device.Backend)} first"
+            );
+        }
+
+        return claim;
     }
 
     /// <returns>
@@ -315,6 +421,7 @@ internal sealed class DeviceManager(
     private async Task<Task> DisconnectAsync(int number, DeviceBackendId backend)
     {
         markers.Detached.Add(number);
+
         // Close our end of the socket first. The kernel may be blocked sending to it, and would wait forever.
         if (_served.TryRemove(number, out AttachedDevice? device))
         {
@@ -324,9 +431,11 @@ internal sealed class DeviceManager(
         await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
         links.Remove(number, backend);
         context.Logger.DeviceDetached(number, backend.Volume);
-        return Task.WhenAny(
-            device?.Closed.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None) ?? Task.CompletedTask
-        );
+
+        // WhenAny never fails, so the caller sees neither a timeout nor an error of the close.
+        Task closed = device?.Closed.WaitAsync(ShutdownTimeout, context.Time, CancellationToken.None)
+            ?? Task.CompletedTask;
+        return Task.WhenAny(closed);
     }
 
     /// <summary>
@@ -334,27 +443,53 @@ internal sealed class DeviceManager(
     /// </summary>
     private void RequireCompatible(AttachedDevice? device, DeviceBackendId wanted, Guest? guest)
     {
-        DeviceBackendId? has = device?.Backend;
-        string[] others = device is null
-            ? []
-            : [.. markers.Guests.Get(device.Number).Where(name => name != guest?.Name)];
-        string? problem = has is null
-            ? _served.Values.FirstOrDefault(d =>
-                d.Backend.Volume == wanted.Volume && (wanted.IsForGuests || d.Backend.IsForGuests)
-            )
-                is { } old
-                ? $"has the path of {old.Volume}, which was attached under that name"
-                : null
-            : others.Length > 0 && (guest is null || has.IsExclusive)
-                ? $"is attached for virtual machine {others[0]}"
-                : has.IsReadOnly != wanted.IsReadOnly
-                    ? $"is already attached {(has.IsReadOnly ? "read-only" : "read-write")}; detach it first"
-                    : has.IsForGuests != wanted.IsForGuests || (guest is not null && has != wanted)
-                        ? $"is already attached as {links.GetLinkPath(has)}; detach it first"
-                        : null;
-        _ = problem is null
-            ? 0
-            : throw new AttachException(ErrorCode.VolumeAttached, $"volume {wanted.Volume} {problem}");
+        string? conflict = device is null ? FindPathConflict(wanted) : FindDeviceConflict(device, wanted, guest);
+        if (conflict is not null)
+        {
+            throw new AttachException(ErrorCode.VolumeAttached, $"volume {wanted.Volume} {conflict}");
+        }
+    }
+
+    /// <summary>Two volumes may have been attached under one name, but not if either is for virtual machines.</summary>
+    /// <returns>Why a new device cannot have its path, or null if it can.</returns>
+    private string? FindPathConflict(DeviceBackendId wanted)
+    {
+        foreach (AttachedDevice other in _served.Values)
+        {
+            bool involvesGuests = wanted.IsForGuests || other.Backend.IsForGuests;
+            if (involvesGuests && other.Backend.Volume == wanted.Volume)
+            {
+                return $"has the path of {other.Volume}, which was attached under that name";
+            }
+        }
+
+        return null;
+    }
+
+    /// <returns>Why the volume's existing device cannot serve this request, or null if it can.</returns>
+    private string? FindDeviceConflict(AttachedDevice device, DeviceBackendId wanted, Guest? guest)
+    {
+        DeviceBackendId attached = device.Backend;
+        string[] otherGuests = [.. markers.Guests.Get(device.Number).Where(name => name != guest?.Name)];
+        bool mayShareWithGuests = guest is not null && !attached.IsExclusive;
+        if (otherGuests.Length > 0 && !mayShareWithGuests)
+        {
+            return $"is attached for virtual machine {otherGuests[0]}";
+        }
+
+        if (attached.IsReadOnly != wanted.IsReadOnly)
+        {
+            string mode = attached.IsReadOnly ? "read-only" : "read-write";
+            return $"is already attached {mode}; detach it first";
+        }
+
+        bool needsExactMatch = guest is not null;
+        if (attached.IsForGuests != wanted.IsForGuests || (needsExactMatch && attached != wanted))
+        {
+            return $"is already attached as {links.GetLinkPath(attached)}; detach it first";
+        }
+
+        return null;
     }
 
     /// <summary>Returns the ID that the volume has now, if that is known.</summary>
@@ -372,7 +507,8 @@ internal sealed class DeviceManager(
         {
             throw new AttachException(
                 ErrorCode.InvalidName,
-                $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; rename the pool or the volume"
+                $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; "
+                    + "rename the pool or the volume"
             );
         }
 
@@ -380,18 +516,20 @@ internal sealed class DeviceManager(
         {
             throw new AttachException(
                 ErrorCode.VolumeNotFound,
-                $"{volume} is not the volume that {guest.Name} was defined with; its own may have been moved or renamed. To use this one, "
+                $"{volume} is not the volume that {guest.Name} was defined with; "
+                    + "its own may have been moved or renamed. To use this one, "
                     + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}"
             );
         }
 
-        await _resuming
-            .GetValueOrDefault(backend.Key, Task.CompletedTask)
-            .WaitAsync(cancellationToken)
-            .ConfigureAwait(false);
-        if (FindServed(backend) is { IsLockLost: true } before)
+        // The volume may have a device from the previous process, which is not served until it has been resumed.
+        Task resuming = _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask);
+        await resuming.WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        AttachedDevice? existing = FindServed(backend);
+        if (existing is { IsLockLost: true })
         {
-            throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {before.Problem}");
+            throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {existing.Problem}");
         }
 
         RequireCompatible(FindServed(backend), backend, guest);
@@ -403,49 +541,58 @@ internal sealed class DeviceManager(
     private DeviceStatus GetStatus(int number, DeviceBackendId backend)
     {
         AttachedDevice? device = _served.GetValueOrDefault(number);
-        bool isDetached = markers.Detached.Contains(number);
-        string unservedProblem = isDetached
-            ? "forcibly detached but still in use; unmount it"
-            : "waiting for the cluster";
-        ErrorCode? code =
-            device is not null ? device.Code
-            : isDetached ? ErrorCode.VolumeMounted
-            : ErrorCode.Unavailable;
-        return new DeviceStatus(
-            number,
-            backend,
-            links.GetLinkPath(backend),
-            device?.Size ?? 0,
-            device?.Problem ?? unservedProblem,
-            code
-        )
+        string path = links.GetLinkPath(backend);
+        if (device is not null)
         {
-            Id = GetId(number, backend),
-        };
+            ErrorCode? deviceCode = device.Code;
+            return new DeviceStatus(number, backend, path, device.Size, device.Problem, deviceCode)
+            {
+                Id = GetId(number, backend),
+            };
+        }
+
+        bool isDetached = markers.Detached.Contains(number);
+        string problem = isDetached ? "forcibly detached but still in use; unmount it" : "waiting for the cluster";
+        ErrorCode code = isDetached ? ErrorCode.VolumeMounted : ErrorCode.Unavailable;
+        return new DeviceStatus(number, backend, path, Size: 0, problem, code) { Id = GetId(number, backend) };
     }
 
-    private IEnumerable<(int Number, DeviceBackendId Backend)> ListKernelDevices()
+    /// <summary>
+    /// Lists the kernel's devices that belong to Cairn, including detached ones that are still in use.
+    /// </summary>
+    private IEnumerable<KernelDevice> ListKernelDevices()
     {
         foreach ((int number, string text) in context.Driver.ListDevices())
         {
-            if (DeviceBackendId.Parse(text) is { } backend)
+            DeviceBackendId? backend = DeviceBackendId.Parse(text);
+            if (backend is not null)
             {
-                yield return (number, backend);
+                yield return new KernelDevice(number, backend);
             }
         }
     }
+
+    private IEnumerable<KernelDevice> ListAttachedDevices() =>
+        ListKernelDevices().Where(device => !markers.Detached.Contains(device.Number));
 
     /// <summary>Returns when the device is being served or no longer exists.</summary>
     private async Task ResumeAsync(int number, DeviceBackendId backend)
     {
         try
         {
-            while (!await TryResumeAsync(number, backend).ConfigureAwait(false))
+            while (true)
             {
+                bool isFinished = await TryResumeAsync(number, backend).ConfigureAwait(false);
+                if (isFinished)
+                {
+                    break;
+                }
+
                 await Task.Delay(RetryDelay, context.Time, context.Stopping).ConfigureAwait(false);
             }
 
-            if (!ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend))
+            bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
+            if (!isServed)
             {
                 context.Writers.RemoveDevice(backend);
             }
@@ -474,14 +621,7 @@ internal sealed class DeviceManager(
                 return true;
             }
 
-            IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
-            Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
-            string[] sources = markers.Lost.Contains(number) ? [] : markers.Incoming.Get(number);
-            string? lockLostReason =
-                markers.Lost.Contains(number) ? "was taken over by another process"
-                : backend.IsReadOnly || sources.Length > 0 ? null
-                : await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
-            RegisterDevice(volumes, AttachedDevice.Resume(context, number, backend, export, lockLostReason, sources));
+            await ServeInheritedDeviceAsync(number, backend).ConfigureAwait(false);
         }
         catch (VolumeNotFoundException e)
         {
@@ -502,6 +642,32 @@ internal sealed class DeviceManager(
         return true;
     }
 
+    /// <summary>Opens the volume of a device from the previous process, and starts serving the device.</summary>
+    private async Task ServeInheritedDeviceAsync(int number, DeviceBackendId backend)
+    {
+        IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
+        Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
+
+        string[] sources = [];
+        string? lockLostReason = null;
+        if (markers.Lost.Contains(number))
+        {
+            lockLostReason = "was taken over by another process";
+        }
+        else
+        {
+            // A device that still has sources acquires the lock through its handover.
+            sources = markers.Incoming.Get(number);
+            if (!backend.IsReadOnly && sources.Length == 0)
+            {
+                lockLostReason = await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
+            }
+        }
+
+        AttachedDevice device = AttachedDevice.Resume(context, number, backend, export, lockLostReason, sources);
+        RegisterDevice(volumes, device);
+    }
+
     /// <summary>Takes over the lock from the previous process. If that throws, the export is closed.</summary>
     /// <returns>The reason why the lock was lost, or null if it was reacquired.</returns>
     private async Task<string?> ReacquireLockAsync(IDeviceVolumeProvider volumes, Export export)
@@ -520,42 +686,51 @@ internal sealed class DeviceManager(
     private void RegisterDevice(IDeviceVolumeProvider volumes, AttachedDevice device)
     {
         _served[device.Number] = device;
-        _ = MarkWhenLockLostAsync();
-        device.Closed = CloseAsync();
+        _ = WatchLockAsync(device);
+        device.Closed = CloseWhenStoppedAsync(volumes, device);
+    }
 
-        async Task MarkWhenLockLostAsync()
+    /// <summary>Runs a device's handover, if it has one, and marks the device if it loses its lock.</summary>
+    private async Task WatchLockAsync(AttachedDevice device)
+    {
+        if (device.Handover is not null)
         {
-            await (
-                device.Handover?.RunAsync(() => markers.Incoming.Remove(device.Number), device.Stopped)
-                ?? Task.CompletedTask
-            ).ConfigureAwait(false);
-            await (
-                device.IsLockLost ? Task.CompletedTask : Task.WhenAny(device.Export.Volume.Lost, device.Stopped)
-            ).ConfigureAwait(false);
-            if (device.IsLockLost && _served.GetValueOrDefault(device.Number) == device)
-            {
-                markers.Lost.Add(device.Number);
-                context.Writers.RemoveDevice(device.Backend);
-            }
+            await device
+                .Handover.RunAsync(onAcquired: () => markers.Incoming.Remove(device.Number), device.Stopped)
+                .ConfigureAwait(false);
         }
 
-        async Task CloseAsync()
+        if (!device.IsLockLost)
         {
-            await device.Stopped.ConfigureAwait(false);
-            // When this process shuts down, it keeps the lock, so that no other host acquires it before the next
-            // process starts.
-            if (!context.Stopping.IsCancellationRequested)
-            {
-                _served.TryRemove(new(device.Number, device));
-                context.Writers.RemoveDevice(device.Backend);
-                await volumes.CloseAsync(device.Export).ConfigureAwait(false);
-            }
+            await Task.WhenAny(device.Export.Volume.Lost, device.Stopped).ConfigureAwait(false);
         }
+
+        if (device.IsLockLost && _served.GetValueOrDefault(device.Number) == device)
+        {
+            markers.Lost.Add(device.Number);
+            context.Writers.RemoveDevice(device.Backend);
+        }
+    }
+
+    private async Task CloseWhenStoppedAsync(IDeviceVolumeProvider volumes, AttachedDevice device)
+    {
+        await device.Stopped.ConfigureAwait(false);
+
+        // When this process shuts down, it keeps the lock, so that no other host acquires it before the next process
+        // starts.
+        if (context.Stopping.IsCancellationRequested)
+        {
+            return;
+        }
+
+        _served.TryRemove(KeyValuePair.Create(device.Number, device));
+        context.Writers.RemoveDevice(device.Backend);
+        await volumes.CloseAsync(device.Export).ConfigureAwait(false);
     }
 
     private async Task PollVolumeSizesAsync()
     {
-        using PeriodicTimer timer = new(Interval, context.Time);
+        using PeriodicTimer timer = new(SizePollInterval, context.Time);
         try
         {
             while (await timer.WaitForNextTickAsync(context.Stopping).ConfigureAwait(false))
@@ -568,6 +743,9 @@ internal sealed class DeviceManager(
             // The process is shutting down.
         }
     }
+
+    /// <summary>A device as the kernel lists it, whether or not this process serves it.</summary>
+    private sealed record KernelDevice(int Number, DeviceBackendId Backend);
 }
 
 /// <summary>The current status of an attached device.</summary>

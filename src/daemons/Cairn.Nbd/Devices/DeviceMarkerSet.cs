@@ -19,7 +19,13 @@ internal sealed class DeviceMarkers(string directory)
     public DeviceMarkerSet Incoming { get; } = new(Path.Combine(directory, "incoming"));
 
     /// <summary>Removes the markers of an earlier device with the same number.</summary>
-    public void Reset(int device) => Array.ForEach([Detached, Lost, Guests, Incoming], set => set.Remove(device));
+    public void Reset(int device)
+    {
+        Detached.Remove(device);
+        Lost.Remove(device);
+        Guests.Remove(device);
+        Incoming.Remove(device);
+    }
 }
 
 /// <summary>One kind of <see cref="DeviceMarkers"/>.</summary>

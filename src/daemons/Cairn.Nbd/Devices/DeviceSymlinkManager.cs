@@ -14,11 +14,11 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     /// <summary>
     /// Returns the symlink's path. A device whose backend attribute has an unsafe name is linked by its IDs.
     /// </summary>
-    public string GetLinkPath(DeviceBackendId backend) =>
-        Path.Combine(
-            directory,
-            backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}"
-        );
+    public string GetLinkPath(DeviceBackendId backend)
+    {
+        string name = backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}";
+        return Path.Combine(directory, name);
+    }
 
     public static string GetDevicePath(int device) => $"/dev/nbd{device}";
 
@@ -26,7 +26,9 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     public async Task AddAsync(int device, DeviceBackendId backend)
     {
         context.Driver.TriggerUevent(device);
-        using CancellationTokenSource timeout = new(File.Exists(udev) ? UdevTimeout : TimeSpan.Zero, context.Time);
+
+        bool isUdevRunning = File.Exists(udev);
+        using CancellationTokenSource timeout = new(isUdevRunning ? UdevTimeout : TimeSpan.Zero, context.Time);
         while (!LinkPointsToDevice(device, backend) && !timeout.IsCancellationRequested)
         {
             await Task.Delay(PollInterval, context.Time, timeout.Token)
@@ -70,7 +72,13 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     private bool LinkPointsToDevice(int device, DeviceBackendId backend)
     {
         string path = GetLinkPath(backend);
-        return new FileInfo(path).LinkTarget is { } target
-            && Path.GetFullPath(target, Path.GetDirectoryName(path)!) == GetDevicePath(device);
+        string? target = new FileInfo(path).LinkTarget;
+        if (target is null)
+        {
+            return false;
+        }
+
+        string absoluteTarget = Path.GetFullPath(target, basePath: Path.GetDirectoryName(path)!);
+        return absoluteTarget == GetDevicePath(device);
     }
 }

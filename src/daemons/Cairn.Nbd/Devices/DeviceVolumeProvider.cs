@@ -24,15 +24,13 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         CancellationToken cancellationToken
     )
     {
-        string? conflict = await AcquireLockOrGetConflictAsync(
-                export,
-                state =>
-                {
-                    exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
-                    return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
-                },
-                cancellationToken
-            )
+        string? FindConflict(NamespaceLock state)
+        {
+            exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
+            return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
+        }
+
+        string? conflict = await AcquireLockOrGetConflictAsync(export, FindConflict, cancellationToken)
             .ConfigureAwait(false);
         if (conflict is null)
         {
@@ -42,12 +40,13 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         return conflict;
     }
 
-    public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken) =>
-        [
-            .. (await exportManager.ListWritableHandlesAsync(export, cancellationToken).ConfigureAwait(false)).Where(
-                h => !localClientIds.Contains(h.Client.Id)
-            ),
-        ];
+    public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken)
+    {
+        VolumeHandle[] handles = await exportManager
+            .ListWritableHandlesAsync(export, cancellationToken)
+            .ConfigureAwait(false);
+        return [.. handles.Where(handle => !localClientIds.Contains(handle.Client.Id))];
+    }
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
         AcquireLockOrGetConflictAsync(
@@ -60,20 +59,35 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null
     /// if there are none.
     /// </summary>
-    public static string? FindAcquireConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
-        state.Owners.Where(w => !localClientIds.Contains(w.ClientId) && !(isShared && w.IsShared)).ToArray()
-            is [_, ..] others
-            ? $"is locked by {ExclusiveLock.FormatOwners(others)}"
-            : null;
+    public static string? FindAcquireConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds)
+    {
+        bool IsConflicting(NamespaceLockOwner owner)
+        {
+            bool bothShare = isShared && owner.IsShared;
+            return !localClientIds.Contains(owner.ClientId) && !bothShare;
+        }
+
+        NamespaceLockOwner[] conflicting = [.. state.Owners.Where(IsConflicting)];
+        return conflicting.Length > 0 ? $"is locked by {ExclusiveLock.FormatOwners(conflicting)}" : null;
+    }
 
     /// <summary>
     /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another
     /// client may have written to it in between, and the kernel's cached data would be stale.
     /// </summary>
-    public static string? FindResumeConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds) =>
-        FindAcquireConflict(state, isShared, localClientIds)
-        ?? (state.Owners.Any(w => localClientIds.Contains(w.ClientId)) ? null : "was taken over by another process");
+    public static string? FindResumeConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds)
+    {
+        string? conflict = FindAcquireConflict(state, isShared, localClientIds);
+        if (conflict is not null)
+        {
+            return conflict;
+        }
 
+        bool isOwnedByThisHost = state.Owners.Any(owner => localClientIds.Contains(owner.ClientId));
+        return isOwnedByThisHost ? null : "was taken over by another process";
+    }
+
+    /// <returns>Null if the lock was acquired. Otherwise the conflict for which it was refused.</returns>
     private static async Task<string?> AcquireLockOrGetConflictAsync(
         Export export,
         Func<NamespaceLock, string?> findConflict,
@@ -81,12 +95,15 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     )
     {
         string? conflict = null;
+        string? GetRefusalReason(NamespaceLock state)
+        {
+            conflict = findConflict(state);
+            return conflict;
+        }
+
         try
         {
-            await export
-                .Volume.AcquireLockAsync(state => conflict = findConflict(state))
-                .WaitAsync(cancellationToken)
-                .ConfigureAwait(false);
+            await export.Volume.AcquireLockAsync(GetRefusalReason).WaitAsync(cancellationToken).ConfigureAwait(false);
             return null;
         }
         catch (VolumeLockException) when (conflict is not null)

@@ -18,7 +18,8 @@ internal sealed partial class HostVolumesService
         ServerCallContext context
     )
     {
-        if (!await requestStream.MoveNext(context.CancellationToken))
+        bool hasRequest = await requestStream.MoveNext(context.CancellationToken);
+        if (!hasRequest)
         {
             return;
         }
@@ -28,14 +29,13 @@ internal sealed partial class HostVolumesService
         try
         {
             List<string> mountPoints = await TranslateErrorsAsync(() => Task.FromResult(FindMounts(volumes)));
-            using FreezeSession frozen = await TranslateErrorsAsync(() =>
-                AttachedDevice.RunBlockingAsync(() => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time))
-            );
+            using FreezeSession frozen = await TranslateErrorsAsync(() => FreezeAsync(mountPoints));
             await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
 
-            // Completes when the caller is done or has disconnected.
+            // The file systems stay frozen until the caller is done or has disconnected.
             await requestStream.MoveNext(context.CancellationToken);
-            await responseStream.WriteAsync(new FreezeReply { StayedFrozen = frozen.Thaw() });
+            bool stayedFrozen = frozen.Thaw();
+            await responseStream.WriteAsync(new FreezeReply { StayedFrozen = stayedFrozen });
         }
         finally
         {
@@ -43,29 +43,37 @@ internal sealed partial class HostVolumesService
         }
     }
 
+    private Task<FreezeSession> FreezeAsync(List<string> mountPoints) =>
+        AttachedDevice.RunBlockingAsync(() => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time));
+
+    /// <exception cref="AttachException">A volume is not attached, or has no mounted file system.</exception>
     private List<string> FindMounts(IEnumerable<string> volumes)
     {
         MountTable table = MountTable.Read();
         List<string> all = [];
         foreach (string volume in volumes)
         {
-            DeviceStatus state = devices.List().FirstOrDefault(d => d.Backend.Volume == volume)
-                ?? throw new AttachException(
+            DeviceStatus? device = devices.List().FirstOrDefault(d => d.Backend.Volume == volume);
+            if (device is null)
+            {
+                throw new AttachException(
                     ErrorCode.VolumeNotAttached,
                     $"cannot freeze {volume}: it is not attached to this host; freeze it where it is in use, "
                         + "for example with the virtual machine's guest agent"
                 );
-            IReadOnlyList<string> mounts = table.FindMounts(
-                Path.GetFileName(DeviceSymlinkManager.GetDevicePath(state.Number))
-            );
-            all.AddRange(
-                mounts.Count > 0
-                    ? mounts
-                    : throw new AttachException(
-                        ErrorCode.VolumeNotMounted,
-                        $"cannot freeze {volume}: it has no mounted file system on this host"
-                    )
-            );
+            }
+
+            string disk = Path.GetFileName(DeviceSymlinkManager.GetDevicePath(device.Number));
+            IReadOnlyList<string> mounts = table.FindMounts(disk);
+            if (mounts.Count == 0)
+            {
+                throw new AttachException(
+                    ErrorCode.VolumeNotMounted,
+                    $"cannot freeze {volume}: it has no mounted file system on this host"
+                );
+            }
+
+            all.AddRange(mounts);
         }
 
         return all;

@@ -11,34 +11,44 @@ namespace Cairn.Nbd.Devices;
 internal sealed partial class HostVolumesService(DeviceManager devices, TimeProvider time) : HostVolumes.HostVolumesBase
 {
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) =>
-        TranslateErrorsAsync(async () =>
-            ToWire(
-                await devices.AttachAsync(
-                    request.Volume,
-                    request.ReadOnly,
-                    request.TakeOver,
-                    context.CancellationToken,
-                    request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, request.ExpectedId) : null
-                )
-            )
-        );
+        TranslateErrorsAsync(() => AttachAsync(request, context.CancellationToken));
 
     public override Task<DetachReply> Detach(DetachRequest request, ServerCallContext context) =>
-        TranslateErrorsAsync(async () =>
-        {
-            await (
-                request.Vm.Length > 0
-                    ? devices.ReleaseAsync(request.Vm, request.Volume)
-                    : devices.DetachAsync(request.Volume, request.Force, request.Id, context.CancellationToken)
-            );
-            return new DetachReply();
-        });
+        TranslateErrorsAsync(() => DetachAsync(request, context.CancellationToken));
 
     public override Task<ListAttachedReply> ListAttached(ListAttachedRequest request, ServerCallContext context) =>
-        TranslateErrorsAsync(() =>
-            Task.FromResult(new ListAttachedReply { Volumes = { devices.List().Select(ToWire) } })
-        );
+        TranslateErrorsAsync(() => Task.FromResult(ListDevices()));
 
+    private async Task<AttachedVolume> AttachAsync(AttachRequest request, CancellationToken cancellationToken)
+    {
+        Guest? guest = request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, request.ExpectedId) : null;
+        DeviceStatus status = await devices.AttachAsync(
+            request.Volume,
+            request.ReadOnly,
+            request.TakeOver,
+            cancellationToken,
+            guest
+        );
+        return ToWire(status);
+    }
+
+    private async Task<DetachReply> DetachAsync(DetachRequest request, CancellationToken cancellationToken)
+    {
+        if (request.Vm.Length > 0)
+        {
+            await devices.ReleaseAsync(request.Vm, request.Volume);
+        }
+        else
+        {
+            await devices.DetachAsync(request.Volume, request.Force, request.Id, cancellationToken);
+        }
+
+        return new DetachReply();
+    }
+
+    private ListAttachedReply ListDevices() => new() { Volumes = { devices.List().Select(ToWire) } };
+
+    /// <summary>Runs a call, and turns its expected errors into gRPC errors with their error codes.</summary>
     private static async Task<T> TranslateErrorsAsync<T>(Func<Task<T>> call)
     {
         try

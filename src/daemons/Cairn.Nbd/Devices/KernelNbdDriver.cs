@@ -14,10 +14,15 @@ internal sealed class KernelNbdDriver : INbdDriver
     private const string SysBlockPath = "/sys/block";
     private const string Name = "nbd";
     private const int NoSuchFamily = 2; // ENOENT
-    // O_EXCL, which for a block device means that it is not mounted, and O_CLOEXEC.
+    private const int Busy = 16; // EBUSY
+    private const int NoSuchDevice = 19; // ENODEV
+
+    /// <summary>O_EXCL, which for a block device means that it is not mounted, and O_CLOEXEC.</summary>
     private const int ReadExclusively = 0x80 | 0x80000;
-    private const int Busy = 16;
-    private const int NoSuchDevice = 19;
+
+    // These are the sequence numbers of the two requests that are sent on each netlink socket.
+    private const uint FamilyQuerySequence = 1;
+    private const uint CommandSequence = 2;
 
     /// <summary>
     /// Requests that were in flight when their socket died are resent at the kernel's next timeout check, by default
@@ -27,7 +32,7 @@ internal sealed class KernelNbdDriver : INbdDriver
     private const string IoTimeoutMs = "5000";
 
     /// <summary>
-    /// A larger request costs the cluster hardly more than a small one. The kernel's default limit is 128.
+    /// A larger request costs the cluster hardly more than a small one. The kernel's default limit is 128 KiB.
     /// </summary>
     private const string RequestKiB = "1024";
 
@@ -37,10 +42,13 @@ internal sealed class KernelNbdDriver : INbdDriver
         foreach (string directory in Directory.EnumerateDirectories(SysBlockPath, $"{Name}*"))
         {
             ReadOnlySpan<char> number = Path.GetFileName(directory.AsSpan())[Name.Length..];
-            if (
-                int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int device)
-                && ReadBackend(directory) is { } backend
-            )
+            if (!int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int device))
+            {
+                continue;
+            }
+
+            string? backend = ReadBackend(directory);
+            if (backend is not null)
             {
                 found.Add(device, backend);
             }
@@ -83,13 +91,21 @@ internal sealed class KernelNbdDriver : INbdDriver
         if (descriptor < 0)
         {
             int error = Marshal.GetLastPInvokeError();
-            return error == Busy
-                ? null
-                : throw new IOException($"cannot open /dev/{Name}{device}: {Marshal.GetPInvokeErrorMessage(error)}");
+            if (error == Busy)
+            {
+                return null;
+            }
+
+            throw new IOException($"cannot open /dev/{Name}{device}: {Marshal.GetPInvokeErrorMessage(error)}");
         }
 
         SafeFileHandle opened = new(descriptor, ownsHandle: true);
-        if (flush && Libc.fsync(opened) != 0)
+        if (!flush)
+        {
+            return opened;
+        }
+
+        if (Libc.fsync(opened) != 0)
         {
             int error = Marshal.GetLastPInvokeError();
             opened.Dispose();
@@ -137,18 +153,34 @@ internal sealed class KernelNbdDriver : INbdDriver
         }
     }
 
-    private static NetlinkReply SendRequest(string action, Func<ushort, uint, NetlinkRequest> request)
+    /// <summary>Looks up the ID of the driver's netlink family, and sends one request to it.</summary>
+    /// <param name="action">What the request does, for the error message.</param>
+    /// <param name="buildRequest">Builds the request from the family ID and a sequence number.</param>
+    private static NetlinkReply SendRequest(string action, Func<ushort, uint, NetlinkRequest> buildRequest)
     {
         using NetlinkSocket netlink = new();
-        NetlinkReply found = netlink.SendRequest(NbdNetlinkCodec.BuildFamilyQuery(1), 1);
-        if (found.Error == NoSuchFamily || NbdNetlinkCodec.ReadFamilyId(found) is not { } family)
+        ushort family = FindFamilyId(netlink);
+
+        NetlinkRequest request = buildRequest(family, CommandSequence);
+        NetlinkReply reply = netlink.SendRequest(request, CommandSequence);
+        if (reply.Error != 0)
+        {
+            throw new IOException($"cannot {action}: {Marshal.GetPInvokeErrorMessage(reply.Error)}");
+        }
+
+        return reply;
+    }
+
+    private static ushort FindFamilyId(NetlinkSocket netlink)
+    {
+        NetlinkRequest query = NbdNetlinkCodec.BuildFamilyQuery(FamilyQuerySequence);
+        NetlinkReply reply = netlink.SendRequest(query, FamilyQuerySequence);
+        ushort? family = NbdNetlinkCodec.ReadFamilyId(reply);
+        if (reply.Error == NoSuchFamily || family is null)
         {
             throw new IOException("the nbd kernel module is not loaded; run 'modprobe nbd'");
         }
 
-        NetlinkReply reply = netlink.SendRequest(request(family, 2), 2);
-        return reply.Error == 0
-            ? reply
-            : throw new IOException($"cannot {action}: {Marshal.GetPInvokeErrorMessage(reply.Error)}");
+        return family.Value;
     }
 }

@@ -70,6 +70,7 @@ internal sealed class LocalClientIdSet
 
     private static IOException CreateCorruptException(string path) =>
         new(
-            $"{path} is corrupt or is not a regular file owned by this user. Delete it and attach the volumes with --break-lock"
+            $"{path} is corrupt or is not a regular file owned by this user. "
+                + "Delete it and attach the volumes with --break-lock"
         );
 }

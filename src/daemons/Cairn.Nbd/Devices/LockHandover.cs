@@ -25,42 +25,65 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
         return _acquired.Task.WaitAsync(cancellationToken);
     }
 
+    /// <summary>Returns when the lock has been acquired or lost, or the device has stopped.</summary>
     /// <param name="onAcquired">Called before any write is admitted.</param>
     public async Task RunAsync(Action onAcquired, Task stopped)
     {
         while (!stopped.IsCompleted)
         {
-            (bool isWritten, bool isLost) = (_written.Task.IsCompleted, false);
-            string? GetRefusalReason(NamespaceLock state)
+            bool isWritten = _written.Task.IsCompleted;
+            bool isFinished = await TryFinishAsync(isWritten, onAcquired).ConfigureAwait(false);
+            if (isFinished)
             {
-                isLost = state.Owners.Any(o => !sources.Contains(o.Endpoint) && o.Endpoint != volume.Handle!.Endpoint);
-                return isLost || (!isWritten && state.Owners.Any(o => sources.Contains(o.Endpoint)))
-                    ? "is locked by another host"
-                    : null;
-            }
-
-            try
-            {
-                if (GetRefusalReason(volume.Objects.GetLock()) is null || isLost)
-                {
-                    await volume.AcquireLockAsync(GetRefusalReason).ConfigureAwait(false);
-                    onAcquired();
-                    _acquired.SetResult();
-                    return;
-                }
-            }
-            catch (CairnException e) when (isLost || volume.Lost.IsCompleted)
-            {
-                _acquired.SetException(e);
                 return;
             }
-            catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
-            {
-                // A strict lock has to be released first, or the device is being detached.
-            }
 
-            await Task.WhenAny(Task.Delay(PollInterval, time), isWritten ? stopped : _written.Task)
-                .ConfigureAwait(false);
+            Task wakeUp = isWritten ? stopped : _written.Task;
+            await Task.WhenAny(Task.Delay(PollInterval, time), wakeUp).ConfigureAwait(false);
         }
     }
+
+    /// <summary>Acquires the lock if the migration has completed.</summary>
+    /// <param name="isWritten">Whether the virtual machine has tried to write on this host.</param>
+    /// <returns>True if the lock was acquired or is lost, and false if the attempt has to be repeated.</returns>
+    private async Task<bool> TryFinishAsync(bool isWritten, Action onAcquired)
+    {
+        bool isLost = false;
+        string? GetRefusalReason(NamespaceLock state)
+        {
+            isLost = IsOwnedByThirdHost(state);
+            bool isStillMigrating = !isWritten && IsOwnedBySource(state);
+            return isLost || isStillMigrating ? "is locked by another host" : null;
+        }
+
+        try
+        {
+            // If the lock is lost, the attempt is made anyway, and its exception fails the waiting writes.
+            string? refusal = GetRefusalReason(volume.Objects.GetLock());
+            if (refusal is not null && !isLost)
+            {
+                return false;
+            }
+
+            await volume.AcquireLockAsync(GetRefusalReason).ConfigureAwait(false);
+            onAcquired();
+            _acquired.SetResult();
+            return true;
+        }
+        catch (CairnException e) when (isLost || volume.Lost.IsCompleted)
+        {
+            _acquired.SetException(e);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
+        {
+            // A strict lock has to be released first, or the device is being detached.
+            return false;
+        }
+    }
+
+    private bool IsOwnedBySource(NamespaceLock state) => state.Owners.Any(owner => sources.Contains(owner.Endpoint));
+
+    private bool IsOwnedByThirdHost(NamespaceLock state) =>
+        state.Owners.Any(owner => !sources.Contains(owner.Endpoint) && owner.Endpoint != volume.Handle!.Endpoint);
 }

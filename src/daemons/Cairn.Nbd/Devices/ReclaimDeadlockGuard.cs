@@ -11,7 +11,7 @@ namespace Cairn.Nbd.Devices;
 internal static class ReclaimDeadlockGuard
 {
     private const int SetIoFlusher = 57; // PR_SET_IO_FLUSHER
-    private const int GetIoFlusher = 58;
+    private const int GetIoFlusher = 58; // PR_GET_IO_FLUSHER
     private const int LockAllOnFault = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
 
     /// <summary>
@@ -21,16 +21,35 @@ internal static class ReclaimDeadlockGuard
     /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
     public static string? Enable()
     {
-        if (Libc.prctl(GetIoFlusher, 0, 0, 0, 0) == 0 && Libc.prctl(SetIoFlusher, 1, 0, 0, 0) == 0)
+        if (GetIoFlusherFlag() == 0)
         {
-            CurrentProcess.Reexecute();
+            int result = Libc.prctl(SetIoFlusher, 1, 0, 0, 0);
+            if (result == 0)
+            {
+                CurrentProcess.Reexecute();
+            }
         }
 
-        bool isSafe = Libc.prctl(GetIoFlusher, 0, 0, 0, 0) == 1 && Libc.mlockall(LockAllOnFault) == 0;
+        if (GetIoFlusherFlag() != 1)
+        {
+            return DescribeLastError();
+        }
+
+        if (Libc.mlockall(LockAllOnFault) != 0)
+        {
+            return DescribeLastError();
+        }
+
+        return null;
+    }
+
+    /// <returns>1 if the flag is set, 0 if it is not, or -1 on an error.</returns>
+    private static int GetIoFlusherFlag() => Libc.prctl(GetIoFlusher, 0, 0, 0, 0);
+
+    private static string DescribeLastError()
+    {
         string reason = Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError());
-        return isSafe
-            ? null
-            : $"cannot enable protection against memory reclaim deadlocks: {reason}; "
-                + "attached devices may hang if this host runs low on memory";
+        return $"cannot enable protection against memory reclaim deadlocks: {reason}; "
+            + "attached devices may hang if this host runs low on memory";
     }
 }

@@ -14,11 +14,13 @@ internal static class SocketPair
     public static unsafe (Socket Ours, Socket Theirs) Create()
     {
         int* descriptors = stackalloc int[2];
-        return Libc.socketpair(Unix, StreamCloseOnExec, 0, descriptors) == 0
-            ? (Wrap(descriptors[0]), Wrap(descriptors[1]))
-            : throw new IOException(
-                $"cannot create a socket pair: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}"
-            );
+        if (Libc.socketpair(Unix, StreamCloseOnExec, 0, descriptors) != 0)
+        {
+            string reason = Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError());
+            throw new IOException($"cannot create a socket pair: {reason}");
+        }
+
+        return (Wrap(descriptors[0]), Wrap(descriptors[1]));
     }
 
     private static Socket Wrap(int descriptor) => new(new SafeSocketHandle(descriptor, ownsHandle: true));

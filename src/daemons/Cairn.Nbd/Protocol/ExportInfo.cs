@@ -3,14 +3,24 @@ namespace Cairn.Nbd.Protocol;
 /// <summary>The information about an export that is sent to clients.</summary>
 internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
 {
-    /// <summary>The earlier snapshots, by name. Clients may query what has changed since each of them.</summary>
-    public IReadOnlyList<KeyValuePair<string, long>> Snapshots { get; init; } = [];
-
     public const uint MinBlockBytes = 1;
     public const uint BlockBytesPreferred = 4096;
 
     /// <summary>The maximum payload of one read or write.</summary>
     public const uint MaxPayloadBytes = 32 << 20;
+
+    private const ExportFlags CommonFlags =
+        ExportFlags.HasFlags
+        | ExportFlags.SendFlush
+        | ExportFlags.SendFua
+        | ExportFlags.SendTrim
+        | ExportFlags.SendWriteZeroes
+        | ExportFlags.CanMultiConnect
+        | ExportFlags.SendCache
+        | ExportFlags.SendFastZero;
+
+    /// <summary>The earlier snapshots, by name. Clients may query what has changed since each of them.</summary>
+    public IReadOnlyList<KeyValuePair<string, long>> Snapshots { get; init; } = [];
 
     /// <summary>
     /// Returns the transmission flags. They apply with any number of connections, because an acknowledged write is
@@ -19,15 +29,19 @@ internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
     /// <param name="structured">
     /// Whether the client negotiated structured replies. Without them, it cannot request an unfragmented read.
     /// </param>
-    public ExportFlags GetFlags(bool structured) =>
-        ExportFlags.HasFlags
-        | ExportFlags.SendFlush
-        | ExportFlags.SendFua
-        | ExportFlags.SendTrim
-        | ExportFlags.SendWriteZeroes
-        | ExportFlags.CanMultiConnect
-        | ExportFlags.SendCache
-        | ExportFlags.SendFastZero
-        | (structured ? ExportFlags.SendDontFragment : 0)
-        | (IsReadOnly ? ExportFlags.ReadOnly : 0);
+    public ExportFlags GetFlags(bool structured)
+    {
+        ExportFlags flags = CommonFlags;
+        if (structured)
+        {
+            flags |= ExportFlags.SendDontFragment;
+        }
+
+        if (IsReadOnly)
+        {
+            flags |= ExportFlags.ReadOnly;
+        }
+
+        return flags;
+    }
 }

@@ -45,6 +45,7 @@ internal readonly record struct NegotiatedOptions(bool Structured, bool HasAlloc
     public bool HasContexts => HasAllocation || !DirtyBitmaps.IsDefaultOrEmpty;
 }
 
+/// <summary>A metadata context that reports the changes since a snapshot.</summary>
 /// <param name="Id">The context ID used in replies.</param>
 /// <param name="Since">The snapshot ID.</param>
 internal readonly record struct DirtyBitmapContext(uint Id, long Since);

@@ -8,6 +8,11 @@ namespace Cairn.Nbd.Protocol;
 /// The server side of the fixed newstyle handshake. It consumes bytes and returns the next step. It never blocks and
 /// does no I/O, so tests can feed it arbitrary input.
 /// </summary>
+/// <remarks>
+/// After the greeting, the client sends its flags and then any number of options, each of which is a header followed by
+/// data. The server answers one option at a time, until one of them selects an export or aborts the handshake. If an
+/// option needs I/O, such as the lookup of an export, the returned step asks the caller to do it and report the result.
+/// </remarks>
 /// <param name="requiresTls">
 /// Whether the client may only request TLS or abort until <see cref="OnTlsStarted"/> is called.
 /// </param>
@@ -23,19 +28,29 @@ internal sealed class NbdHandshake(bool requiresTls)
     private const int OptionHeaderBytes = 16;
     private const ushort FixedNewstyle = 1;
     private const ushort NoZeroes = 2;
+    private const uint KnownClientFlags = FixedNewstyle | NoZeroes;
+
+    /// <summary>
+    /// The padding of the reply to NBD_OPT_EXPORT_NAME, unless the client has set <see cref="NoZeroes"/>.
+    /// </summary>
+    private const int ExportNamePaddingBytes = 124;
 
     private State _state = State.Flags;
-    private OptionCode _option;
-    private long _remaining;
     private bool _hasTls;
     private bool _omitsZeroes;
     private bool _structured;
-    private string? _contextExport;
+
+    // These fields describe the option that is being processed.
+    private OptionCode _option;
+    private long _remaining;
+    private string _exportName = "";
+    private IReadOnlyList<InfoKind> _requestedInfo = [];
+    private IReadOnlyList<string> _queries = [];
+
+    // These fields hold the metadata contexts that the client has selected, and the export for which it selected them.
+    private string? _contextExportName;
     private bool _hasAllocation;
     private ImmutableArray<DirtyBitmapContext> _dirtyBitmaps;
-    private IReadOnlyList<InfoKind> _bytesNeeded = [];
-    private IReadOnlyList<string> _queries = [];
-    private string _export = "";
 
     private enum State
     {
@@ -49,7 +64,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     public static ReadOnlyMemory<byte> Greeting { get; } = OptionWriter.BuildGreeting(FixedNewstyle | NoZeroes);
 
     /// <summary>
-    /// The number of bytes to pass to <see cref="Process"/> next. If 0, it continues with the data it has.
+    /// The number of bytes to pass to <see cref="Process"/> next. If it is 0, call that method with no bytes.
     /// </summary>
     public int BytesNeeded =>
         _state switch
@@ -59,39 +74,15 @@ internal sealed class NbdHandshake(bool requiresTls)
             _ => (int)Math.Min(_remaining, MaxOptionBytes),
         };
 
-    public HandshakeStep Process(ReadOnlySpan<byte> bytes)
-    {
-        switch (_state)
+    /// <summary>Consumes the next <see cref="BytesNeeded"/> bytes from the client.</summary>
+    public HandshakeStep Process(ReadOnlySpan<byte> bytes) =>
+        _state switch
         {
-            case State.Flags:
-                uint flags = BinaryPrimitives.ReadUInt32BigEndian(bytes);
-                _omitsZeroes = (flags & NoZeroes) != 0;
-                _state = State.Header;
-                return (flags & ~(uint)(FixedNewstyle | NoZeroes)) == 0
-                    ? new ContinueStep(default(ReadOnlyMemory<byte>))
-                    : new DisconnectStep(default(ReadOnlyMemory<byte>));
-            case State.Header:
-                if (BinaryPrimitives.ReadUInt64BigEndian(bytes) != OptionWriter.OptionMagic)
-                {
-                    return new DisconnectStep(default(ReadOnlyMemory<byte>));
-                }
-
-                _option = (OptionCode)BinaryPrimitives.ReadUInt32BigEndian(bytes[8..]);
-                _remaining = BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]);
-                _state = _remaining > MaxOptionBytes ? State.Skipping : State.Data;
-                return new ContinueStep(default(ReadOnlyMemory<byte>));
-            case State.Skipping:
-                _remaining -= bytes.Length;
-                return _remaining > 0
-                    ? new ContinueStep(default(ReadOnlyMemory<byte>))
-                    : Reject(
-                        OptionReplyType.TooBig,
-                        $"the option exceeds the maximum length of {MaxOptionBytes} bytes"
-                    );
-            default:
-                return HandleOption(bytes);
-        }
-    }
+            State.Flags => HandleClientFlags(bytes),
+            State.Header => HandleOptionHeader(bytes),
+            State.Skipping => SkipOptionData(bytes.Length),
+            _ => HandleOption(bytes),
+        };
 
     /// <summary>
     /// Records that TLS has been established. Everything negotiated earlier is discarded, because an attacker may have
@@ -99,107 +90,173 @@ internal sealed class NbdHandshake(bool requiresTls)
     /// </summary>
     public void OnTlsStarted()
     {
-        (_hasTls, _structured, _contextExport, _state) = (true, false, null, State.Header);
+        _hasTls = true;
+        _structured = false;
+        _contextExportName = null;
+        _state = State.Header;
     }
 
     /// <summary>Continues with the export that was looked up.</summary>
-    public HandshakeStep OnExportFound(ExportInfo export)
-    {
-        switch (_option)
+    public HandshakeStep OnExportFound(ExportInfo export) =>
+        _option switch
         {
-            case OptionCode.ExportName:
-                OptionWriter old = new OptionWriter().Add((ulong)export.Size).Add((ushort)export.GetFlags(_structured));
-                return new StartTransmissionStep(
-                    (_omitsZeroes ? old : old.AddZeroes(124)).Written,
-                    GetNegotiatedOptions(_export)
-                );
-            case OptionCode.Info:
-                return ReplyAndContinue(WriteInfoReplies(export).AddReply(_option, OptionReplyType.Ack));
-            case OptionCode.Go:
-                return new StartTransmissionStep(
-                    WriteInfoReplies(export).AddReply(_option, OptionReplyType.Ack).Written,
-                    GetNegotiatedOptions(_export)
-                );
-            default:
-                return ReplyAndContinue(WriteMetaContextReplies(export).AddReply(_option, OptionReplyType.Ack));
-        }
-    }
+            OptionCode.ExportName => StartTransmission(WriteExportNameReply(export)),
+            OptionCode.Info => ReplyAndContinue(WriteInfoReplies(export)),
+            OptionCode.Go => StartTransmission(WriteInfoReplies(export)),
+            _ => ReplyToMetaContextQueries(export),
+        };
 
     /// <summary>Rejects the current option.</summary>
     /// <param name="reply">The error reply type.</param>
     /// <param name="reason">The human-readable error message.</param>
-    public HandshakeStep Reject(OptionReplyType reply, string reason) =>
+    public HandshakeStep Reject(OptionReplyType reply, string reason)
+    {
         // NBD_OPT_EXPORT_NAME has no way to report an error.
-        _option == OptionCode.ExportName
-            ? new DisconnectStep(default(ReadOnlyMemory<byte>))
-            : ReplyWithError(reply, reason);
+        if (_option == OptionCode.ExportName)
+        {
+            return DisconnectWithoutReply();
+        }
+
+        return ReplyWithError(reply, reason);
+    }
 
     /// <summary>
     /// Continues with one part of the list of exports. After the last part, the next option can be read.
     /// </summary>
     public HandshakeStep OnExportsListed(IEnumerable<string> names, bool isLast = true)
     {
-        OptionWriter list = new();
+        OptionWriter replies = new();
         foreach (string name in names)
         {
-            list.AddReply(_option, OptionReplyType.Server, new OptionWriter().AddLengthPrefixed(name));
+            OptionWriter entry = new OptionWriter().AddLengthPrefixed(name);
+            replies.AddReply(_option, OptionReplyType.Server, entry);
         }
 
-        return isLast ? ReplyAndContinue(list.AddReply(_option, OptionReplyType.Ack)) : new ContinueStep(list.Written);
+        if (!isLast)
+        {
+            return new ContinueStep(replies.Written);
+        }
+
+        replies.AddReply(_option, OptionReplyType.Ack);
+        return ReplyAndContinue(replies);
+    }
+
+    private HandshakeStep HandleClientFlags(ReadOnlySpan<byte> bytes)
+    {
+        uint flags = BinaryPrimitives.ReadUInt32BigEndian(bytes);
+        _omitsZeroes = (flags & NoZeroes) != 0;
+        _state = State.Header;
+
+        bool hasUnknownFlags = (flags & ~KnownClientFlags) != 0;
+        return hasUnknownFlags ? DisconnectWithoutReply() : ContinueWithoutReply();
+    }
+
+    private HandshakeStep HandleOptionHeader(ReadOnlySpan<byte> header)
+    {
+        if (BinaryPrimitives.ReadUInt64BigEndian(header) != OptionWriter.OptionMagic)
+        {
+            return DisconnectWithoutReply();
+        }
+
+        _option = (OptionCode)BinaryPrimitives.ReadUInt32BigEndian(header[8..]);
+        _remaining = BinaryPrimitives.ReadUInt32BigEndian(header[12..]);
+        _state = _remaining > MaxOptionBytes ? State.Skipping : State.Data;
+        return ContinueWithoutReply();
+    }
+
+    /// <summary>Discards a part of an option that is too long, and rejects the option after its last part.</summary>
+    private HandshakeStep SkipOptionData(int length)
+    {
+        _remaining -= length;
+        if (_remaining > 0)
+        {
+            return ContinueWithoutReply();
+        }
+
+        return Reject(OptionReplyType.TooBig, $"the option exceeds the maximum length of {MaxOptionBytes} bytes");
     }
 
     private HandshakeStep HandleOption(ReadOnlySpan<byte> data)
     {
-        if (requiresTls && !_hasTls && _option is not (OptionCode.StartTls or OptionCode.Abort))
+        bool isAllowedWithoutTls = _option is OptionCode.StartTls or OptionCode.Abort;
+        if (requiresTls && !_hasTls && !isAllowedWithoutTls)
         {
             return Reject(OptionReplyType.TlsRequired, "this server requires TLS");
         }
 
-        switch (_option)
+        return _option switch
         {
-            case OptionCode.ExportName:
-                return BeginExportLookup(Encoding.UTF8.GetString(data), isForTransmission: true);
-            case OptionCode.Abort:
-                return new DisconnectStep(new OptionWriter().AddReply(_option, OptionReplyType.Ack).Written);
-            case OptionCode.StartTls when !requiresTls:
-                return ReplyWithError(OptionReplyType.Policy, "TLS is not enabled for local connections");
-            case OptionCode.StartTls when !_hasTls && data.IsEmpty:
-                return new StartTlsStep(new OptionWriter().AddReply(_option, OptionReplyType.Ack).Written);
-            case OptionCode.StructuredReply when data.IsEmpty:
-                _structured = true;
-                return ReplyAndContinue(new OptionWriter().AddReply(_option, OptionReplyType.Ack));
-            case OptionCode.List when data.IsEmpty:
-                _state = State.AwaitingLookup;
-                return new ListExportsStep();
-            case OptionCode.Info or OptionCode.Go:
-                return HandleInfoOption(new OptionReader(data));
-            case OptionCode.ListMetaContext or OptionCode.SetMetaContext:
-                return HandleMetaContextOption(new OptionReader(data));
-            case OptionCode.StartTls or OptionCode.StructuredReply or OptionCode.List:
-                return ReplyWithError(OptionReplyType.Invalid, "the option is malformed or is not valid in this state");
-            default:
-                return ReplyWithError(OptionReplyType.Unsupported, "unsupported option");
+            OptionCode.ExportName => BeginExportLookup(Encoding.UTF8.GetString(data), isForTransmission: true),
+            OptionCode.Abort => new DisconnectStep(WriteAck().Written),
+            OptionCode.StartTls => HandleStartTlsOption(data),
+            OptionCode.StructuredReply => HandleStructuredReplyOption(data),
+            OptionCode.List => HandleListOption(data),
+            OptionCode.Info or OptionCode.Go => HandleInfoOption(new OptionReader(data)),
+            OptionCode.ListMetaContext or OptionCode.SetMetaContext => HandleMetaContextOption(new OptionReader(data)),
+            _ => ReplyWithError(OptionReplyType.Unsupported, "unsupported option"),
+        };
+    }
+
+    private HandshakeStep HandleStartTlsOption(ReadOnlySpan<byte> data)
+    {
+        if (!requiresTls)
+        {
+            return ReplyWithError(OptionReplyType.Policy, "TLS is not enabled for local connections");
         }
+
+        if (_hasTls || !data.IsEmpty)
+        {
+            return ReplyWithInvalidOption();
+        }
+
+        return new StartTlsStep(WriteAck().Written);
+    }
+
+    private ContinueStep HandleStructuredReplyOption(ReadOnlySpan<byte> data)
+    {
+        if (!data.IsEmpty)
+        {
+            return ReplyWithInvalidOption();
+        }
+
+        _structured = true;
+        return ReplyAndContinue(WriteAck());
+    }
+
+    private HandshakeStep HandleListOption(ReadOnlySpan<byte> data)
+    {
+        if (!data.IsEmpty)
+        {
+            return ReplyWithInvalidOption();
+        }
+
+        _state = State.AwaitingLookup;
+        return new ListExportsStep();
     }
 
     private HandshakeStep HandleInfoOption(OptionReader data)
     {
         string name = data.ReadString();
-        InfoKind[] requested = new InfoKind[data.ReadUInt16()];
+        ushort count = data.ReadUInt16();
+        InfoKind[] requested = new InfoKind[count];
         for (int i = 0; i < requested.Length; i++)
         {
             requested[i] = (InfoKind)data.ReadUInt16();
         }
 
-        _bytesNeeded = requested;
-        return data.IsComplete
-            ? BeginExportLookup(name, isForTransmission: _option == OptionCode.Go)
-            : ReplyWithError(OptionReplyType.Invalid, "the option is malformed");
+        _requestedInfo = requested;
+        if (!data.IsComplete)
+        {
+            return ReplyWithError(OptionReplyType.Invalid, "the option is malformed");
+        }
+
+        return BeginExportLookup(name, isForTransmission: _option == OptionCode.Go);
     }
 
     private HandshakeStep HandleMetaContextOption(OptionReader data)
     {
         string name = data.ReadString();
+
         // Each query takes at least four bytes, so a larger count cannot be valid.
         uint count = Math.Min(data.ReadUInt32(), MaxOptionBytes);
         List<string> queries = [];
@@ -208,125 +265,172 @@ internal sealed class NbdHandshake(bool requiresTls)
             queries.Add(data.ReadString());
         }
 
-        _contextExport = _option == OptionCode.SetMetaContext ? null : _contextExport;
+        // A new selection discards the previous one, even if it fails.
+        if (_option == OptionCode.SetMetaContext)
+        {
+            _contextExportName = null;
+        }
+
         _queries = queries;
-        return !data.IsComplete || !_structured
-            ? ReplyWithError(
+        if (!data.IsComplete || !_structured)
+        {
+            return ReplyWithError(
                 OptionReplyType.Invalid,
                 "the option is malformed, or structured replies have not been negotiated"
-            )
-            : BeginExportLookup(name, isForTransmission: false) with
-            {
-                IncludeSnapshots =
-                    queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal))
-                    || (queries.Count == 0 && _option == OptionCode.ListMetaContext),
-            };
+            );
+        }
+
+        bool queriesDirtyBitmaps = queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal));
+        bool listsAllContexts = queries.Count == 0 && _option == OptionCode.ListMetaContext;
+        FindExportStep lookup = BeginExportLookup(name, isForTransmission: false);
+        return lookup with { IncludeSnapshots = queriesDirtyBitmaps || listsAllContexts };
     }
 
     private FindExportStep BeginExportLookup(string name, bool isForTransmission)
     {
         _state = State.AwaitingLookup;
-        _export = name;
+        _exportName = name;
         return new FindExportStep(name, isForTransmission);
     }
 
-    private OptionWriter WriteInfoReplies(ExportInfo export)
+    /// <summary>Writes the reply to NBD_OPT_EXPORT_NAME, which is the only one without a header.</summary>
+    private OptionWriter WriteExportNameReply(ExportInfo export)
     {
-        OptionWriter replies = new OptionWriter().AddReply(
-            _option,
-            OptionReplyType.Info,
-            new OptionWriter()
-                .Add((ushort)InfoKind.Export)
-                .Add((ulong)export.Size)
-                .Add((ushort)export.GetFlags(_structured))
-        );
-        if (_bytesNeeded.Contains(InfoKind.Name))
+        OptionWriter reply = new();
+        reply.Add((ulong)export.Size);
+        reply.Add((ushort)export.GetFlags(_structured));
+        if (!_omitsZeroes)
         {
-            replies.AddReply(
-                _option,
-                OptionReplyType.Info,
-                new OptionWriter().Add((ushort)InfoKind.Name).Add(export.Name)
-            );
+            reply.AddZeroes(ExportNamePaddingBytes);
         }
 
-        return replies.AddReply(
-            _option,
-            OptionReplyType.Info,
-            new OptionWriter()
-                .Add((ushort)InfoKind.BlockSize)
-                .Add(ExportInfo.MinBlockBytes)
-                .Add(ExportInfo.BlockBytesPreferred)
-                .Add(ExportInfo.MaxPayloadBytes)
-        );
+        return reply;
+    }
+
+    /// <summary>Writes the replies to NBD_OPT_INFO or NBD_OPT_GO, including the final acknowledgment.</summary>
+    private OptionWriter WriteInfoReplies(ExportInfo export)
+    {
+        OptionWriter replies = new();
+
+        OptionWriter sizeAndFlags = new OptionWriter()
+            .Add((ushort)InfoKind.Export)
+            .Add((ulong)export.Size)
+            .Add((ushort)export.GetFlags(_structured));
+        replies.AddReply(_option, OptionReplyType.Info, sizeAndFlags);
+
+        if (_requestedInfo.Contains(InfoKind.Name))
+        {
+            OptionWriter name = new OptionWriter().Add((ushort)InfoKind.Name).Add(export.Name);
+            replies.AddReply(_option, OptionReplyType.Info, name);
+        }
+
+        OptionWriter blockSizes = new OptionWriter()
+            .Add((ushort)InfoKind.BlockSize)
+            .Add(ExportInfo.MinBlockBytes)
+            .Add(ExportInfo.BlockBytesPreferred)
+            .Add(ExportInfo.MaxPayloadBytes);
+        replies.AddReply(_option, OptionReplyType.Info, blockSizes);
+
+        replies.AddReply(_option, OptionReplyType.Ack);
+        return replies;
     }
 
     /// <summary>
-    /// Replies to a metadata context query. The contexts are block allocation and, for backup software, the changes
-    /// since each snapshot. A context matches by its full name, and in a listing also by a prefix. A listing without a
-    /// query returns all contexts.
+    /// Replies with the metadata contexts that match the queries, and selects them unless the client only wants a
+    /// listing. The contexts are block allocation and, for backup software, the changes since each snapshot.
     /// </summary>
-    private OptionWriter WriteMetaContextReplies(ExportInfo export)
+    private ContinueStep ReplyToMetaContextQueries(ExportInfo export)
     {
         OptionWriter replies = new();
-        bool isList = _option == OptionCode.ListMetaContext;
-        List<DirtyBitmapContext> changes = [];
-        bool hasAllocation = Add(AllocationContext, ReplyEncoder.AllocationId);
-        uint id = ReplyEncoder.AllocationId;
-        foreach ((string name, long since) in export.Snapshots)
+
+        bool hasAllocation = MatchesQueries(AllocationContext);
+        if (hasAllocation)
         {
-            if (Add(DirtyBitmapPrefix + name, ++id))
+            AddContextReply(replies, AllocationContext, ReplyEncoder.AllocationId);
+        }
+
+        List<DirtyBitmapContext> dirtyBitmaps = [];
+        uint contextId = ReplyEncoder.AllocationId;
+        foreach ((string snapshotName, long snapshotId) in export.Snapshots)
+        {
+            contextId++;
+            string context = DirtyBitmapPrefix + snapshotName;
+            if (MatchesQueries(context))
             {
-                changes.Add(new DirtyBitmapContext(id, since));
+                AddContextReply(replies, context, contextId);
+                dirtyBitmaps.Add(new DirtyBitmapContext(contextId, snapshotId));
             }
         }
 
-        if (!isList)
+        if (_option != OptionCode.ListMetaContext)
         {
-            (_contextExport, _hasAllocation, _dirtyBitmaps) = (
-                _export,
-                hasAllocation,
-                changes.Count > 0 ? [.. changes] : default
-            );
+            _contextExportName = _exportName;
+            _hasAllocation = hasAllocation;
+            _dirtyBitmaps = dirtyBitmaps.Count > 0 ? [.. dirtyBitmaps] : default;
         }
 
-        return replies;
-
-        bool Add(string context, uint number)
-        {
-            bool isMatch =
-                _queries.Contains(context)
-                || (
-                    isList
-                    && (
-                        _queries.Count == 0
-                        || _queries.Any(q => q.EndsWith(':') && context.StartsWith(q, StringComparison.Ordinal))
-                    )
-                );
-            if (isMatch)
-            {
-                replies.AddReply(
-                    _option,
-                    OptionReplyType.MetaContext,
-                    new OptionWriter().Add(isList ? 0 : number).Add(context)
-                );
-            }
-
-            return isMatch;
-        }
+        replies.AddReply(_option, OptionReplyType.Ack);
+        return ReplyAndContinue(replies);
     }
 
-    // Contexts that were selected for one export do not apply to another.
-    private NegotiatedOptions GetNegotiatedOptions(string export) =>
-        _contextExport == export
-            ? new(_structured, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps }
-            : new(_structured, false);
+    /// <summary>
+    /// A context matches a query by its full name, and in a listing also by a prefix that ends with a colon. A listing
+    /// without a query returns all contexts.
+    /// </summary>
+    private bool MatchesQueries(string context)
+    {
+        if (_queries.Contains(context))
+        {
+            return true;
+        }
+
+        if (_option != OptionCode.ListMetaContext)
+        {
+            return false;
+        }
+
+        return _queries.Count == 0
+            || _queries.Any(query => query.EndsWith(':') && context.StartsWith(query, StringComparison.Ordinal));
+    }
+
+    private void AddContextReply(OptionWriter replies, string context, uint contextId)
+    {
+        // A listing selects nothing, so its contexts have no IDs.
+        uint reportedId = _option == OptionCode.ListMetaContext ? 0 : contextId;
+        OptionWriter entry = new OptionWriter().Add(reportedId).Add(context);
+        replies.AddReply(_option, OptionReplyType.MetaContext, entry);
+    }
+
+    private StartTransmissionStep StartTransmission(OptionWriter replies) =>
+        new(replies.Written, GetNegotiatedOptions());
+
+    private NegotiatedOptions GetNegotiatedOptions()
+    {
+        // Contexts that were selected for one export do not apply to another.
+        if (_contextExportName != _exportName)
+        {
+            return new NegotiatedOptions(_structured, HasAllocation: false);
+        }
+
+        return new NegotiatedOptions(_structured, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps };
+    }
+
+    private OptionWriter WriteAck() => new OptionWriter().AddReply(_option, OptionReplyType.Ack);
+
+    private ContinueStep ReplyWithInvalidOption() =>
+        ReplyWithError(OptionReplyType.Invalid, "the option is malformed or is not valid in this state");
 
     private ContinueStep ReplyWithError(OptionReplyType reply, string text) =>
         ReplyAndContinue(new OptionWriter().AddReply(_option, reply, text));
 
+    /// <summary>Completes the current option, so that the header of the next one is read.</summary>
     private ContinueStep ReplyAndContinue(OptionWriter replies)
     {
         _state = State.Header;
         return new ContinueStep(replies.Written);
     }
+
+    private static ContinueStep ContinueWithoutReply() => new(default(ReadOnlyMemory<byte>));
+
+    private static DisconnectStep DisconnectWithoutReply() => new(default(ReadOnlyMemory<byte>));
 }

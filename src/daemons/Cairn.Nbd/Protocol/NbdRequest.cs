@@ -19,6 +19,9 @@ internal readonly record struct NbdRequest(
     /// <summary>Only a write has a payload. All of it must be read, even if the request is rejected.</summary>
     public uint PayloadLength => Command == CommandCode.Write ? Length : 0;
 
+    /// <summary>Whether the request changes the content of the volume.</summary>
+    public bool ModifiesData() => Command is CommandCode.Write or CommandCode.Trim or CommandCode.WriteZeroes;
+
     /// <returns>False if the magic number is wrong. The start of the next request is then unknown.</returns>
     public static bool TryParse(ReadOnlySpan<byte> bytes, out NbdRequest request)
     {
@@ -36,41 +39,66 @@ internal readonly record struct NbdRequest(
     /// <param name="size">The export's current size in bytes.</param>
     public NbdError Validate(long size, bool isReadOnly, NegotiatedOptions negotiatedOptions)
     {
-        bool isWrite = Command is CommandCode.Write or CommandCode.Trim or CommandCode.WriteZeroes;
-        if (
-            (Flags & ~GetAllowedFlags(negotiatedOptions)) != 0
-            || Command > CommandCode.BlockStatus
-            || (Command == CommandCode.BlockStatus && (!negotiatedOptions.HasContexts || Length == 0))
-        )
+        if (!IsWellFormed(negotiatedOptions))
         {
             return NbdError.Invalid;
         }
 
-        if (isWrite && isReadOnly)
+        if (ModifiesData() && isReadOnly)
         {
             return NbdError.NotPermitted;
         }
 
-        if (Command is CommandCode.Read or CommandCode.Write && Length > ExportInfo.MaxPayloadBytes)
+        bool transfersData = Command is CommandCode.Read or CommandCode.Write;
+        if (transfersData && Length > ExportInfo.MaxPayloadBytes)
         {
             return NbdError.Invalid;
         }
 
-        bool isInBounds =
-            Command is CommandCode.Flush or CommandCode.Disconnect
-            || (Offset <= (ulong)size && Length <= (ulong)size - Offset);
-        return isInBounds ? NbdError.None
-            : Command is CommandCode.Write or CommandCode.WriteZeroes ? NbdError.NoSpace
-            : NbdError.Invalid;
+        if (!IsInBounds((ulong)size))
+        {
+            return Command is CommandCode.Write or CommandCode.WriteZeroes ? NbdError.NoSpace : NbdError.Invalid;
+        }
+
+        return NbdError.None;
     }
 
-    private CommandFlags GetAllowedFlags(NegotiatedOptions negotiatedOptions) =>
-        CommandFlags.ForceUnitAccess
-        | Command switch
+    /// <summary>Whether the command and its flags are known, and allowed by the negotiated options.</summary>
+    private bool IsWellFormed(NegotiatedOptions negotiatedOptions)
+    {
+        CommandFlags allowedFlags = CommandFlags.ForceUnitAccess | GetCommandSpecificFlags(negotiatedOptions);
+        bool hasInvalidFlags = (Flags & ~allowedFlags) != 0;
+        bool isUnknownCommand = Command > CommandCode.BlockStatus;
+        if (hasInvalidFlags || isUnknownCommand)
+        {
+            return false;
+        }
+
+        if (Command == CommandCode.BlockStatus)
+        {
+            return negotiatedOptions.HasContexts && Length > 0;
+        }
+
+        return true;
+    }
+
+    private CommandFlags GetCommandSpecificFlags(NegotiatedOptions negotiatedOptions) =>
+        Command switch
         {
             CommandCode.Read when negotiatedOptions.Structured => CommandFlags.DontFragment,
             CommandCode.WriteZeroes => CommandFlags.NoHole | CommandFlags.FastZero,
             CommandCode.BlockStatus => CommandFlags.RequestOne,
             _ => CommandFlags.None,
         };
+
+    private bool IsInBounds(ulong size)
+    {
+        // These commands do not refer to a range.
+        if (Command is CommandCode.Flush or CommandCode.Disconnect)
+        {
+            return true;
+        }
+
+        return Offset <= size && Length <= size - Offset;
+    }
 }

@@ -15,15 +15,27 @@ internal ref struct OptionReader(ReadOnlySpan<byte> data)
     /// <summary>Whether all fields were present and no data remains.</summary>
     public readonly bool IsComplete => !_isTruncated && _rest.IsEmpty;
 
-    public uint ReadUInt32() =>
-        ReadBytes(sizeof(uint)) is { IsEmpty: false } bytes ? BinaryPrimitives.ReadUInt32BigEndian(bytes) : 0;
+    public uint ReadUInt32()
+    {
+        ReadOnlySpan<byte> bytes = ReadBytes(sizeof(uint));
+        return bytes.IsEmpty ? 0 : BinaryPrimitives.ReadUInt32BigEndian(bytes);
+    }
 
-    public ushort ReadUInt16() =>
-        ReadBytes(sizeof(ushort)) is { IsEmpty: false } bytes ? BinaryPrimitives.ReadUInt16BigEndian(bytes) : (ushort)0;
+    public ushort ReadUInt16()
+    {
+        ReadOnlySpan<byte> bytes = ReadBytes(sizeof(ushort));
+        return bytes.IsEmpty ? (ushort)0 : BinaryPrimitives.ReadUInt16BigEndian(bytes);
+    }
 
     /// <summary>Reads a length-prefixed string.</summary>
-    public string ReadString() => Encoding.UTF8.GetString(ReadBytes(ReadUInt32()));
+    public string ReadString()
+    {
+        uint length = ReadUInt32();
+        ReadOnlySpan<byte> bytes = ReadBytes(length);
+        return Encoding.UTF8.GetString(bytes);
+    }
 
+    /// <returns>The next bytes, or an empty span if the data is truncated.</returns>
     private ReadOnlySpan<byte> ReadBytes(uint count)
     {
         if (_isTruncated || count > _rest.Length)

@@ -11,7 +11,10 @@ internal static class ReplyEncoder
     /// <summary>Large enough for any header, excluding an error message.</summary>
     public const int MaxHeaderBytes = 32;
 
+    /// <summary>The status flag of an extent that is not allocated.</summary>
     public const uint Hole = 1;
+
+    /// <summary>The status flag of an extent that reads as zeros.</summary>
     public const uint Zero = 2;
 
     /// <summary>The status of an extent that has changed since a snapshot.</summary>
@@ -20,8 +23,15 @@ internal static class ReplyEncoder
     /// <summary>The ID of the <c>base:allocation</c> context. Other contexts have higher IDs.</summary>
     public const uint AllocationId = 1;
 
+    /// <summary>The encoded size of a <see cref="BlockStatusExtent"/>.</summary>
+    public const int ExtentBytes = 2 * sizeof(uint);
+
     private const uint SimpleMagic = 0x67446698;
     private const uint ChunkMagic = 0x668E33EF;
+    private const int SimpleHeaderBytes = 16;
+    private const int ChunkHeaderBytes = 20;
+
+    /// <summary>The flag of the last chunk of a structured reply.</summary>
     private const ushort Done = 1;
 
     private enum ChunkType : ushort
@@ -39,55 +49,51 @@ internal static class ReplyEncoder
         BinaryPrimitives.WriteUInt32BigEndian(destination, SimpleMagic);
         BinaryPrimitives.WriteUInt32BigEndian(destination[4..], (uint)error);
         BinaryPrimitives.WriteUInt64BigEndian(destination[8..], cookie);
-        return 16;
+        return SimpleHeaderBytes;
     }
 
     /// <summary>Writes the header of a data chunk. The data follows it.</summary>
     public static int WriteDataHeader(Span<byte> destination, ulong cookie, ulong offset, int length, bool isLast)
     {
-        int headerLength = WriteChunkHeader(destination, cookie, ChunkType.OffsetData, sizeof(ulong) + length, isLast);
-        BinaryPrimitives.WriteUInt64BigEndian(destination[headerLength..], offset);
-        return headerLength + sizeof(ulong);
+        WriteChunkHeader(destination, cookie, ChunkType.OffsetData, sizeof(ulong) + length, isLast);
+        BinaryPrimitives.WriteUInt64BigEndian(destination[ChunkHeaderBytes..], offset);
+        return ChunkHeaderBytes + sizeof(ulong);
     }
 
     /// <summary>Writes a hole chunk, for a range that reads as zeros.</summary>
     public static int WriteHoleChunk(Span<byte> destination, ulong cookie, ulong offset, int length, bool isLast)
     {
-        int headerLength = WriteChunkHeader(
-            destination,
-            cookie,
-            ChunkType.OffsetHole,
-            sizeof(ulong) + sizeof(uint),
-            isLast
-        );
-        BinaryPrimitives.WriteUInt64BigEndian(destination[headerLength..], offset);
-        BinaryPrimitives.WriteUInt32BigEndian(destination[(headerLength + sizeof(ulong))..], (uint)length);
-        return headerLength + sizeof(ulong) + sizeof(uint);
+        const int BodyBytes = sizeof(ulong) + sizeof(uint);
+        WriteChunkHeader(destination, cookie, ChunkType.OffsetHole, BodyBytes, isLast);
+
+        Span<byte> body = destination[ChunkHeaderBytes..];
+        BinaryPrimitives.WriteUInt64BigEndian(body, offset);
+        BinaryPrimitives.WriteUInt32BigEndian(body[sizeof(ulong)..], (uint)length);
+        return ChunkHeaderBytes + BodyBytes;
     }
 
     /// <summary>Builds a structured reply without data.</summary>
     public static byte[] BuildNoneChunk(ulong cookie)
     {
-        byte[] reply = new byte[20];
-        WriteChunkHeader(reply, cookie, ChunkType.None, 0, isLast: true);
+        byte[] reply = new byte[ChunkHeaderBytes];
+        WriteChunkHeader(reply, cookie, ChunkType.None, length: 0, isLast: true);
         return reply;
     }
 
+    /// <summary>Builds a structured reply with an error value and a length-prefixed message.</summary>
     public static byte[] BuildErrorChunk(ulong cookie, NbdError error, string text)
     {
+        const int MessageOffset = sizeof(uint) + sizeof(ushort);
         byte[] message = Encoding.UTF8.GetBytes(text);
-        byte[] reply = new byte[MaxHeaderBytes + message.Length];
-        int at = WriteChunkHeader(
-            reply,
-            cookie,
-            ChunkType.Error,
-            sizeof(uint) + sizeof(ushort) + message.Length,
-            isLast: true
-        );
-        BinaryPrimitives.WriteUInt32BigEndian(reply.AsSpan(at), (uint)error);
-        BinaryPrimitives.WriteUInt16BigEndian(reply.AsSpan(at + 4), (ushort)message.Length);
-        message.CopyTo(reply, at + 6);
-        return reply[..(at + 6 + message.Length)];
+        int bodyLength = MessageOffset + message.Length;
+        byte[] reply = new byte[ChunkHeaderBytes + bodyLength];
+        WriteChunkHeader(reply, cookie, ChunkType.Error, bodyLength, isLast: true);
+
+        Span<byte> body = reply.AsSpan(ChunkHeaderBytes);
+        BinaryPrimitives.WriteUInt32BigEndian(body, (uint)error);
+        BinaryPrimitives.WriteUInt16BigEndian(body[sizeof(uint)..], (ushort)message.Length);
+        message.CopyTo(body[MessageOffset..]);
+        return reply;
     }
 
     /// <summary>
@@ -97,31 +103,37 @@ internal static class ReplyEncoder
     public static byte[] BuildBlockStatusChunk(
         ulong cookie,
         uint context,
-        IReadOnlyList<(uint Length, uint Status)> extents,
+        IReadOnlyList<BlockStatusExtent> extents,
         bool isLast
     )
     {
-        byte[] reply = new byte[MaxHeaderBytes + (extents.Count * 8)];
-        int at = WriteChunkHeader(reply, cookie, ChunkType.BlockStatus, sizeof(uint) + (extents.Count * 8), isLast);
-        BinaryPrimitives.WriteUInt32BigEndian(reply.AsSpan(at), context);
-        at += sizeof(uint);
-        foreach ((uint length, uint status) in extents)
+        int bodyLength = sizeof(uint) + (extents.Count * ExtentBytes);
+        byte[] reply = new byte[ChunkHeaderBytes + bodyLength];
+        WriteChunkHeader(reply, cookie, ChunkType.BlockStatus, bodyLength, isLast);
+
+        Span<byte> body = reply.AsSpan(ChunkHeaderBytes);
+        BinaryPrimitives.WriteUInt32BigEndian(body, context);
+
+        Span<byte> remaining = body[sizeof(uint)..];
+        foreach (BlockStatusExtent extent in extents)
         {
-            BinaryPrimitives.WriteUInt32BigEndian(reply.AsSpan(at), length);
-            BinaryPrimitives.WriteUInt32BigEndian(reply.AsSpan(at + 4), status);
-            at += 8;
+            BinaryPrimitives.WriteUInt32BigEndian(remaining, extent.Length);
+            BinaryPrimitives.WriteUInt32BigEndian(remaining[sizeof(uint)..], extent.Status);
+            remaining = remaining[ExtentBytes..];
         }
 
-        return reply[..at];
+        return reply;
     }
 
-    private static int WriteChunkHeader(Span<byte> destination, ulong cookie, ChunkType type, int length, bool isLast)
+    /// <summary>
+    /// Writes the first <see cref="ChunkHeaderBytes"/> bytes of a chunk whose body has the given length.
+    /// </summary>
+    private static void WriteChunkHeader(Span<byte> destination, ulong cookie, ChunkType type, int length, bool isLast)
     {
         BinaryPrimitives.WriteUInt32BigEndian(destination, ChunkMagic);
         BinaryPrimitives.WriteUInt16BigEndian(destination[4..], isLast ? Done : (ushort)0);
         BinaryPrimitives.WriteUInt16BigEndian(destination[6..], (ushort)type);
         BinaryPrimitives.WriteUInt64BigEndian(destination[8..], cookie);
         BinaryPrimitives.WriteUInt32BigEndian(destination[16..], (uint)length);
-        return 20;
     }
 }

@@ -11,6 +11,8 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
     private const int BufferBytes = 64 << 10;
 
     private readonly byte[] _buffer = new byte[BufferBytes];
+
+    // The bytes from _start up to _end have been received but not yet read.
     private int _start;
     private int _end;
 
@@ -21,10 +23,10 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
     {
         while (_end - _start < count)
         {
-            if (_buffer.Length - _start < count || _start == _end)
+            bool fitsInPlace = count <= _buffer.Length - _start;
+            if (!fitsInPlace || IsEmpty)
             {
-                _buffer.AsSpan(_start.._end).CopyTo(_buffer);
-                (_start, _end) = (0, _end - _start);
+                MoveUnreadBytesToFront();
             }
 
             int received = await channel.ReceiveAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
@@ -36,8 +38,9 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
             _end += received;
         }
 
+        ReadOnlyMemory<byte> bytes = _buffer.AsMemory(_start, count);
         _start += count;
-        return _buffer.AsMemory(_start - count, count);
+        return bytes;
     }
 
     /// <returns>False at the end of the stream.</returns>
@@ -47,6 +50,7 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
         _buffer.AsSpan(_start, buffered).CopyTo(destination.Span);
         _start += buffered;
         destination = destination[buffered..];
+
         while (!destination.IsEmpty)
         {
             int received = await channel.ReceiveBulkAsync(destination, cancellationToken).ConfigureAwait(false);
@@ -67,7 +71,8 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
         while (count > 0)
         {
             int chunkLength = (int)Math.Min(count, BufferBytes);
-            if (await ReadAsync(chunkLength, cancellationToken).ConfigureAwait(false) is null)
+            ReadOnlyMemory<byte>? skipped = await ReadAsync(chunkLength, cancellationToken).ConfigureAwait(false);
+            if (skipped is null)
             {
                 return false;
             }
@@ -76,5 +81,12 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
         }
 
         return true;
+    }
+
+    private void MoveUnreadBytesToFront()
+    {
+        _buffer.AsSpan(_start.._end).CopyTo(_buffer);
+        _end -= _start;
+        _start = 0;
     }
 }

@@ -3,7 +3,7 @@ namespace Cairn.Nbd.Serving;
 /// <summary>The resources that one client uses, across all its connections.</summary>
 internal sealed class ClientUsage
 {
-    /// <summary>Guarded by the lock of <see cref="ConnectionLimiter"/>.</summary>
+    /// <summary>The established connections. Guarded by the lock of <see cref="ConnectionLimiter"/>.</summary>
     public int Connections { get; set; }
 
     /// <summary>

@@ -21,7 +21,8 @@ internal sealed class ConnectionLimiter(
     public static readonly TimeSpan AuthenticationTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// This is long because the client may be an interactive shell, or the cluster may be unavailable.
+    /// The time from authentication until the handshake must be complete. It is long because the client may be an
+    /// interactive shell, or the cluster may be unavailable.
     /// </summary>
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromMinutes(5);
 
@@ -42,13 +43,17 @@ internal sealed class ConnectionLimiter(
             _handshakes.Add(ticket);
             if (_handshakes.Count > maxHandshakes())
             {
-                victim = _handshakes.GroupBy(static t => t.Client).MaxBy(static tickets => tickets.Count())!.First();
+                victim = FindOldestHandshakeOfBusiestClient();
                 _handshakes.Remove(victim);
             }
         }
 
-        victim?.LogRejection($"the limit of {maxHandshakes()} concurrent handshakes has been reached");
-        victim?.Cancel();
+        if (victim is not null)
+        {
+            victim.LogRejection($"the limit of {maxHandshakes()} concurrent handshakes has been reached");
+            victim.Cancel();
+        }
+
         return ticket;
     }
 
@@ -61,12 +66,27 @@ internal sealed class ConnectionLimiter(
         }
     }
 
+    /// <summary>The caller holds the lock, and there is at least one handshake.</summary>
+    private Ticket FindOldestHandshakeOfBusiestClient()
+    {
+        IEnumerable<IGrouping<string, Ticket>> byClient = _handshakes.GroupBy(static ticket => ticket.Client);
+        IGrouping<string, Ticket> busiest = byClient.MaxBy(static tickets => tickets.Count())!;
+        return busiest.First();
+    }
+
+    /// <summary>Admits a connection now if it is within the limit. Otherwise it waits until another one ends.</summary>
     private void RequestAdmission(Ticket ticket)
     {
         lock (_lock)
         {
             ticket.IsWaiting = true;
-            if (!_handshakes.Contains(ticket) || TryAdmit(ticket))
+            bool wasDisplaced = !_handshakes.Contains(ticket);
+            if (wasDisplaced)
+            {
+                return;
+            }
+
+            if (TryAdmit(ticket))
             {
                 return;
             }
@@ -78,10 +98,14 @@ internal sealed class ConnectionLimiter(
         }
     }
 
+    /// <summary>
+    /// Turns a handshake into an established connection, if its client may have another. The caller holds the lock.
+    /// </summary>
     private bool TryAdmit(Ticket ticket)
     {
         ClientUsage usage = _clients.GetValueOrDefault(ticket.Client) ?? new ClientUsage();
-        if (usage.Connections >= maxConnections() - _connections)
+        int free = maxConnections() - _connections;
+        if (usage.Connections >= free)
         {
             return false;
         }
@@ -99,18 +123,26 @@ internal sealed class ConnectionLimiter(
         lock (_lock)
         {
             _handshakes.Remove(ticket);
-            if (!ticket.Admission.Task.IsCompleted)
+            bool wasAdmitted = ticket.Admission.Task.IsCompleted;
+            if (!wasAdmitted)
             {
                 return;
             }
 
             _connections--;
-            if (--_clients[ticket.Client].Connections == 0)
+            ClientUsage usage = _clients[ticket.Client];
+            usage.Connections--;
+            if (usage.Connections == 0)
             {
                 _clients.Remove(ticket.Client);
             }
 
-            _handshakes.FindAll(static t => t.IsWaiting).ForEach(t => TryAdmit(t));
+            // This is a copy, because an admission removes its ticket from the handshakes.
+            List<Ticket> waiting = _handshakes.FindAll(static handshake => handshake.IsWaiting);
+            foreach (Ticket candidate in waiting)
+            {
+                TryAdmit(candidate);
+            }
         }
     }
 
@@ -127,7 +159,10 @@ internal sealed class ConnectionLimiter(
         /// </summary>
         public CancellationToken HandshakeCanceled { get; } = timeout.Token;
 
-        /// <summary>Guarded by the limiter's lock, as is the completion of <see cref="Admission"/>.</summary>
+        /// <summary>
+        /// Whether the connection has requested admission. Guarded by the limiter's lock, as is the completion of
+        /// <see cref="Admission"/>.
+        /// </summary>
         public bool IsWaiting { get; set; }
 
         public TaskCompletionSource<ClientUsage> Admission { get; } =

@@ -31,18 +31,17 @@ internal sealed class Export(Volume volume)
 
     public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
 
-    public ExportBinding Bind(ProcessIdentity process, string name) =>
-        new(
-            process,
-            name,
-            volume.Info.Identity.Pool,
-            volume.Info.Identity.Id,
-            volume.Info.SnapshotId,
-            volume.Handle!.OpenedVersion
-        )
+    /// <summary>Describes what a local process has opened, for the <see cref="ReconnectRegistry"/>.</summary>
+    /// <param name="name">The export name that the process asked for.</param>
+    public ExportBinding Bind(ProcessIdentity process, string name)
+    {
+        VolumeInfo info = volume.Info;
+        (long pool, string id) = info.Identity;
+        return new ExportBinding(process, name, pool, id, info.SnapshotId, volume.Handle!.OpenedVersion)
         {
             IsShared = volume.IsShared,
         };
+    }
 
     /// <summary>Updates the volume's size and the validity of its handle, if the monitors can be reached.</summary>
     public async Task TryRefreshAsync() =>

@@ -5,7 +5,7 @@ namespace Cairn.Nbd.Serving;
 /// </summary>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared)
 {
-    /// <summary>Unambiguous, because volume names cannot contain a colon.</summary>
+    /// <summary>This suffix is unambiguous, because volume names cannot contain a colon.</summary>
     private const string Shared = ":shared";
 
     /// <returns>The parsed name, or null if the text is not an export name.</returns>
@@ -13,9 +13,13 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     {
         bool isShared = name.EndsWith(Shared, StringComparison.Ordinal);
         string path = isShared ? name[..^Shared.Length] : name;
-        return path.Split('/', 2) is [{ Length: > 0 } pool, { Length: > 0 } volume]
-            ? new ExportName(pool, volume, isShared)
-            : null;
+        string[] parts = path.Split('/', 2);
+        if (parts.Length != 2 || parts[0].Length == 0 || parts[1].Length == 0)
+        {
+            return null;
+        }
+
+        return new ExportName(Pool: parts[0], Volume: parts[1], isShared);
     }
 
     public override string ToString() => $"{Pool}/{Volume}";

@@ -81,7 +81,8 @@ internal sealed class IdleClientProxy(
             () => binding.Process.StartTime,
             PeerName.OfProcess(binding.Process.Id)
         );
-        (client.Record, client.IsProxy) = ((registry, binding), true);
+        client.Record = (registry, binding);
+        client.IsProxy = true;
         if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
         {
             await exports

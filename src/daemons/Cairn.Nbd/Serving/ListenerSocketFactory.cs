@@ -12,23 +12,33 @@ internal static class ListenerSocketFactory
 {
     private const int FirstDescriptor = 3;
     private const int Backlog = 1024;
-    private const int MaxAddressLength = 108; // That of sun_path. The monitors limit the length of an endpoint ID.
     private const string MachineIdPath = "/etc/machine-id";
     private const string NetworkPath = "/proc/self/ns/net";
+
+    /// <summary>
+    /// The size of <c>sun_path</c>. A longer address is hashed, because the monitors limit the length of an endpoint
+    /// ID.
+    /// </summary>
+    private const int MaxAddressLength = 108;
 
     /// <summary>Returns the sockets from systemd socket activation, if there are any.</summary>
     /// <remarks>Source: systemd, <c>sd_listen_fds(3)</c>.</remarks>
     public static IReadOnlyList<Socket> GetSystemdSockets()
     {
         bool isForUs = Environment.GetEnvironmentVariable("LISTEN_PID") == $"{Environment.ProcessId}";
-        return isForUs && int.TryParse(Environment.GetEnvironmentVariable("LISTEN_FDS"), out int count)
-            ?
-            [
-                .. Enumerable
-                    .Range(FirstDescriptor, count)
-                    .Select(static d => new Socket(new SafeSocketHandle(d, ownsHandle: true))),
-            ]
-            : [];
+        if (!isForUs || !int.TryParse(Environment.GetEnvironmentVariable("LISTEN_FDS"), out int count))
+        {
+            return [];
+        }
+
+        List<Socket> sockets = [];
+        foreach (int descriptor in Enumerable.Range(FirstDescriptor, count))
+        {
+            SafeSocketHandle handle = new(descriptor, ownsHandle: true);
+            sockets.Add(new Socket(handle));
+        }
+
+        return sockets;
     }
 
     /// <summary>
@@ -39,36 +49,8 @@ internal static class ListenerSocketFactory
     /// <param name="entity">
     /// Distinguishes servers that have neither a socket nor a machine ID, as in the pods of different nodes.
     /// </param>
-    public static string GetEndpointId(IReadOnlyList<Socket> listeners, string entity = "")
-    {
-        foreach (
-            string path in listeners
-                .Where(static s => s.AddressFamily == AddressFamily.Unix)
-                .Select(static s => $"{s.LocalEndPoint}")
-        )
-        {
-            // The previous server's other sockets may now belong to different servers, which must not have the same
-            // identifier.
-            if (
-                ReconnectRegistry.FindEndpointId(path) is { } id
-                && id.Split(' ', 4) is [_, _, _, var first]
-                && FileStatus.IsSameFile(first, path)
-            )
-            {
-                return id;
-            }
-        }
-
-        // Cloned hosts, such as containers, may have the same name.
-        string machine = File.Exists(MachineIdPath) ? File.ReadAllText(MachineIdPath).Trim() : "";
-        EndPoint? address = listeners.Select(static s => s.LocalEndPoint).FirstOrDefault();
-        // Each network namespace has its own loopback interface.
-        string? network = address is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
-        string name = address is null or IPEndPoint ? $"{address}" : Path.GetFullPath($"{address}");
-        name =
-            name.Length <= MaxAddressLength ? name : Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
-        return $"{Environment.MachineName} {(machine + name == "" ? entity : machine)} {network} {name}";
-    }
+    public static string GetEndpointId(IReadOnlyList<Socket> listeners, string entity = "") =>
+        FindInheritedEndpointId(listeners) ?? CreateEndpointId(listeners, entity);
 
     /// <summary>Listens on a Unix socket. A stale socket left by a dead process is replaced.</summary>
     /// <exception cref="IOException">The socket cannot be created or is in use.</exception>
@@ -84,14 +66,15 @@ internal static class ListenerSocketFactory
         }
 
         RemoveIfStale(path);
-        return File.Exists(path)
-            ? throw new IOException(
+        if (File.Exists(path))
+        {
+            throw new IOException(
                 $"cannot listen on {path}: another server is using this socket; choose another path with --socket"
-            )
-            : BindAndListen(
-                new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified),
-                new PersistentUnixEndPoint(path)
             );
+        }
+
+        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        return BindAndListen(socket, new PersistentUnixEndPoint(path));
     }
 
     /// <summary>Deletes the path only if it is a socket on which no process listens.</summary>
@@ -118,14 +101,31 @@ internal static class ListenerSocketFactory
     /// </summary>
     /// <param name="getVariable">Returns an environment variable.</param>
     /// <exception cref="ConfigException">The user has no such directory.</exception>
-    public static string GetDefaultPath(bool isRoot, Func<string, string?> getVariable) =>
-        isRoot ? "/run/cairn.sock" // Not the service's socket, or the service could not start while this server runs.
-        : getVariable("XDG_RUNTIME_DIR") is { Length: > 0 } runtime ? Path.Combine(runtime, "cairn.sock")
-        : getVariable("HOME") is { Length: > 0 } home ? Path.Combine(home, ".cairn.sock")
-        : throw new ConfigException(
+    public static string GetDefaultPath(bool isRoot, Func<string, string?> getVariable)
+    {
+        if (isRoot)
+        {
+            // This is not the service's socket, because the service could then not start while this server runs.
+            return "/run/cairn.sock";
+        }
+
+        string? runtimeDirectory = getVariable("XDG_RUNTIME_DIR");
+        if (!string.IsNullOrEmpty(runtimeDirectory))
+        {
+            return Path.Combine(runtimeDirectory, "cairn.sock");
+        }
+
+        string? home = getVariable("HOME");
+        if (!string.IsNullOrEmpty(home))
+        {
+            return Path.Combine(home, ".cairn.sock");
+        }
+
+        throw new ConfigException(
             ErrorCode.Usage,
             "cannot determine the default socket path: neither XDG_RUNTIME_DIR nor HOME is set; use --socket PATH"
         );
+    }
 
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<Socket> ListenTcpAsync(HostPort address, CancellationToken cancellationToken)
@@ -134,6 +134,58 @@ internal static class ListenerSocketFactory
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
         return BindAndListen(socket, endPoint);
+    }
+
+    /// <returns>
+    /// The endpoint ID of the previous server, or null if there is none that this server can take over.
+    /// </returns>
+    private static string? FindInheritedEndpointId(IReadOnlyList<Socket> listeners)
+    {
+        foreach (Socket listener in listeners.Where(static socket => socket.AddressFamily == AddressFamily.Unix))
+        {
+            string path = $"{listener.LocalEndPoint}";
+            string? id = ReconnectRegistry.FindEndpointId(path);
+
+            // The previous server's other sockets may now belong to different servers, which must not have the same
+            // identifier. Only the socket that the identifier names inherits it.
+            if (id is not null && NamesSocket(id, path))
+            {
+                return id;
+            }
+        }
+
+        return null;
+    }
+
+    private static bool NamesSocket(string endpointId, string path) =>
+        endpointId.Split(' ', 4) is [_, _, _, string address] && FileStatus.IsSameFile(address, path);
+
+    /// <summary>
+    /// Creates an identifier from four fields: the host name, the machine ID, the network namespace, and the address of
+    /// the first socket.
+    /// </summary>
+    private static string CreateEndpointId(IReadOnlyList<Socket> listeners, string entity)
+    {
+        // Cloned hosts, such as containers, may have the same name.
+        string machine = File.Exists(MachineIdPath) ? File.ReadAllText(MachineIdPath).Trim() : "";
+        EndPoint? endPoint = listeners.Select(static socket => socket.LocalEndPoint).FirstOrDefault();
+
+        // Each network namespace has its own loopback interface.
+        string? network = endPoint is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
+
+        string address = endPoint is null or IPEndPoint ? $"{endPoint}" : Path.GetFullPath($"{endPoint}");
+        if (address.Length > MaxAddressLength)
+        {
+            byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(address));
+            address = Convert.ToHexString(hash);
+        }
+
+        if (machine.Length == 0 && address.Length == 0)
+        {
+            machine = entity;
+        }
+
+        return $"{Environment.MachineName} {machine} {network} {address}";
     }
 
     private static Socket BindAndListen(Socket socket, EndPoint address)

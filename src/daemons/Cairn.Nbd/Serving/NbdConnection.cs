@@ -34,9 +34,13 @@ internal sealed class NbdConnection(
     private readonly string _client =
         socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private readonly bool _isLocal =
-        socket.RemoteEndPoint is not IPEndPoint { Address: var address } || IPAddress.IsLoopback(address);
+        socket.RemoteEndPoint is not IPEndPoint remote || IPAddress.IsLoopback(remote.Address);
     private IByteChannel _channel = new LoopChannel(socket, loop);
+
+    /// <summary>The authenticated client, or null for a connection without TLS.</summary>
     private ClientPermissions? _caller;
+
+    // These fields are set during the handshake. Only an identified local process has a binding.
     private Export? _export;
     private string _exportName = "";
     private ExportBinding? _binding;
@@ -55,49 +59,59 @@ internal sealed class NbdConnection(
     {
         try
         {
-            if (
-                await NegotiateAsync(ticket.HandshakeCanceled).ConfigureAwait(false) is
-                (var negotiatedOptions, { } input)
-            )
+            NegotiatedSession? session = await NegotiateAsync(ticket.HandshakeCanceled).ConfigureAwait(false);
+            if (session is not null)
             {
-                await ServeAsync(input, negotiatedOptions, stopping).ConfigureAwait(false);
+                await ServeAsync(session.Input, session.Options, stopping).ConfigureAwait(false);
             }
         }
-        catch (Exception e)
-            when (e
-                    is IOException
-                        or SocketException
-                        or ObjectDisposedException
-                        or AuthenticationException
-                        or OperationCanceledException
-            )
+        catch (Exception e) when (IsConnectionError(e))
         {
             logger.ConnectionLost(_client, e.Message);
         }
         finally
         {
-            // During a shutdown, the file may already belong to the next server.
-            if (_binding is not null && !stopping.IsCancellationRequested)
-            {
-                reconnects!.Remove(_binding, _mayReconnect);
-            }
-
-            _channel.Dispose();
-            ticket.Dispose();
-            if (_export is { } export)
-            {
-                logger.ClientDisconnected(_client, export.Volume.Info.ToString());
-
-                // A strict lock is not released for a restart of the server. The next server takes it over, as after a
-                // crash.
-                bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
-                await (keepsLock ? Task.CompletedTask : exportManager.CloseAsync(export, _mayReconnect)).ConfigureAwait(
-                    false
-                );
-            }
+            await CloseAsync(stopping).ConfigureAwait(false);
         }
     }
 
+    private static bool IsConnectionError(Exception e) =>
+        e
+            is IOException
+                or SocketException
+                or ObjectDisposedException
+                or AuthenticationException
+                or OperationCanceledException;
+
+    /// <summary>Releases the socket, the connection's place within the limits, and its export.</summary>
+    private async Task CloseAsync(CancellationToken stopping)
+    {
+        // During a shutdown, the registry's file may already belong to the next server.
+        if (_binding is not null && !stopping.IsCancellationRequested)
+        {
+            reconnects!.Remove(_binding, _mayReconnect);
+        }
+
+        _channel.Dispose();
+        ticket.Dispose();
+
+        Export? export = _export;
+        if (export is null)
+        {
+            return;
+        }
+
+        logger.ClientDisconnected(_client, export.Volume.Info.ToString());
+
+        // A strict lock is not released for a restart of the server. The next server takes it over, as after a crash.
+        bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
+        if (!keepsLock)
+        {
+            await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Runs the transmission phase.</summary>
     private async Task ServeAsync(
         BufferedChannelReader input,
         NegotiatedOptions negotiatedOptions,
@@ -107,31 +121,26 @@ internal sealed class NbdConnection(
         Export export = _export!;
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         _channel.MarkEstablished();
+
         RequestBudget.Share share = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, loop, share.Release);
-        string peer = socket.RemoteEndPoint is IPEndPoint remote
-            ? $"{_caller?.Entity} {remote.Address}"
-            : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
-        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
-            export.Volume,
-            () => ClientProcess.FindStartTime(socket),
-            peer
-        );
-        client.Record = _binding is null ? null : (reconnects!, _binding);
+        VolumeClient client = RegisterVolumeClient(export.Volume);
         using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() =>
             client.AdvanceRole(ClientRole.Displaced)
         );
+
         TransmissionLoop transmission = new(
             input,
             sender,
             export,
             negotiatedOptions,
             share,
-            () => exportManager.IsAuthorized(export.Volume, _caller),
-            () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
-            OnLockLostAsync,
-            reason => logger.RequestFailed($"{export.Volume.Info}", reason)
+            isAuthorized: () => exportManager.IsAuthorized(export.Volume, _caller),
+            admit: () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
+            onLockLost: OnLockLostAsync,
+            onFirstIoError: reason => logger.RequestFailed($"{export.Volume.Info}", reason)
         );
+
         // On shutdown, reading stops, but requests that were already received are completed.
         using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
         {
@@ -142,10 +151,30 @@ internal sealed class NbdConnection(
             finally
             {
                 exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
+
                 // A local connection breaks only if one end closes it or exits.
-                _mayReconnect |= !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
+                bool wasInterrupted =
+                    !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
+                if (wasInterrupted)
+                {
+                    _mayReconnect = true;
+                }
             }
         }
+    }
+
+    private VolumeClient RegisterVolumeClient(Volume volume)
+    {
+        string peer = socket.RemoteEndPoint is IPEndPoint remote
+            ? $"{_caller?.Entity} {remote.Address}"
+            : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
+        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
+            volume,
+            findStartTime: () => ClientProcess.FindStartTime(socket),
+            peer
+        );
+        client.Record = _binding is null ? null : (reconnects!, _binding);
+        return client;
     }
 
     /// <summary>
@@ -164,109 +193,144 @@ internal sealed class NbdConnection(
         }
     }
 
-    /// <returns>The negotiated options and the reader, or null if the client disconnected.</returns>
-    private async Task<(NegotiatedOptions Terms, BufferedChannelReader Input)?> NegotiateAsync(
+    /// <summary>Runs the handshake, and does the I/O that its steps ask for.</summary>
+    /// <returns>The outcome, or null if the connection has to end without a transmission phase.</returns>
+    private async Task<NegotiatedSession?> NegotiateAsync(CancellationToken cancellationToken)
+    {
+        BufferedChannelReader input = new(_channel);
+        NbdHandshake handshake = new(requiresTls: identity is not null);
+        await _channel.SendAsync(NbdHandshake.Greeting, cancellationToken).ConfigureAwait(false);
+
+        while (true)
+        {
+            ReadOnlyMemory<byte>? bytes = await input
+                .ReadAsync(handshake.BytesNeeded, cancellationToken)
+                .ConfigureAwait(false);
+            if (bytes is null)
+            {
+                return null;
+            }
+
+            HandshakeStep step = await ProcessAndReplyAsync(handshake, bytes.Value, cancellationToken)
+                .ConfigureAwait(false);
+            switch (step)
+            {
+                case StartTransmissionStep start:
+                    return new NegotiatedSession(start.NegotiatedOptions, input);
+                case DisconnectStep:
+                    return null;
+                case StartTlsStep:
+                    // Plaintext that was sent early must not be treated as having been sent over TLS.
+                    if (!input.IsEmpty)
+                    {
+                        return null;
+                    }
+
+                    await StartTlsAsync(cancellationToken).ConfigureAwait(false);
+                    input = new BufferedChannelReader(_channel);
+                    handshake.OnTlsStarted();
+                    break;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Passes bytes to the handshake, does the lookups that they need, and sends the reply, if there is one.
+    /// </summary>
+    /// <returns>The step whose reply has been sent.</returns>
+    private async Task<HandshakeStep> ProcessAndReplyAsync(
+        NbdHandshake handshake,
+        ReadOnlyMemory<byte> bytes,
         CancellationToken cancellationToken
     )
     {
-        BufferedChannelReader input = new(_channel);
-        NbdHandshake nbdHandshake = new(requiresTls: identity is not null);
-        await _channel.SendAsync(NbdHandshake.Greeting, cancellationToken).ConfigureAwait(false);
-        while (await input.ReadAsync(nbdHandshake.BytesNeeded, cancellationToken).ConfigureAwait(false) is { } bytes)
+        HandshakeStep step = handshake.Process(bytes.Span);
+        while (step is FindExportStep or ListExportsStep)
         {
-            HandshakeStep step = nbdHandshake.Process(bytes.Span);
-            while (step is FindExportStep or ListExportsStep)
-            {
-                step = await HandleLookupAsync(nbdHandshake, step, cancellationToken).ConfigureAwait(false);
-            }
-
-            if (step is StartTransmissionStep)
-            {
-                _usage = await ticket.AdmitAsync().ConfigureAwait(false);
-                if (FindProcess() is { } process)
-                {
-                    uint peer = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
-                    ClientRole role =
-                        process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
-                    reconnects!.Add(_binding = _export!.Bind(process, _exportName) with { Socket = peer, Role = role });
-                }
-            }
-
-            if (!step.Reply.IsEmpty)
-            {
-                await _channel.SendAsync(step.Reply, cancellationToken).ConfigureAwait(false);
-            }
-
-            switch (step)
-            {
-                case StartTransmissionStep startTransmissionStep:
-                    return (startTransmissionStep.NegotiatedOptions, input);
-                case DisconnectStep:
-                    return null;
-                case StartTlsStep when input.IsEmpty: // Plaintext that was sent early must not be treated as having been sent over TLS.
-                    await StartTlsAsync(cancellationToken).ConfigureAwait(false);
-                    input = new BufferedChannelReader(_channel);
-                    nbdHandshake.OnTlsStarted();
-                    break;
-                case StartTlsStep:
-                    return null;
-            }
+            step = await HandleLookupAsync(handshake, step, cancellationToken).ConfigureAwait(false);
         }
 
-        return null;
+        // The connection must be admitted and recorded before the client learns that the export is open.
+        if (step is StartTransmissionStep)
+        {
+            _usage = await ticket.AdmitAsync().ConfigureAwait(false);
+            RecordLocalProcess();
+        }
+
+        if (!step.Reply.IsEmpty)
+        {
+            await _channel.SendAsync(step.Reply, cancellationToken).ConfigureAwait(false);
+        }
+
+        return step;
     }
 
+    /// <summary>
+    /// Adds this connection to the registry, if its client is a local process that can be identified.
+    /// </summary>
+    private void RecordLocalProcess()
+    {
+        if (FindProcess() is not ProcessIdentity process)
+        {
+            return;
+        }
+
+        uint peerSocket = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
+
+        // A process that is older than this server may have written through an earlier one.
+        ClientRole role = process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
+        _binding = _export!.Bind(process, _exportName) with { Socket = peerSocket, Role = role };
+        reconnects!.Add(_binding);
+    }
+
+    /// <summary>Finds or lists exports, and passes the result or the error to the handshake.</summary>
     private async Task<HandshakeStep> HandleLookupAsync(
-        NbdHandshake nbdHandshake,
+        NbdHandshake handshake,
         HandshakeStep lookup,
         CancellationToken cancellationToken
     )
     {
         try
         {
-            switch (lookup)
+            if (lookup is FindExportStep find)
             {
-                case FindExportStep { IsForTransmission: true } use:
-                    return nbdHandshake.OnExportFound(
-                        await OpenAsync(use.Name, cancellationToken).ConfigureAwait(false)
-                    );
-                case FindExportStep find:
-                    return nbdHandshake.OnExportFound(
-                        await exportManager
-                            .GetExportInfoAsync(
-                                find.Name,
-                                _caller,
-                                find.IncludeSnapshots,
-                                FindInterrupted(find.Name),
-                                cancellationToken
-                            )
-                            .ConfigureAwait(false)
-                    );
-                default:
-                    await foreach (
-                        string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false)
-                    )
-                    {
-                        HandshakeStep part = nbdHandshake.OnExportsListed(page, isLast: false);
-                        await _channel.SendAsync(part.Reply, cancellationToken).ConfigureAwait(false);
-                    }
-
-                    return nbdHandshake.OnExportsListed([]);
+                ExportInfo info = await FindExportAsync(find, cancellationToken).ConfigureAwait(false);
+                return handshake.OnExportFound(info);
             }
+
+            await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
+            {
+                HandshakeStep part = handshake.OnExportsListed(page, isLast: false);
+                await _channel.SendAsync(part.Reply, cancellationToken).ConfigureAwait(false);
+            }
+
+            return handshake.OnExportsListed([], isLast: true);
         }
         catch (Exception e) when (e is ExportException or CairnException)
         {
             ticket.LogRejection(e.Message);
-            return nbdHandshake.Reject(
-                (e as ExportException)?.Reply
-                    ?? (
-                        e is VolumeNotFoundException or PoolNotFoundException
-                            ? OptionReplyType.Unknown
-                            : OptionReplyType.Policy
-                    ),
-                e.Message
-            );
+            return handshake.Reject(GetReplyType(e), e.Message);
         }
+    }
+
+    private static OptionReplyType GetReplyType(Exception error) =>
+        error switch
+        {
+            ExportException refusal => refusal.Reply,
+            VolumeNotFoundException or PoolNotFoundException => OptionReplyType.Unknown,
+            _ => OptionReplyType.Policy,
+        };
+
+    /// <summary>Describes an export. It is also opened if the client wants to use it.</summary>
+    private Task<ExportInfo> FindExportAsync(FindExportStep find, CancellationToken cancellationToken)
+    {
+        if (find.IsForTransmission)
+        {
+            return OpenAsync(find.Name, cancellationToken);
+        }
+
+        ExportBinding? resumed = FindInterrupted(find.Name);
+        return exportManager.GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, resumed, cancellationToken);
     }
 
     private async Task<ExportInfo> OpenAsync(string name, CancellationToken cancellationToken)
@@ -277,43 +341,49 @@ internal sealed class NbdConnection(
             await exportManager.CloseAsync(previous).ConfigureAwait(false);
         }
 
+        ExportBinding? resumed = FindInterrupted(name);
         _export = await exportManager
-            .OpenAsync(name, _caller, IsNewProcess, FindInterrupted(name), cancellationToken)
+            .OpenAsync(name, _caller, IsNewProcess, resumed, cancellationToken)
             .ConfigureAwait(false);
         _exportName = name;
         return _export.Info;
     }
 
+    /// <returns>The client's process, or null if it uses TCP or cannot be identified.</returns>
     private ProcessIdentity? FindProcess() =>
         reconnects is null ? null : ClientProcess.Identify(ClientProcess.GetCredentials(socket).Process);
 
-    private ExportBinding? FindInterrupted(string name) =>
-        FindProcess() is { } process ? reconnects!.FindInterrupted(process, name) : null;
+    /// <returns>What the client had open under this name, or null if it is not known to be reconnecting.</returns>
+    private ExportBinding? FindInterrupted(string name)
+    {
+        ProcessIdentity? process = FindProcess();
+        return process is null ? null : reconnects!.FindInterrupted(process.Value, name);
+    }
 
+    /// <summary>Whether the client's process is known to have started after this server.</summary>
     private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {
         TlsChannel channel = new(_channel);
         _channel = channel;
+
         Credential peer = default;
-        await channel
-            .Tls.AuthenticateAsServerAsync(
-                new SslServerAuthenticationOptions
-                {
-                    ServerCertificateContext = identity!.TlsContext,
-                    ClientCertificateRequired = true,
-                    EnabledSslProtocols = SslProtocols.Tls13,
-                    RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
-                    {
-                        // A daemon's certificate would grant access to all volumes, and no daemon needs that.
-                        peer = holder;
-                        return holder.Name.Type == EntityType.Client;
-                    }),
-                },
-                cancellationToken
-            )
-            .ConfigureAwait(false);
+        SslServerAuthenticationOptions options = new()
+        {
+            ServerCertificateContext = identity!.TlsContext,
+            ClientCertificateRequired = true,
+            EnabledSslProtocols = SslProtocols.Tls13,
+            RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
+            {
+                peer = holder;
+
+                // A daemon's certificate would grant access to all volumes, and no daemon needs that.
+                return holder.Name.Type == EntityType.Client;
+            }),
+        };
+        await channel.Tls.AuthenticateAsServerAsync(options, cancellationToken).ConfigureAwait(false);
+
         _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId);
         ticket.SetAuthenticated(PeerName.Of(peer));
     }
@@ -330,4 +400,8 @@ internal sealed class NbdConnection(
             // The client has already disconnected.
         }
     }
+
+    /// <summary>The outcome of a successful handshake.</summary>
+    /// <param name="Input">The reader, which may already have buffered the first requests.</param>
+    private sealed record NegotiatedSession(NegotiatedOptions Options, BufferedChannelReader Input);
 }

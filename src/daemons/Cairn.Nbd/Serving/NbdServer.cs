@@ -24,8 +24,8 @@ internal sealed class NbdServer(
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// About as long as systemd and administrators are willing to wait. Clients resend unanswered requests when they
-    /// reconnect.
+    /// How long a shutdown waits for connections to end, which is about as long as systemd and administrators are
+    /// willing to wait. Clients resend unanswered requests when they reconnect.
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
@@ -51,10 +51,12 @@ internal sealed class NbdServer(
         Task report = LogBlockedVolumesAsync(stopping);
         Task[] accepting = [.. listening.Select(socket => AcceptLoopAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
+
         // There may be no listening sockets at all, so wait for the stop explicitly.
         await Task.Delay(Timeout.InfiniteTimeSpan, identity.Time, stopping)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         logger.Stopping();
+
         Task[] connections;
         lock (_lock)
         {
@@ -69,31 +71,24 @@ internal sealed class NbdServer(
 
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
-        logger.Listening(listening.LocalEndPoint!.ToString()!);
-        ReconnectRegistry? reconnects =
-            listening.AddressFamily == AddressFamily.Unix
-                ? exportManager.WriterAdmissionPolicy.OpenRegistry(listening.LocalEndPoint.ToString()!, logger)
-                : null;
-        IdleClientProxy[] proxies =
-        [
-            .. (reconnects?.Inherited ?? []).Select(b => new IdleClientProxy(
-                exportManager,
-                reconnects!,
-                b,
-                identity.Time
-            )),
-        ];
-        Array.ForEach(proxies, proxy => Track(proxy.RunAsync(stopping)));
-        await Task.WhenAll(proxies.Select(static p => p.Ready))
-            .WaitAsync(ReopenTimeout, identity.Time, stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        string address = listening.LocalEndPoint!.ToString()!;
+        logger.Listening(address);
+
+        ReconnectRegistry? reconnects = null;
+        if (listening.AddressFamily == AddressFamily.Unix)
+        {
+            reconnects = exportManager.WriterAdmissionPolicy.OpenRegistry(address, logger);
+            await ReopenInheritedVolumesAsync(reconnects, stopping).ConfigureAwait(false);
+        }
+
         using (listening)
         {
             while (!stopping.IsCancellationRequested)
             {
                 try
                 {
-                    StartConnection(await listening.AcceptAsync(stopping).ConfigureAwait(false), reconnects, stopping);
+                    Socket socket = await listening.AcceptAsync(stopping).ConfigureAwait(false);
+                    StartConnection(socket, reconnects, stopping);
                 }
                 catch (OperationCanceledException)
                 {
@@ -109,6 +104,28 @@ internal sealed class NbdServer(
                 }
             }
         }
+    }
+
+    /// <summary>
+    /// Starts a proxy for each client of the previous server, and waits a limited time until they have opened their
+    /// volumes.
+    /// </summary>
+    private async Task ReopenInheritedVolumesAsync(ReconnectRegistry reconnects, CancellationToken stopping)
+    {
+        List<IdleClientProxy> proxies = [];
+        foreach (ExportBinding binding in reconnects.Inherited)
+        {
+            proxies.Add(new IdleClientProxy(exportManager, reconnects, binding, identity.Time));
+        }
+
+        foreach (IdleClientProxy proxy in proxies)
+        {
+            Track(proxy.RunAsync(stopping));
+        }
+
+        await Task.WhenAll(proxies.Select(static proxy => proxy.Ready))
+            .WaitAsync(ReopenTimeout, identity.Time, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private void StartConnection(Socket socket, ReconnectRegistry? reconnects, CancellationToken stopping)
@@ -141,12 +158,14 @@ internal sealed class NbdServer(
             ticket,
             logger
         );
-        // This also ends a send to a peer that does not read, and frees the descriptor before the next connection is
-        // accepted.
+
+        // Aborting also ends a send to a peer that does not read, and frees the descriptor before the next connection
+        // is accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
         Track(Task.Run(() => connection.RunAsync(stopping), CancellationToken.None));
     }
 
+    /// <summary>Records a task for which a shutdown has to wait.</summary>
     private void Track(Task running)
     {
         lock (_lock)

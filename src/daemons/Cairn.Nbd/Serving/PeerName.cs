@@ -21,10 +21,23 @@ internal static class PeerName
     /// </summary>
     public static string OfProcess(int id) => id > 0 ? $"pid {id}" : $"{Guid.NewGuid()}";
 
-    public static string Of(IPAddress address) =>
-        address.IsIPv4MappedToIPv6 ? $"{address.MapToIPv4()}"
-        : address.AddressFamily == AddressFamily.InterNetwork ? $"{address}"
-        : $"{new IPAddress([.. address.GetAddressBytes()[..(NetworkBits / 8)], .. new byte[NetworkBits / 8]])}/{NetworkBits}";
+    /// <summary>Returns an IPv4 address as it is, and the network of an IPv6 address.</summary>
+    public static string Of(IPAddress address)
+    {
+        if (address.IsIPv4MappedToIPv6)
+        {
+            return $"{address.MapToIPv4()}";
+        }
+
+        if (address.AddressFamily == AddressFamily.InterNetwork)
+        {
+            return $"{address}";
+        }
+
+        byte[] network = address.GetAddressBytes();
+        network.AsSpan(NetworkBits / 8).Clear();
+        return $"{new IPAddress(network)}/{NetworkBits}";
+    }
 
     /// <summary>
     /// Includes the generation, so that a stolen, revoked key does not count against the name's legitimate owner.

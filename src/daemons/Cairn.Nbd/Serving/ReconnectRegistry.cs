@@ -66,7 +66,9 @@ internal sealed class ReconnectRegistry
     /// <param name="endpointId">The endpoint under which the monitors know this server.</param>
     public ReconnectRegistry(string socketPath, string endpointId, ILogger logger)
     {
-        (_path, _endpoint, _logger) = (GetPath(socketPath), Uri.EscapeDataString(endpointId), logger);
+        _path = GetPath(socketPath);
+        _endpoint = Uri.EscapeDataString(endpointId);
+        _logger = logger;
         _interrupted.AddRange(ReadLines(_path).Select(Parse).OfType<ExportBinding>());
         Inherited = [.. _interrupted];
     }
@@ -93,12 +95,18 @@ internal sealed class ReconnectRegistry
     {
         lock (_lock)
         {
-            return _connected.Exists(b => b.IsSameClient(binding) && b.Id == binding.Id)
-                || (
-                    _interrupted.Contains(binding)
-                    && binding.Process.IsRunning
-                    && (binding.Socket == 0 || UnixSocketDiagnostics.IsOpen(binding.Socket))
-                );
+            bool hasReconnected = _connected.Exists(b => b.IsSameClient(binding) && b.Id == binding.Id);
+            if (hasReconnected)
+            {
+                return true;
+            }
+
+            if (!_interrupted.Contains(binding) || !binding.Process.IsRunning)
+            {
+                return false;
+            }
+
+            return binding.Socket == 0 || UnixSocketDiagnostics.IsOpen(binding.Socket);
         }
     }
 

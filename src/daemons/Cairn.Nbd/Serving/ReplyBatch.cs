@@ -17,11 +17,16 @@ internal sealed class ReplyBatch
 
     private static readonly byte[] Zeroes = new byte[256 << 10];
 
+    /// <summary>The pooled staging buffers, into which small replies are copied.</summary>
     private readonly List<byte[]> _stages = [];
+
+    /// <summary>The owners of the buffers that are sent without a copy.</summary>
     private readonly List<IDisposable> _borrowed = [];
+
+    // The open segment is the part of the current staging buffer that is filled but not yet listed in Segments.
     private byte[] _stage = [];
-    private int _from;
-    private int _staged;
+    private int _segmentStart;
+    private int _segmentEnd;
 
     /// <summary>Everything that was added. It is complete after <see cref="SealSegment"/> is called.</summary>
     public List<ArraySegment<byte>> Segments { get; } = [];
@@ -29,25 +34,28 @@ internal sealed class ReplyBatch
     /// <summary>The number of requests that this batch answers.</summary>
     public int Requests { get; private set; }
 
+    /// <summary>The share of the budget that those requests hold.</summary>
     public long RequestBytes { get; private set; }
 
-    public bool IsEmpty => Segments.Count == 0 && _staged == _from;
+    public bool IsEmpty => Segments.Count == 0 && _segmentEnd == _segmentStart;
 
+    /// <summary>Copies bytes into the batch.</summary>
     public void Add(ReadOnlySpan<byte> bytes)
     {
         while (!bytes.IsEmpty)
         {
-            if (_staged == _stage.Length)
+            if (_segmentEnd == _stage.Length)
             {
                 SealSegment();
                 _stage = ArrayPool<byte>.Shared.Rent(StageBytes);
                 _stages.Add(_stage);
-                _staged = _from = 0;
+                _segmentStart = 0;
+                _segmentEnd = 0;
             }
 
-            int count = Math.Min(bytes.Length, _stage.Length - _staged);
-            bytes[..count].CopyTo(_stage.AsSpan(_staged));
-            _staged += count;
+            int count = Math.Min(bytes.Length, _stage.Length - _segmentEnd);
+            bytes[..count].CopyTo(_stage.AsSpan(_segmentEnd));
+            _segmentEnd += count;
             bytes = bytes[count..];
         }
     }
@@ -73,9 +81,11 @@ internal sealed class ReplyBatch
     public void AddZeroes(int count)
     {
         SealSegment();
-        for (; count > 0; count -= Zeroes.Length)
+        while (count > 0)
         {
-            Segments.Add(new ArraySegment<byte>(Zeroes, 0, Math.Min(count, Zeroes.Length)));
+            int length = Math.Min(count, Zeroes.Length);
+            Segments.Add(new ArraySegment<byte>(Zeroes, 0, length));
+            count -= length;
         }
     }
 
@@ -87,13 +97,13 @@ internal sealed class ReplyBatch
         RequestBytes += bytes;
     }
 
-    /// <summary>Completes the part that is being filled.</summary>
+    /// <summary>Completes the open segment, if it has any bytes, and appends it to <see cref="Segments"/>.</summary>
     public void SealSegment()
     {
-        if (_staged > _from)
+        if (_segmentEnd > _segmentStart)
         {
-            Segments.Add(new ArraySegment<byte>(_stage, _from, _staged - _from));
-            _from = _staged;
+            Segments.Add(new ArraySegment<byte>(_stage, _segmentStart, _segmentEnd - _segmentStart));
+            _segmentStart = _segmentEnd;
         }
     }
 
@@ -101,11 +111,24 @@ internal sealed class ReplyBatch
     public void Clear()
     {
         Segments.Clear();
-        _stages.ForEach(BufferRelease.ReturnToSharedPool);
+
+        foreach (byte[] stage in _stages)
+        {
+            BufferRelease.ReturnToSharedPool(stage);
+        }
+
         _stages.Clear();
-        (_stage, _from, _staged) = ([], 0, 0);
-        _borrowed.ForEach(static l => l.Dispose());
+        _stage = [];
+        _segmentStart = 0;
+        _segmentEnd = 0;
+
+        foreach (IDisposable owner in _borrowed)
+        {
+            owner.Dispose();
+        }
+
         _borrowed.Clear();
-        (Requests, RequestBytes) = (0, 0);
+        Requests = 0;
+        RequestBytes = 0;
     }
 }

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
@@ -8,6 +9,10 @@ namespace Cairn.Nbd.Serving;
 /// Sends a connection's replies. Replies created during one iteration of the connection's loop are sent together at its
 /// end, on the loop's thread. Other threads send directly, one at a time. Thread-safe.
 /// </summary>
+/// <remarks>
+/// There are two batches, which swap roles: new replies are added to one while the other is being sent. The caller that
+/// finds the sender idle starts the sending, which continues until no reply is left.
+/// </remarks>
 /// <param name="channel">The channel to send on.</param>
 /// <param name="loop">The event loop that receives from the channel, or null if it has none.</param>
 /// <param name="onCompleted">
@@ -28,17 +33,17 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
     /// <param name="add">Writes the reply to the batch. It is called under a lock.</param>
     public void Send<T>(T reply, Action<ReplyBatch, T> add)
     {
-        bool start;
+        bool wasIdle;
         lock (_lock)
         {
             add(_filling, reply);
-            start = !_isSending;
+            wasIdle = !_isSending;
             _isSending = true;
         }
 
-        if (start && loop?.TryDeferSends(this) != true && !LoopIteration.TryDeferSend(this))
+        if (wasIdle)
         {
-            _ = SendAllAsync();
+            ScheduleSend();
         }
     }
 
@@ -57,9 +62,13 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
     {
         lock (_lock)
         {
-            return _isSending
-                ? (_idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task
-                : Task.CompletedTask;
+            if (!_isSending)
+            {
+                return Task.CompletedTask;
+            }
+
+            _idle ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _idle.Task;
         }
     }
 
@@ -73,6 +82,24 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
 
     void IThreadPoolWorkItem.Execute() => _ = SendAllAsync();
 
+    /// <summary>
+    /// Defers the send if possible, so that more replies can join the batch. Otherwise sends immediately.
+    /// </summary>
+    private void ScheduleSend()
+    {
+        if (loop is not null && loop.TryDeferSends(this))
+        {
+            return;
+        }
+
+        if (LoopIteration.TryDeferSend(this))
+        {
+            return;
+        }
+
+        _ = SendAllAsync();
+    }
+
     private async Task SendAllAsync()
     {
         while (TryTakeBatch())
@@ -84,18 +111,20 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
                     await channel.SendAsync(_sending.Segments, CancellationToken.None).ConfigureAwait(false);
                 }
             }
-            catch (Exception e) when (e is IOException or ObjectDisposedException or System.Net.Sockets.SocketException)
+            catch (Exception e) when (e is IOException or ObjectDisposedException or SocketException)
             {
                 Abort(); // The client has disconnected. The receiving side will also notice.
             }
 
-            (int requests, long bytes) = (_sending.Requests, _sending.RequestBytes);
+            int requests = _sending.Requests;
+            long bytes = _sending.RequestBytes;
             _sending.Clear();
             onCompleted(requests, bytes);
         }
     }
 
-    /// <returns>False if nothing is left to send.</returns>
+    /// <summary>Makes the queued replies the batch to send.</summary>
+    /// <returns>False if nothing is left to send. The sender is then idle.</returns>
     private bool TryTakeBatch()
     {
         TaskCompletionSource? idle;
@@ -103,13 +132,16 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
         {
             if (!_filling.IsEmpty)
             {
-                _filling.SealSegment();
-                (_filling, _sending) = (_sending, _filling);
+                ReplyBatch filled = _filling;
+                filled.SealSegment();
+                _filling = _sending;
+                _sending = filled;
                 return true;
             }
 
             _isSending = false;
-            (idle, _idle) = (_idle, null);
+            idle = _idle;
+            _idle = null;
         }
 
         idle?.SetResult();

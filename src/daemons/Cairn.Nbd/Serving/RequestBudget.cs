@@ -11,18 +11,21 @@ namespace Cairn.Nbd.Serving;
 internal sealed class RequestBudget(long maxBytes)
 {
     /// <summary>
-    /// Even after one client has taken all it can, two others can each send a request of the maximum size.
+    /// The size of the reserve. Even after one client has taken all it can, two others can each send a request of the
+    /// maximum size.
     /// </summary>
     public const long MaxReserveBytes = 256 << 20;
 
-    /// <summary>More concurrent requests make no client faster, but make all others slower.</summary>
+    /// <summary>
+    /// The most requests per share. More would make no client faster, but would make all others slower.
+    /// </summary>
     private const int MaxRequests = 128;
 
     /// <summary>The memory that a request uses in addition to its data.</summary>
     private const int RequestOverheadBytes = 1024;
 
     private readonly Lock _lock = new();
-    private readonly LinkedList<(Share Share, long Bytes, TaskCompletionSource Granted)> _waiting = [];
+    private readonly LinkedList<Waiter> _waiting = [];
     private long _bytes;
     private long _reserveBytes;
 
@@ -44,7 +47,7 @@ internal sealed class RequestBudget(long maxBytes)
             }
 
             granted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            _waiting.AddLast((share, bytes, granted));
+            _waiting.AddLast(new Waiter(share, bytes, granted));
         }
 
         return new ValueTask(granted.Task);
@@ -52,59 +55,119 @@ internal sealed class RequestBudget(long maxBytes)
 
     private void Release(Share share, int requests, long bytes)
     {
-        List<TaskCompletionSource>? granted = null;
         bytes += (long)requests * RequestOverheadBytes;
+        List<TaskCompletionSource>? granted;
         lock (_lock)
         {
             long fromReserve = Math.Min(bytes, share.ReserveBytes);
             Charge(share, -requests, -bytes, -fromReserve);
-            for (var next = _waiting.First; next is not null; )
-            {
-                var waiting = next;
-                next = next.Next;
-                if (TryAcquire(waiting.Value.Share, waiting.Value.Bytes))
-                {
-                    _waiting.Remove(waiting);
-                    (granted ??= []).Add(waiting.Value.Granted);
-                }
-            }
+            granted = AcquireForWaiters();
         }
 
-        granted?.ForEach(static g => g.SetResult());
+        if (granted is null)
+        {
+            return;
+        }
+
+        foreach (TaskCompletionSource completion in granted)
+        {
+            completion.SetResult();
+        }
     }
 
+    /// <summary>Charges every waiting request that now fits, oldest first. The caller holds the lock.</summary>
+    /// <returns>The completion sources of those requests, or null if there are none.</returns>
+    private List<TaskCompletionSource>? AcquireForWaiters()
+    {
+        List<TaskCompletionSource>? granted = null;
+        LinkedListNode<Waiter>? node = _waiting.First;
+        while (node is not null)
+        {
+            LinkedListNode<Waiter>? next = node.Next;
+            Waiter waiter = node.Value;
+            if (TryAcquire(waiter.Share, waiter.Bytes))
+            {
+                _waiting.Remove(node);
+                granted ??= [];
+                granted.Add(waiter.Granted);
+            }
+
+            node = next;
+        }
+
+        return granted;
+    }
+
+    /// <summary>Charges one request if it fits in the budget or the reserve. The caller holds the lock.</summary>
     private bool TryAcquire(Share share, long bytes)
     {
         bytes += RequestOverheadBytes;
-        long free = maxBytes - _bytes - bytes;
-        if (share.Requests < MaxRequests && share.Bytes + bytes <= free - (share.Client.Bytes + bytes))
+        if (FitsInBudget(share, bytes))
         {
-            Charge(share, 1, bytes, fromReserve: 0);
+            Charge(share, requests: 1, bytes, fromReserve: 0);
             return true;
         }
 
-        if (
-            share.Requests == 0
-            && (share.IsDevice || share.Client.ReserveBytes + bytes <= MaxReserveBytes - _reserveBytes - bytes)
-        )
+        if (FitsInReserve(share, bytes))
         {
-            Charge(share, 1, bytes, fromReserve: bytes);
+            Charge(share, requests: 1, bytes, fromReserve: bytes);
             return true;
         }
 
         return false;
     }
 
+    private bool FitsInBudget(Share share, long bytes)
+    {
+        if (share.Requests >= MaxRequests)
+        {
+            return false;
+        }
+
+        long freeAfter = maxBytes - _bytes - bytes;
+        long clientBytesAfter = share.Client.Bytes + bytes;
+        long shareBytesAfter = share.Bytes + bytes;
+        return shareBytesAfter <= freeAfter - clientBytesAfter;
+    }
+
+    private bool FitsInReserve(Share share, long bytes)
+    {
+        // The reserve is only for a share that would otherwise have no request in progress.
+        if (share.Requests != 0)
+        {
+            return false;
+        }
+
+        if (share.IsDevice)
+        {
+            return true;
+        }
+
+        long freeAfter = MaxReserveBytes - _reserveBytes - bytes;
+        long clientBytesAfter = share.Client.ReserveBytes + bytes;
+        return clientBytesAfter <= freeAfter;
+    }
+
+    /// <summary>
+    /// Adds to the usage of a share, of its client and of the whole budget. Negative amounts release usage. The caller
+    /// holds the lock.
+    /// </summary>
+    /// <param name="fromReserve">The part of the bytes that is charged to the reserve.</param>
     private void Charge(Share share, int requests, long bytes, long fromReserve)
     {
         share.Requests += requests;
         share.Bytes += bytes;
         share.ReserveBytes += fromReserve;
+
         share.Client.Bytes += bytes - fromReserve;
         share.Client.ReserveBytes += fromReserve;
+
         _bytes += bytes - fromReserve;
         _reserveBytes += fromReserve;
     }
+
+    /// <summary>A request that is waiting for budget.</summary>
+    private readonly record struct Waiter(Share Share, long Bytes, TaskCompletionSource Granted);
 
     /// <summary>One connection's or device's share of the budget.</summary>
     internal sealed class Share(RequestBudget budget, ClientUsage? client)
@@ -113,7 +176,7 @@ internal sealed class RequestBudget(long maxBytes)
 
         public bool IsDevice { get; } = client is null;
 
-        /// <summary>Guarded by the budget's lock, as are the byte counts.</summary>
+        /// <summary>The requests in progress. Guarded by the budget's lock, as are the byte counts.</summary>
         public int Requests { get; set; }
 
         public long Bytes { get; set; }

@@ -6,6 +6,10 @@ using Cairn.Volumes;
 namespace Cairn.Nbd.Serving;
 
 /// <summary>Executes a connection's requests on the volume and sends the replies.</summary>
+/// <remarks>
+/// Requests run concurrently, and each gets exactly one reply. The reply carries the request's share of the budget,
+/// which is released once the reply has been sent or dropped. See <see cref="TransmissionLoop"/> for the callbacks.
+/// </remarks>
 internal sealed class RequestExecutor(
     ReplySender sender,
     Export export,
@@ -15,7 +19,9 @@ internal sealed class RequestExecutor(
     Action<string>? onFirstIoError
 )
 {
-    /// <summary>A client that needs more extents sends another query.</summary>
+    /// <summary>
+    /// The most extents per context in a block status reply. A client that needs more sends another query.
+    /// </summary>
     public const int MaxExtents = 1024;
 
     private readonly TaskCompletionSource _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -36,25 +42,10 @@ internal sealed class RequestExecutor(
     public void SendStatusReply(NbdRequest request, long reserved, NbdError error, string reason)
     {
         // Only reads and block status queries get structured replies.
-        bool isStructured =
-            negotiatedOptions.Structured && request.Command is CommandCode.Read or CommandCode.BlockStatus;
-        sender.Send((request.Cookie, reserved, error, reason, isStructured), static (batch, a) =>
-        {
-            if (a.isStructured)
-            {
-                batch.Add(
-                    a.error == NbdError.None
-                        ? ReplyEncoder.BuildNoneChunk(a.Cookie)
-                        : ReplyEncoder.BuildErrorChunk(a.Cookie, a.error, a.reason)
-                );
-            }
-            else
-            {
-                AddSimpleReply(batch, a.Cookie, a.error);
-            }
-
-            batch.RecordCompletedRequest(a.reserved);
-        });
+        bool returnsData = request.Command is CommandCode.Read or CommandCode.BlockStatus;
+        bool isStructured = negotiatedOptions.Structured && returnsData;
+        StatusReply reply = new(request.Cookie, reserved, error, reason, isStructured);
+        sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
     }
 
     /// <summary>
@@ -87,20 +78,20 @@ internal sealed class RequestExecutor(
                     await SendBlockStatusAsync(request, reserved).ConfigureAwait(false);
                     return;
                 case CommandCode.WriteZeroes when request.Flags.HasFlag(CommandFlags.NoHole | CommandFlags.FastZero):
-                    SendStatusReply(request, reserved, NbdError.NotSupported, "");
-                    return;
-                default:
-                    if (request.Command is CommandCode.Write or CommandCode.Trim or CommandCode.WriteZeroes)
-                    {
-                        await PrepareWriteAsync().ConfigureAwait(false);
-                    }
-
-                    await ExecuteWriteAsync(request, writePayload).ConfigureAwait(false);
-                    writePayload.Return();
-                    writePayload = default;
-                    SendStatusReply(request, reserved, NbdError.None, "");
+                    // Zeros that must stay allocated are written like data, so zeroing is not faster than writing.
+                    SendStatusReply(request, reserved, NbdError.NotSupported, reason: "");
                     return;
             }
+
+            if (request.ModifiesData())
+            {
+                await PrepareWriteAsync().ConfigureAwait(false);
+            }
+
+            await ExecuteAsync(request, writePayload).ConfigureAwait(false);
+            writePayload.Return();
+            writePayload = default;
+            SendStatusReply(request, reserved, NbdError.None, reason: "");
         }
         catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
         {
@@ -108,14 +99,15 @@ internal sealed class RequestExecutor(
             // client has disconnected. An error would reach the device's user, so disconnect as in a crash, and the
             // client will resend the request to the next process.
             sender.Abort();
-            SendStatusReply(request, reserved, NbdError.ShuttingDown, "");
+            SendStatusReply(request, reserved, NbdError.ShuttingDown, reason: "");
         }
         catch (Exception e)
         {
-            (NbdError error, string reason) = MapError(e);
+            NbdError error = MapError(e);
+            string reason = e.Message;
             if (error == NbdError.Io)
             {
-                Interlocked.Exchange(ref _onFirstIoError, null)?.Invoke(reason);
+                ReportFirstIoError(reason);
             }
 
             SendStatusReply(request, reserved, error, reason);
@@ -131,6 +123,13 @@ internal sealed class RequestExecutor(
         }
     }
 
+    private void ReportFirstIoError(string reason)
+    {
+        Action<string>? report = Interlocked.Exchange(ref _onFirstIoError, null);
+        report?.Invoke(reason);
+    }
+
+    /// <summary>Waits until the client is admitted as a writer, and checks that it is still connected.</summary>
     /// <exception cref="OperationCanceledException">
     /// The client has disconnected. It may have resent this write over another connection, followed by newer writes
     /// that this one would undo.
@@ -149,174 +148,235 @@ internal sealed class RequestExecutor(
         }
     }
 
-    private ValueTask ExecuteWriteAsync(NbdRequest request, WritePayload writePayload) =>
-        request.Command switch
+    /// <summary>Executes a request whose reply has no data.</summary>
+    private ValueTask ExecuteAsync(NbdRequest request, WritePayload writePayload)
+    {
+        long offset = (long)request.Offset;
+        switch (request.Command)
         {
-            CommandCode.Write => export.Volume.WriteAsync((long)request.Offset, writePayload.Memory),
-            CommandCode.Trim => export.Volume.DiscardAsync((long)request.Offset, request.Length),
-            CommandCode.WriteZeroes => export.Volume.WriteZeroesAsync(
-                (long)request.Offset,
-                request.Length,
-                request.Flags.HasFlag(CommandFlags.NoHole)
-            ),
-            // A flush has nothing to do, because acknowledged writes are durable. A cache request is ignored, because
-            // OSDs have their own caches.
-            _ => ValueTask.CompletedTask,
-        };
+            case CommandCode.Write:
+                return export.Volume.WriteAsync(offset, writePayload.Memory);
+            case CommandCode.Trim:
+                return export.Volume.DiscardAsync(offset, request.Length);
+            case CommandCode.WriteZeroes:
+                bool allocate = request.Flags.HasFlag(CommandFlags.NoHole);
+                return export.Volume.WriteZeroesAsync(offset, request.Length, allocate);
+            default:
+                // A flush has nothing to do, because acknowledged writes are durable. A cache request is ignored,
+                // because OSDs have their own caches. A read gets here only if it is empty.
+                return ValueTask.CompletedTask;
+        }
+    }
 
     private async ValueTask ReadAsync(NbdRequest request, long reserved)
     {
-        (long offset, int length) = ((long)request.Offset, (int)request.Length);
+        long offset = (long)request.Offset;
+        int length = (int)request.Length;
         Volume volume = export.Volume;
         long started = volume.GetTimestamp();
         await volume.ThrottleAsync(length).ConfigureAwait(false);
-        if (volume.GetLengthInObject(offset, length) == length)
+
+        ObjectChunk[] chunks;
+        bool isInOneObject = volume.GetLengthInObject(offset, length) == length;
+        if (isInOneObject)
         {
-            SendReadReply(request, reserved, [await volume.ReadChunkAsync(offset, length).ConfigureAwait(false)]);
-            volume.RecordLoad(isWrite: false, length, started);
-            return;
+            ObjectChunk chunk = await volume.ReadChunkAsync(offset, length).ConfigureAwait(false);
+            chunks = [chunk];
+        }
+        else
+        {
+            chunks = await ReadObjectsAsync(volume, offset, length).ConfigureAwait(false);
         }
 
-        List<Task<ObjectChunk>> chunks = [];
-        for (long end = offset + length; offset < end; )
-        {
-            int chunk = volume.GetLengthInObject(offset, end - offset);
-            chunks.Add(volume.ReadChunkAsync(offset, chunk).AsTask());
-            offset += chunk;
-        }
-
-        SendReadReply(request, reserved, await Task.WhenAll(chunks).ConfigureAwait(false));
+        ReadReply reply = new(request, reserved, chunks, negotiatedOptions.Structured);
+        sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
         volume.RecordLoad(isWrite: false, length, started);
     }
 
-    /// <param name="chunks">The chunks that were read. This method takes ownership of them.</param>
-    private void SendReadReply(NbdRequest request, long reserved, ObjectChunk[] chunks) =>
-        sender.Send((request, reserved, chunks, negotiatedOptions.Structured), static (batch, a) =>
+    /// <summary>Reads a range from all of its objects concurrently.</summary>
+    /// <returns>One chunk for each object, in order.</returns>
+    private static Task<ObjectChunk[]> ReadObjectsAsync(Volume volume, long offset, int length)
+    {
+        List<Task<ObjectChunk>> reads = [];
+        long end = offset + length;
+        while (offset < end)
         {
-            Span<byte> header = stackalloc byte[ReplyEncoder.MaxHeaderBytes];
-            bool isUnfragmented = !a.Structured || a.request.Flags.HasFlag(CommandFlags.DontFragment);
-            if (isUnfragmented)
-            {
-                batch.Add(
-                    header[
-                        ..(
-                            a.Structured
-                                ? ReplyEncoder.WriteDataHeader(
-                                    header,
-                                    a.request.Cookie,
-                                    a.request.Offset,
-                                    (int)a.request.Length,
-                                    isLast: true
-                                )
-                                : ReplyEncoder.WriteSimpleHeader(header, a.request.Cookie, NbdError.None)
-                        )
-                    ]
-                );
-            }
+            int chunkLength = volume.GetLengthInObject(offset, end - offset);
+            Task<ObjectChunk> read = volume.ReadChunkAsync(offset, chunkLength).AsTask();
+            reads.Add(read);
+            offset += chunkLength;
+        }
 
-            ulong offset = a.request.Offset;
-            for (int i = 0; i < a.chunks.Length; i++)
-            {
-                ObjectChunk chunk = a.chunks[i];
-                bool isHole = !isUnfragmented && chunk.Data.IsEmpty && chunk.Length > 0;
-                if (!isUnfragmented)
-                {
-                    bool isLast = i == a.chunks.Length - 1;
-                    batch.Add(
-                        header[
-                            ..(
-                                isHole
-                                    ? ReplyEncoder.WriteHoleChunk(
-                                        header,
-                                        a.request.Cookie,
-                                        offset,
-                                        chunk.Length,
-                                        isLast
-                                    )
-                                    : ReplyEncoder.WriteDataHeader(
-                                        header,
-                                        a.request.Cookie,
-                                        offset,
-                                        chunk.Length,
-                                        isLast
-                                    )
-                            )
-                        ]
-                    );
-                }
-
-                int stored = chunk.Data.Length;
-                if (chunk.Stored is { } owner)
-                {
-                    batch.Add(chunk.Data, owner);
-                }
-
-                batch.AddZeroes(isHole ? 0 : chunk.Length - stored);
-                offset += (ulong)chunk.Length;
-            }
-
-            batch.RecordCompletedRequest(a.reserved);
-        });
+        return Task.WhenAll(reads);
+    }
 
     private async ValueTask SendBlockStatusAsync(NbdRequest request, long reserved)
     {
+        long offset = (long)request.Offset;
         int max = request.Flags.HasFlag(CommandFlags.RequestOne) ? 1 : MaxExtents;
-        List<(uint Context, IReadOnlyList<(uint Length, uint Status)> Extents)> results = [];
+        List<ContextExtents> contexts = [];
+
         if (negotiatedOptions.HasAllocation)
         {
-            results.Add(
-                (
-                    ReplyEncoder.AllocationId,
-                    await BlockStatusQuery
-                        .GetAllocationExtentsAsync(export.Volume, (long)request.Offset, request.Length, max)
-                        .ConfigureAwait(false)
-                )
-            );
+            IReadOnlyList<BlockStatusExtent> extents = await BlockStatusQuery
+                .GetAllocationExtentsAsync(export.Volume, offset, request.Length, max)
+                .ConfigureAwait(false);
+            contexts.Add(new ContextExtents(ReplyEncoder.AllocationId, extents));
         }
 
-        foreach (
-            DirtyBitmapContext changes in negotiatedOptions.DirtyBitmaps.IsDefault ? [] : negotiatedOptions.DirtyBitmaps
-        )
+        if (!negotiatedOptions.DirtyBitmaps.IsDefault)
         {
-            results.Add(
-                (
-                    changes.Id,
-                    await BlockStatusQuery
-                        .GetDirtyExtentsAsync(export.Volume, changes.Since, (long)request.Offset, request.Length, max)
-                        .ConfigureAwait(false)
-                )
-            );
-        }
-
-        sender.Send((request.Cookie, reserved, results), static (batch, a) =>
-        {
-            for (int i = 0; i < a.results.Count; i++)
+            foreach (DirtyBitmapContext bitmap in negotiatedOptions.DirtyBitmaps)
             {
-                (uint context, IReadOnlyList<(uint, uint)> extents) = a.results[i];
-                batch.Add(
-                    ReplyEncoder.BuildBlockStatusChunk(a.Cookie, context, extents, isLast: i == a.results.Count - 1)
-                );
+                IReadOnlyList<BlockStatusExtent> extents = await BlockStatusQuery
+                    .GetDirtyExtentsAsync(export.Volume, bitmap.Since, offset, request.Length, max)
+                    .ConfigureAwait(false);
+                contexts.Add(new ContextExtents(bitmap.Id, extents));
             }
+        }
 
-            batch.RecordCompletedRequest(a.reserved);
-        });
+        BlockStatusReply reply = new(request.Cookie, reserved, contexts);
+        sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
     }
 
-    private static void AddSimpleReply(ReplyBatch batch, ulong cookie, NbdError error)
-    {
-        Span<byte> header = stackalloc byte[ReplyEncoder.MaxHeaderBytes];
-        batch.Add(header[..ReplyEncoder.WriteSimpleHeader(header, cookie, error)]);
-    }
-
-    private static (NbdError Error, string Reason) MapError(Exception e) =>
+    private static NbdError MapError(Exception e) =>
         e switch
         {
-            VolumeLockException => (NbdError.ShuttingDown, e.Message),
-            CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => (
-                NbdError.NotPermitted,
-                e.Message
-            ),
-            ArgumentOutOfRangeException => (NbdError.Invalid, e.Message), // The volume was shrunk concurrently.
-            _ => (NbdError.Io, e.Message),
+            VolumeLockException => NbdError.ShuttingDown,
+            CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => NbdError.NotPermitted,
+            ArgumentOutOfRangeException => NbdError.Invalid, // The volume was shrunk concurrently.
+            _ => NbdError.Io,
         };
+
+    /// <summary>A reply without data.</summary>
+    private readonly record struct StatusReply(
+        ulong Cookie,
+        long Reserved,
+        NbdError Error,
+        string Reason,
+        bool IsStructured
+    )
+    {
+        public void AddTo(ReplyBatch batch)
+        {
+            if (!IsStructured)
+            {
+                AddSimpleReply(batch);
+            }
+            else if (Error == NbdError.None)
+            {
+                batch.Add(ReplyEncoder.BuildNoneChunk(Cookie));
+            }
+            else
+            {
+                batch.Add(ReplyEncoder.BuildErrorChunk(Cookie, Error, Reason));
+            }
+
+            batch.RecordCompletedRequest(Reserved);
+        }
+
+        private void AddSimpleReply(ReplyBatch batch)
+        {
+            Span<byte> header = stackalloc byte[ReplyEncoder.MaxHeaderBytes];
+            int headerLength = ReplyEncoder.WriteSimpleHeader(header, Cookie, Error);
+            batch.Add(header[..headerLength]);
+        }
+    }
+
+    /// <summary>The reply to a successful read.</summary>
+    /// <param name="Chunks">The chunks that were read. The batch takes ownership of them.</param>
+    private readonly record struct ReadReply(NbdRequest Request, long Reserved, ObjectChunk[] Chunks, bool IsStructured)
+    {
+        public void AddTo(ReplyBatch batch)
+        {
+            if (IsStructured && !Request.Flags.HasFlag(CommandFlags.DontFragment))
+            {
+                AddFragmented(batch);
+            }
+            else
+            {
+                AddUnfragmented(batch);
+            }
+
+            batch.RecordCompletedRequest(Reserved);
+        }
+
+        /// <summary>Adds one header, followed by all the data, including the zeros.</summary>
+        private void AddUnfragmented(ReplyBatch batch)
+        {
+            Span<byte> header = stackalloc byte[ReplyEncoder.MaxHeaderBytes];
+            int headerLength = IsStructured
+                ? ReplyEncoder.WriteDataHeader(
+                    header,
+                    Request.Cookie,
+                    Request.Offset,
+                    (int)Request.Length,
+                    isLast: true
+                )
+                : ReplyEncoder.WriteSimpleHeader(header, Request.Cookie, NbdError.None);
+            batch.Add(header[..headerLength]);
+
+            foreach (ObjectChunk chunk in Chunks)
+            {
+                int storedLength = chunk.Data.Length;
+                AddStoredData(batch, chunk);
+                batch.AddZeroes(chunk.Length - storedLength);
+            }
+        }
+
+        /// <summary>
+        /// Adds one reply chunk for each object. An object without data is sent as a hole, without its zeros.
+        /// </summary>
+        private void AddFragmented(ReplyBatch batch)
+        {
+            Span<byte> header = stackalloc byte[ReplyEncoder.MaxHeaderBytes];
+            ulong offset = Request.Offset;
+            for (int i = 0; i < Chunks.Length; i++)
+            {
+                ObjectChunk chunk = Chunks[i];
+                int storedLength = chunk.Data.Length;
+                bool isHole = storedLength == 0 && chunk.Length > 0;
+                bool isLast = i == Chunks.Length - 1;
+
+                int headerLength = isHole
+                    ? ReplyEncoder.WriteHoleChunk(header, Request.Cookie, offset, chunk.Length, isLast)
+                    : ReplyEncoder.WriteDataHeader(header, Request.Cookie, offset, chunk.Length, isLast);
+                batch.Add(header[..headerLength]);
+
+                AddStoredData(batch, chunk);
+                batch.AddZeroes(isHole ? 0 : chunk.Length - storedLength);
+                offset += (ulong)chunk.Length;
+            }
+        }
+
+        /// <summary>
+        /// The batch may release the chunk's buffer immediately, so its data must not be used afterward.
+        /// </summary>
+        private static void AddStoredData(ReplyBatch batch, ObjectChunk chunk)
+        {
+            if (chunk.Stored is { } owner)
+            {
+                batch.Add(chunk.Data, owner);
+            }
+        }
+    }
+
+    /// <summary>The block status of a range in one metadata context.</summary>
+    private readonly record struct ContextExtents(uint ContextId, IReadOnlyList<BlockStatusExtent> Extents);
+
+    /// <summary>The reply to a block status query, which has one chunk for each metadata context.</summary>
+    private readonly record struct BlockStatusReply(ulong Cookie, long Reserved, List<ContextExtents> Contexts)
+    {
+        public void AddTo(ReplyBatch batch)
+        {
+            for (int i = 0; i < Contexts.Count; i++)
+            {
+                ContextExtents context = Contexts[i];
+                bool isLast = i == Contexts.Count - 1;
+                batch.Add(ReplyEncoder.BuildBlockStatusChunk(Cookie, context.ContextId, context.Extents, isLast));
+            }
+
+            batch.RecordCompletedRequest(Reserved);
+        }
+    }
 }

@@ -13,8 +13,20 @@ namespace Cairn.Nbd.Serving;
 internal readonly record struct TlsPolicy(bool IsAlwaysRequired, bool AllowsAllLocalUsers)
 {
     /// <param name="local">The address to which the client has connected.</param>
-    public bool IsRequired(EndPoint local) =>
-        IsAlwaysRequired || (local is IPEndPoint && !(AllowsAllLocalUsers && IsLoopback(local)));
+    public bool IsRequired(EndPoint local)
+    {
+        if (IsAlwaysRequired)
+        {
+            return true;
+        }
+
+        if (IsLoopback(local))
+        {
+            return !AllowsAllLocalUsers;
+        }
+
+        return local is IPEndPoint;
+    }
 
     /// <summary>
     /// Rejects a loopback listener if neither option is set, because its clients probably expect plain TCP.
@@ -35,15 +47,24 @@ internal readonly record struct TlsPolicy(bool IsAlwaysRequired, bool AllowsAllL
     /// <summary>
     /// Whether a certificate has this address, or a host name that may resolve to it. The entity's name does not count.
     /// </summary>
-    public static bool CanServe(X509Certificate2 certificate, string entity, IPAddress address) =>
-        certificate
-            .Extensions.OfType<X509SubjectAlternativeNameExtension>()
-            .Any(names =>
-                names.EnumerateDnsNames().Any(n => n != entity)
-                || names
-                    .EnumerateIPAddresses()
-                    .Any(a => a.Equals(address) || address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any))
-            );
+    public static bool CanServe(X509Certificate2 certificate, string entity, IPAddress address)
+    {
+        bool isWildcard = address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
+        foreach (var names in certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>())
+        {
+            if (names.EnumerateDnsNames().Any(name => name != entity))
+            {
+                return true;
+            }
+
+            if (names.EnumerateIPAddresses().Any(certified => isWildcard || certified.Equals(address)))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     private static bool IsLoopback(EndPoint local) => local is IPEndPoint ip && IPAddress.IsLoopback(ip.Address);
 }

@@ -2,11 +2,13 @@ using System.Buffers;
 using Cairn.Common;
 using Cairn.Messaging.DataPlane;
 using Cairn.Nbd.Protocol;
+using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
 /// <summary>Reads a client's requests and executes them concurrently until the client disconnects.</summary>
 /// <param name="budget">This connection's share of the budget.</param>
+/// <param name="isAuthorized">Called for every request. If it returns false, the request fails with EPERM.</param>
 /// <param name="admit">
 /// Awaited before the first write; it throws if the client is not allowed to write. If null, the client may write.
 /// </param>
@@ -35,12 +37,7 @@ internal sealed class TransmissionLoop(
         onFirstIoError
     );
 
-    /// <summary>The size of the largest block status reply, which has a list of extents for each context.</summary>
-    private readonly long _maxStatusBytes =
-        (1L + (negotiatedOptions.DirtyBitmaps.IsDefault ? 0 : negotiatedOptions.DirtyBitmaps.Length))
-        * RequestExecutor.MaxExtents
-        * 2
-        * sizeof(uint);
+    private readonly long _maxStatusBytes = GetMaxStatusBytes(negotiatedOptions);
 
     /// <summary>Whether the client has disconnected cleanly.</summary>
     public bool DisconnectedCleanly { get; private set; }
@@ -50,7 +47,11 @@ internal sealed class TransmissionLoop(
     {
         try
         {
-            while (await ReadRequestAsync().ConfigureAwait(false)) { }
+            bool hasMore = true;
+            while (hasMore)
+            {
+                hasMore = await ReadRequestAsync().ConfigureAwait(false);
+            }
         }
         finally
         {
@@ -59,13 +60,24 @@ internal sealed class TransmissionLoop(
         }
     }
 
+    /// <summary>
+    /// Returns the size of the largest block status reply, which has a list of extents for each context.
+    /// </summary>
+    private static long GetMaxStatusBytes(NegotiatedOptions options)
+    {
+        int dirtyBitmaps = options.DirtyBitmaps.IsDefault ? 0 : options.DirtyBitmaps.Length;
+        long contexts = 1L + dirtyBitmaps;
+        return contexts * RequestExecutor.MaxExtents * ReplyEncoder.ExtentBytes;
+    }
+
+    /// <summary>Reads one request and its payload, and then starts executing it or rejects it.</summary>
     /// <returns>False if there are no more requests.</returns>
     private async ValueTask<bool> ReadRequestAsync()
     {
-        if (
-            await input.ReadAsync(NbdRequest.Bytes, CancellationToken.None).ConfigureAwait(false) is not { } bytes
-            || !NbdRequest.TryParse(bytes.Span, out NbdRequest request)
-        )
+        ReadOnlyMemory<byte>? header = await input
+            .ReadAsync(NbdRequest.Bytes, CancellationToken.None)
+            .ConfigureAwait(false);
+        if (header is null || !NbdRequest.TryParse(header.Value.Span, out NbdRequest request))
         {
             return false;
         }
@@ -77,41 +89,35 @@ internal sealed class TransmissionLoop(
         }
 
         // A write's data arrives before the request is validated, so it is always charged to the budget.
-        long reserved = Math.Min(
-            ExportInfo.MaxPayloadBytes,
-            request.Command switch
-            {
-                CommandCode.Read or CommandCode.Write => request.Length,
-                CommandCode.BlockStatus => _maxStatusBytes,
-                _ => 0,
-            }
-        );
+        long reserved = GetBytesToReserve(request);
         await budget.AcquireAsync(reserved).ConfigureAwait(false);
+
         NbdError error;
         WritePayload writePayload = default;
         bool isComplete;
         try
         {
             error = await ValidateAsync(request).ConfigureAwait(false);
-            writePayload =
-                error == NbdError.None && request.PayloadLength > 0
-                    ? WritePayload.Rent((int)request.PayloadLength)
-                    : default;
-            isComplete =
-                error == NbdError.None
-                    ? await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false)
-                    : await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
+            if (error == NbdError.None)
+            {
+                writePayload = request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
+                isComplete = await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false);
+            }
+            else
+            {
+                isComplete = await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
+            }
         }
         catch
         {
-            budget.Release(1, reserved);
+            budget.Release(requests: 1, reserved);
             throw;
         }
 
         if (!isComplete)
         {
             writePayload.Return();
-            budget.Release(1, reserved);
+            budget.Release(requests: 1, reserved);
             return false;
         }
 
@@ -121,10 +127,22 @@ internal sealed class TransmissionLoop(
         }
         else
         {
-            _executor.SendStatusReply(request, reserved, error, "");
+            _executor.SendStatusReply(request, reserved, error, reason: "");
         }
 
         return true;
+    }
+
+    /// <summary>Returns how much memory the data of a request or of its reply can use.</summary>
+    private long GetBytesToReserve(NbdRequest request)
+    {
+        long dataBytes = request.Command switch
+        {
+            CommandCode.Read or CommandCode.Write => request.Length,
+            CommandCode.BlockStatus => _maxStatusBytes,
+            _ => 0,
+        };
+        return Math.Min(ExportInfo.MaxPayloadBytes, dataBytes);
     }
 
     private async ValueTask<NbdError> ValidateAsync(NbdRequest request)
@@ -134,17 +152,22 @@ internal sealed class TransmissionLoop(
             return NbdError.NotPermitted;
         }
 
-        NbdError error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
-        if (
-            error != NbdError.None
-            && request.Validate(long.MaxValue, export.Volume.IsReadOnly, negotiatedOptions) == NbdError.None
-        )
+        Volume volume = export.Volume;
+        NbdError error = request.Validate(volume.Size, volume.IsReadOnly, negotiatedOptions);
+        if (error == NbdError.None)
         {
-            await export.TryRefreshAsync().ConfigureAwait(false); // The volume may have just grown.
-            error = request.Validate(export.Volume.Size, export.Volume.IsReadOnly, negotiatedOptions);
+            return NbdError.None;
         }
 
-        return error;
+        bool isOnlyOutOfBounds = request.Validate(long.MaxValue, volume.IsReadOnly, negotiatedOptions) == NbdError.None;
+        if (!isOnlyOutOfBounds)
+        {
+            return error;
+        }
+
+        // The volume may have just grown.
+        await export.TryRefreshAsync().ConfigureAwait(false);
+        return request.Validate(volume.Size, volume.IsReadOnly, negotiatedOptions);
     }
 }
 
@@ -177,6 +200,7 @@ internal readonly record struct WritePayload(byte[] Array, int Start, int Length
         }
     }
 
+    /// <summary>Returns the array to its pool. An empty payload has no array.</summary>
     public void Return()
     {
         if (Length >= PayloadArrayPool.MinBytes)

@@ -61,8 +61,12 @@ internal static class UnixSocketDiagnostics
                 : -1;
 
         // The header and unix_diag_msg take four words each. The first attribute follows.
-        return received < 8 * sizeof(uint) || (ushort)reply[1] != ByFamily ? null
-            : received >= 10 * sizeof(uint) && reply[8] == PeerAttribute ? reply[9]
-            : 0;
+        if (received < 8 * sizeof(uint) || (ushort)reply[1] != ByFamily)
+        {
+            return null;
+        }
+
+        bool hasPeer = received >= 10 * sizeof(uint) && reply[8] == PeerAttribute;
+        return hasPeer ? reply[9] : 0;
     }
 }

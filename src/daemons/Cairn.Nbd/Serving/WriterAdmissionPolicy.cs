@@ -210,8 +210,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         // A client that is older than this server may have had the volume open through the previous server.
         return role != ClientRole.Unknown
             ? DisplacedReason
-            : "another client has written to the volume, so this client's cached data may be stale; restart this client, "
-                + "and if the error persists, run 'cairn volume break-lock'";
+            : "another client has written to the volume, so this client's cached data may be stale; "
+                + "restart this client, and if the error persists, run 'cairn volume break-lock'";
     }
 
     private bool IsAbsentWriter(ExportBinding binding) =>

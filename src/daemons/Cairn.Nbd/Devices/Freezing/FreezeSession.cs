@@ -38,20 +38,20 @@ internal sealed class FreezeSession : IDisposable
         }
 
         File.WriteAllLines(recordPath, mountPoints);
-        FreezeSession all = new(recordPath, time);
+        FreezeSession session = new(recordPath, time);
         try
         {
             foreach (string mountPoint in mountPoints)
             {
                 FsFreeze.Freeze(mountPoint);
-                all.Add(mountPoint);
+                session.Add(mountPoint);
             }
 
-            return all;
+            return session;
         }
         catch
         {
-            all.Dispose();
+            session.Dispose();
             throw;
         }
     }
@@ -72,7 +72,12 @@ internal sealed class FreezeSession : IDisposable
     {
         lock (_lock)
         {
-            bool stayedFrozen = _frozen.Count > 0 && ThawAll(_frozen);
+            bool stayedFrozen = false;
+            if (_frozen.Count > 0)
+            {
+                stayedFrozen = ThawAll(_frozen);
+            }
+
             _frozen.Clear();
             _isThawed = true;
             File.Delete(_recordPath);
@@ -86,6 +91,8 @@ internal sealed class FreezeSession : IDisposable
         Thaw();
     }
 
+    /// <summary>Records a file system that has just been frozen, so that the next thaw includes it.</summary>
+    /// <exception cref="IOException">The session has timed out in the meantime.</exception>
     private void Add(string mountPoint)
     {
         lock (_lock)
@@ -100,6 +107,7 @@ internal sealed class FreezeSession : IDisposable
         throw new IOException($"timed out after {FreezeTimeout.TotalSeconds} s while freezing {mountPoint}");
     }
 
+    /// <returns>Whether all of the file systems were still frozen.</returns>
     private static bool ThawAll(IReadOnlyList<string> mountPoints)
     {
         bool stayedFrozen = true;
@@ -111,7 +119,7 @@ internal sealed class FreezeSession : IDisposable
             }
             catch (IOException)
             {
-                stayedFrozen = false; // It is no longer mounted.
+                stayedFrozen = false; // The file system is no longer mounted.
             }
         }
 

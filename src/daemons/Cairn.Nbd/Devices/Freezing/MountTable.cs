@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Cairn.Nbd.Devices.Freezing;
 
 /// <summary>
@@ -27,40 +29,69 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
         HashSet<string> numbers = [.. names.Select(GetDeviceNumber).Where(static n => n.Length > 0)];
         foreach (string[] fields in mountInfo.Select(static line => line.Split(' ')))
         {
-            int separator = Array.IndexOf(fields, "-");
-            string source = separator >= 0 ? fields.ElementAtOrDefault(separator + SourceAfterSeparator) ?? "" : "";
+            string number = fields[NumberField];
+            string source = GetSource(fields);
+
             // Some file systems, such as btrfs, have their own device number, so match by name too.
-            if (
-                numbers.Contains(fields[NumberField])
-                || (source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source)))
-            )
+            bool matchesName =
+                source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source));
+            if (numbers.Contains(number) || matchesName)
             {
-                mounts.TryAdd(fields[NumberField], Unescape(fields[PathField]));
+                mounts.TryAdd(number, Unescape(fields[PathField]));
             }
         }
 
         return [.. mounts.Values];
     }
 
+    /// <summary>Returns what is mounted, such as "/dev/nbd0", or an empty string if the line does not say.</summary>
+    private static string GetSource(string[] fields)
+    {
+        int separator = Array.IndexOf(fields, "-");
+        if (separator < 0)
+        {
+            return "";
+        }
+
+        return fields.ElementAtOrDefault(separator + SourceAfterSeparator) ?? "";
+    }
+
+    /// <summary>
+    /// Returns the names of a device and, recursively, of its partitions and the devices that are built on it.
+    /// </summary>
     private IEnumerable<string> ListStackedDevices(string device)
     {
         yield return device;
+
         string directory = Path.Combine(sysBlockPath, device);
-        IEnumerable<string> partitions = Directory.Exists(directory)
-            ? Directory.EnumerateDirectories(directory).Where(static f => File.Exists(Path.Combine(f, "partition")))
-            : [];
-        string holders = Path.Combine(directory, "holders");
-        foreach (
-            string stacked in partitions
-                .Concat(Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [])
-                .Select(static f => Path.GetFileName(f))
-                .SelectMany(ListStackedDevices)
-        )
+        foreach (string child in ListPartitions(directory).Concat(ListHolders(directory)))
         {
-            yield return stacked;
+            foreach (string stacked in ListStackedDevices(Path.GetFileName(child)))
+            {
+                yield return stacked;
+            }
         }
     }
 
+    private static IEnumerable<string> ListPartitions(string deviceDirectory)
+    {
+        if (!Directory.Exists(deviceDirectory))
+        {
+            return [];
+        }
+
+        return Directory
+            .EnumerateDirectories(deviceDirectory)
+            .Where(static child => File.Exists(Path.Combine(child, "partition")));
+    }
+
+    private static IEnumerable<string> ListHolders(string deviceDirectory)
+    {
+        string holders = Path.Combine(deviceDirectory, "holders");
+        return Directory.Exists(holders) ? Directory.EnumerateFileSystemEntries(holders) : [];
+    }
+
+    /// <returns>The major and minor number, such as "43:0", or an empty string if the device does not exist.</returns>
     private string GetDeviceNumber(string device)
     {
         string file = Path.Combine(sysBlockPath, device, "dev");
@@ -71,11 +102,14 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
     private static string Unescape(string path)
     {
         string[] parts = path.Split('\\');
-        return parts[0]
-            + string.Concat(
-                parts
-                    .Skip(1)
-                    .Select(static part => (char)Convert.ToInt32(part[..OctalDigits], Octal) + part[OctalDigits..])
-            );
+        StringBuilder unescaped = new(parts[0]);
+        foreach (string part in parts.Skip(1))
+        {
+            char escaped = (char)Convert.ToInt32(part[..OctalDigits], Octal);
+            unescaped.Append(escaped);
+            unescaped.Append(part[OctalDigits..]);
+        }
+
+        return unescaped.ToString();
     }
 }

@@ -22,13 +22,13 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         while (!received.IsEmpty)
         {
-            uint length =
-                received.Length < NetlinkRequest.HeaderBytes
-                    ? 0
-                    : BinaryPrimitives.ReadUInt32LittleEndian(received.Span);
+            bool hasHeader = received.Length >= NetlinkRequest.HeaderBytes;
+            uint length = hasHeader ? BinaryPrimitives.ReadUInt32LittleEndian(received.Span) : 0;
             ReadOnlyMemory<byte> message = ReadAligned(ref received, length, NetlinkRequest.HeaderBytes);
+
             ushort type = BinaryPrimitives.ReadUInt16LittleEndian(message.Span[4..]);
-            if (BinaryPrimitives.ReadUInt32LittleEndian(message.Span[8..]) != sequence)
+            uint messageSequence = BinaryPrimitives.ReadUInt32LittleEndian(message.Span[8..]);
+            if (messageSequence != sequence)
             {
                 continue;
             }
@@ -41,7 +41,8 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
 
             if (type == ErrorMessage)
             {
-                return new NetlinkReply(-BinaryPrimitives.ReadInt32LittleEndian(body.Span), attributes);
+                int negatedErrno = BinaryPrimitives.ReadInt32LittleEndian(body.Span);
+                return new NetlinkReply(-negatedErrno, attributes);
             }
 
             ReadAttributes(body[NetlinkRequest.CommandBytes..], attributes);
@@ -50,16 +51,19 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
         return null;
     }
 
-    public uint? GetUInt32(ushort attribute) =>
-        GetValue(attribute, sizeof(uint)) is { IsEmpty: false } value
-            ? BinaryPrimitives.ReadUInt32LittleEndian(value.Span)
-            : null;
+    public uint? GetUInt32(ushort attribute)
+    {
+        ReadOnlyMemory<byte> value = GetValue(attribute, sizeof(uint));
+        return value.IsEmpty ? null : BinaryPrimitives.ReadUInt32LittleEndian(value.Span);
+    }
 
-    public ushort? GetUInt16(ushort attribute) =>
-        GetValue(attribute, sizeof(ushort)) is { IsEmpty: false } value
-            ? BinaryPrimitives.ReadUInt16LittleEndian(value.Span)
-            : null;
+    public ushort? GetUInt16(ushort attribute)
+    {
+        ReadOnlyMemory<byte> value = GetValue(attribute, sizeof(ushort));
+        return value.IsEmpty ? null : BinaryPrimitives.ReadUInt16LittleEndian(value.Span);
+    }
 
+    /// <returns>The value, which is empty if the attribute is missing or has another length.</returns>
     private ReadOnlyMemory<byte> GetValue(ushort attribute, int length) =>
         Attributes.TryGetValue(attribute, out ReadOnlyMemory<byte> value) && value.Length == length ? value : default;
 
@@ -67,10 +71,8 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         while (!bytes.IsEmpty)
         {
-            uint length =
-                bytes.Length < NetlinkRequest.AttributeHeaderBytes
-                    ? 0u
-                    : BinaryPrimitives.ReadUInt16LittleEndian(bytes.Span);
+            bool hasHeader = bytes.Length >= NetlinkRequest.AttributeHeaderBytes;
+            uint length = hasHeader ? BinaryPrimitives.ReadUInt16LittleEndian(bytes.Span) : 0u;
             ReadOnlyMemory<byte> attribute = ReadAligned(ref bytes, length, NetlinkRequest.AttributeHeaderBytes);
             int type = BinaryPrimitives.ReadUInt16LittleEndian(attribute.Span[2..]) & TypeMask;
             attributes[(ushort)type] = attribute[NetlinkRequest.AttributeHeaderBytes..];
@@ -88,7 +90,8 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
         }
 
         ReadOnlyMemory<byte> taken = from[..(int)length];
-        from = from[Math.Min(from.Length, ((int)length + 3) & ~3)..];
+        int consumed = Math.Min(from.Length, NetlinkRequest.Align((int)length));
+        from = from[consumed..];
         return taken;
     }
 }

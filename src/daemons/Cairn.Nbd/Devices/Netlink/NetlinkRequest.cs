@@ -17,6 +17,11 @@ internal sealed class NetlinkRequest
     /// <summary>NLM_F_REQUEST and NLM_F_ACK.</summary>
     private const ushort RequestWithAck = 0x1 | 0x4;
 
+    /// <summary>The version of all families that are used here.</summary>
+    private const byte FamilyVersion = 1;
+
+    private const int Alignment = 4;
+
     private readonly MemoryStream _bytes = new();
 
     public NetlinkRequest(ushort family, byte command, uint sequence)
@@ -27,9 +32,12 @@ internal sealed class NetlinkRequest
         BinaryPrimitives.WriteUInt16LittleEndian(header[6..], RequestWithAck);
         BinaryPrimitives.WriteUInt32LittleEndian(header[8..], sequence);
         header[16] = command;
-        header[17] = 1; // The version of all families used here.
+        header[17] = FamilyVersion;
         _bytes.Write(header);
     }
+
+    /// <summary>Rounds the length of a message or an attribute up to include its padding.</summary>
+    public static int Align(int length) => (length + Alignment - 1) / Alignment * Alignment;
 
     public NetlinkRequest Add(ushort attribute, uint value)
     {
@@ -54,7 +62,10 @@ internal sealed class NetlinkRequest
         int start = (int)_bytes.Length;
         Add(attribute, default(ReadOnlySpan<byte>));
         inner(this);
-        BinaryPrimitives.WriteUInt16LittleEndian(_bytes.GetBuffer().AsSpan(start), (ushort)(_bytes.Length - start));
+
+        // The attribute was written as an empty one, so its length has to be corrected to include the inner ones.
+        ushort length = (ushort)(_bytes.Length - start);
+        BinaryPrimitives.WriteUInt16LittleEndian(_bytes.GetBuffer().AsSpan(start), length);
         return this;
     }
 
@@ -72,7 +83,9 @@ internal sealed class NetlinkRequest
         BinaryPrimitives.WriteUInt16LittleEndian(header[2..], attribute);
         _bytes.Write(header);
         _bytes.Write(value);
-        _bytes.Write(stackalloc byte[-value.Length & 3]);
+
+        Span<byte> padding = stackalloc byte[Align(value.Length) - value.Length];
+        _bytes.Write(padding);
         return this;
     }
 }

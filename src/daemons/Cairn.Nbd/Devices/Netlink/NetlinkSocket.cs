@@ -13,7 +13,7 @@ internal sealed class NetlinkSocket : IDisposable
     private const int Netlink = 16; // AF_NETLINK, and NETLINK_GENERIC.
     private const int Raw = 3;
     private const int CloseOnExec = 0x80000;
-    private const int Interrupted = 4;
+    private const int Interrupted = 4; // EINTR
     private const int MaxReplyBytes = 64 << 10;
 
     private readonly SafeFileHandle _socket;
@@ -22,40 +22,25 @@ internal sealed class NetlinkSocket : IDisposable
     public NetlinkSocket()
     {
         int descriptor = Libc.socket(Netlink, Raw | CloseOnExec, Netlink);
-        _socket =
-            descriptor >= 0
-                ? new SafeFileHandle(descriptor, ownsHandle: true)
-                : throw CreateException("cannot open a netlink socket");
+        if (descriptor < 0)
+        {
+            throw CreateException("cannot open a netlink socket");
+        }
+
+        _socket = new SafeFileHandle(descriptor, ownsHandle: true);
     }
 
     /// <exception cref="IOException">The kernel did not accept the message.</exception>
-    public unsafe NetlinkReply SendRequest(NetlinkRequest request, uint sequence)
+    public NetlinkReply SendRequest(NetlinkRequest request, uint sequence)
     {
-        byte[] message = request.ToArray();
-        fixed (byte* start = message)
-        {
-            if (Libc.send(_socket, start, message.Length, 0) != message.Length)
-            {
-                throw CreateException("cannot send a netlink message to the kernel");
-            }
-        }
+        Send(request.ToArray());
 
         Dictionary<ushort, ReadOnlyMemory<byte>> attributes = [];
         while (true)
         {
-            byte[] buffer = new byte[MaxReplyBytes];
-            int received;
-            fixed (byte* start = buffer)
-            {
-                received = (int)Libc.recv(_socket, start, buffer.Length, 0);
-            }
-
-            if (received < 0 && Marshal.GetLastPInvokeError() != Interrupted)
-            {
-                throw CreateException("cannot receive a netlink reply from the kernel");
-            }
-
-            if (NetlinkReply.Read(buffer.AsMemory(0, Math.Max(0, received)), sequence, attributes) is { } reply)
+            ReadOnlyMemory<byte> received = Receive();
+            NetlinkReply? reply = NetlinkReply.Read(received, sequence, attributes);
+            if (reply is not null)
             {
                 return reply;
             }
@@ -63,6 +48,35 @@ internal sealed class NetlinkSocket : IDisposable
     }
 
     public void Dispose() => _socket.Dispose();
+
+    private unsafe void Send(byte[] message)
+    {
+        fixed (byte* start = message)
+        {
+            if (Libc.send(_socket, start, message.Length, 0) != message.Length)
+            {
+                throw CreateException("cannot send a netlink message to the kernel");
+            }
+        }
+    }
+
+    /// <returns>The received data in a new buffer, which is empty if a signal interrupted the call.</returns>
+    private unsafe ReadOnlyMemory<byte> Receive()
+    {
+        byte[] buffer = new byte[MaxReplyBytes];
+        int received;
+        fixed (byte* start = buffer)
+        {
+            received = (int)Libc.recv(_socket, start, buffer.Length, 0);
+        }
+
+        if (received < 0 && Marshal.GetLastPInvokeError() != Interrupted)
+        {
+            throw CreateException("cannot receive a netlink reply from the kernel");
+        }
+
+        return buffer.AsMemory(0, Math.Max(0, received));
+    }
 
     private static IOException CreateException(string message) =>
         new($"{message}: {Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError())}");
