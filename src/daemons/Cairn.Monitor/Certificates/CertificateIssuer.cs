@@ -35,7 +35,8 @@ internal sealed class CertificateIssuer(
     TimeProvider time
 ) : CertificateService.CertificateServiceBase
 {
-    private const string CurveOid = "1.2.840.10045.3.1.7";
+    private const string P256CurveOid = "1.2.840.10045.3.1.7";
+    private const int CommandIdBytes = 16;
 
     /// <summary>If a monitor needs longer than this to catch up, it leaves the token to another monitor.</summary>
     private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(2);
@@ -66,76 +67,53 @@ internal sealed class CertificateIssuer(
         } while (await timer.WaitForNextTickAsync(stop));
     }
 
+    /// <summary>Reissues a certificate that the cluster issued and has not revoked, even if it has expired.</summary>
     public override async Task<CertificateReply> Renew(RenewRequest request, ServerCallContext context)
     {
         using X509Certificate2 old = ParseRequestField("certificate", () =>
             X509CertificateLoader.LoadCertificate(request.Certificate.Span)
         );
-        if (
-            !identity.TrustedCas.IsIssuerOf(old, ignoreValidityPeriod: true, out _)
-            || !Credential.TryRead(old, out Credential holder)
-        )
-        {
-            throw CreateDeniedException(
-                ErrorCode.CertificateUntrusted,
-                "the monitors do not trust this host's certificate, because it was not issued by the cluster's current CA; if the CA has "
-                    + "been rotated, rejoin with a token from 'cairn auth token'"
-            );
-        }
-
-        if (holder.GetRevocationReason(feed.State.Map) is { } revocation)
-        {
-            throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
-        }
-
-        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet.
-        // However, a generation that was never issued must have been forged with an old CA's key, and no revocation
-        // would cover it.
-        if (holder.Generation > (feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0))
-        {
-            throw CreateRpcException(
-                StatusCode.Unavailable,
-                $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}"
-            );
-        }
+        Credential holder = RequireRenewable(old);
 
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            CertificateReply reply = CreateReply(ca.Reissue(old, time), trustedCas);
-            await TryRecordRenewalAsync(Describe(ca, holder, context), context.CancellationToken);
+            X509Certificate2 renewed = ca.Reissue(old, time);
+            CertificateReply reply = CreateReply(renewed, trustedCas);
+
+            CertificateRecord record = Describe(ca, holder, context);
+            await TryRecordRenewalAsync(record, context.CancellationToken);
             return reply;
         }
     }
 
+    /// <summary>Consumes a join token, and issues a certificate for the caller's key in exchange.</summary>
     public override async Task<CertificateReply> Redeem(RedeemRequest request, ServerCallContext context)
     {
         Claim claim = ParseRequestField("token", () => Claim.Parser.ParseFrom(request.Claim));
         PublicKey key = ParseRequestField("key", () => ParsePublicKey(request.PublicKey));
-        // Open the CA before the token is consumed.
+
+        // The CA is opened first, so that a monitor that cannot sign does not consume the token.
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            CertificateRecord certificate = Describe(
-                ca,
-                new Credential(default, KeyId: Credential.GetKeyId(key)),
-                context
-            );
-            CommandResult result = await RedeemTokenAsync(request, claim, certificate, context.CancellationToken);
-            // A client may have used this ID for another command. Only the result of redeeming a token names an entity.
-            if (
-                result.Status != CommandStatus.Ok
-                || result.RedeemedEntity != claim.Entity
-                || !EntityName.TryParse(claim.Entity, out EntityName name)
-            )
+            Credential unnamedHolder = new(Name: default, KeyId: Credential.GetKeyId(key));
+            CertificateRecord record = Describe(ca, unnamedHolder, context);
+            CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
+
+            // A client may have used the command's ID for another command. Only the result of redeeming a token names
+            // an entity.
+            bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
+            if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
-                throw CreateDeniedException(
-                    result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid,
-                    result.Status == CommandStatus.Ok ? "unknown token" : result.Message
-                );
+                ErrorCode code = result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid;
+                string message = result.Status == CommandStatus.Ok ? "unknown token" : result.Message;
+                throw CreateDeniedException(code, message);
             }
 
-            return CreateReply(ca.Sign(new Credential(name, result.Generation), key, claim.Hosts, time), trustedCas);
+            Credential holder = new(name, result.Generation);
+            X509Certificate2 certificate = ca.Sign(holder, key, claim.Hosts, time);
+            return CreateReply(certificate, trustedCas);
         }
     }
 
@@ -151,7 +129,8 @@ internal sealed class CertificateIssuer(
             (ClusterCa ca, TrustedCas trustedCas) = OpenCa();
             using (ca)
             {
-                identity.Update(ca.Reissue(identity.Certificate, time), trustedCas);
+                X509Certificate2 renewed = ca.Reissue(identity.Certificate, time);
+                identity.Update(renewed, trustedCas);
             }
         }
         catch (IdentityException)
@@ -184,18 +163,27 @@ internal sealed class CertificateIssuer(
         {
             TrustedCas before = existing is null ? own.TrustedCas : TrustedCas.From(existing);
             TrustedCas after = TrustedCas.From(requested);
-            return after.Encode().Except(before.Encode()).Any()
-                && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature)
-                    ? (
-                        ErrorCode.CertificateUntrusted,
-                        "the new CA was not signed with the key of the current CA; run 'cairn auth rotate-ca' of this release on a host that "
-                            + "has the CA key"
-                    )
-                : after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _) ? null
-                : (
-                    ErrorCode.CertificateInvalid,
-                    $"{own.Name} would no longer be trusted, because its certificate was issued by '{own.Certificate.Issuer}'"
+
+            bool addsCa = after.Encode().Except(before.Encode()).Any();
+            if (addsCa && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature))
+            {
+                return (
+                    ErrorCode.CertificateUntrusted,
+                    "the new CA was not signed with the key of the current CA; "
+                        + "run 'cairn auth rotate-ca' of this release on a host that has the CA key"
                 );
+            }
+
+            if (!after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _))
+            {
+                return (
+                    ErrorCode.CertificateInvalid,
+                    $"{own.Name} would no longer be trusted, "
+                        + $"because its certificate was issued by '{own.Certificate.Issuer}'"
+                );
+            }
+
+            return null;
         }
         catch (CryptographicException e)
         {
@@ -203,6 +191,43 @@ internal sealed class CertificateIssuer(
         }
     }
 
+    /// <summary>
+    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder.
+    /// </summary>
+    private Credential RequireRenewable(X509Certificate2 certificate)
+    {
+        bool isTrusted = identity.TrustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out _);
+        if (!isTrusted || !Credential.TryRead(certificate, out Credential holder))
+        {
+            throw CreateDeniedException(
+                ErrorCode.CertificateUntrusted,
+                "the monitors do not trust this host's certificate, because it was not issued by the cluster's "
+                    + "current CA; if the CA has been rotated, rejoin with a token from 'cairn auth token'"
+            );
+        }
+
+        string? revocation = holder.GetRevocationReason(feed.State.Map);
+        if (revocation is not null)
+        {
+            throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
+        }
+
+        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet.
+        // However, a generation that was never issued must have been forged with an old CA's key, and no revocation
+        // would cover it.
+        uint nextGeneration = feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0;
+        if (holder.Generation > nextGeneration)
+        {
+            throw CreateRpcException(
+                StatusCode.Unavailable,
+                $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}"
+            );
+        }
+
+        return holder;
+    }
+
+    /// <summary>Submits the command that consumes a token, or returns its result if it was submitted before.</summary>
     private async Task<CommandResult> RedeemTokenAsync(
         RedeemRequest request,
         Claim claim,
@@ -213,41 +238,40 @@ internal sealed class CertificateIssuer(
         using TimeoutSource timeout = new(MapTimeout, time, cancellationToken);
         try
         {
-            MonitorState state = await feed.WaitForEpochAsync(new Epoch(Math.Max(request.Epoch, 1)), timeout.Token);
-            ByteString hash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
-            // The same token with the same key is the same command, so a caller whose reply was lost gets the same
-            // result again.
-            ByteString id = ByteString.CopyFrom(SHA256.HashData([.. hash.Span, .. request.PublicKey.Span]), 0, 16);
-            if (state.Commands.Find(WireGuid.Read(id)) is { } cachedResult)
+            Epoch tokenEpoch = new(Math.Max(request.Epoch, 1));
+            MonitorState state = await feed.WaitForEpochAsync(tokenEpoch, timeout.Token);
+
+            ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
+            ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
+            CommandResult? cachedResult = state.Commands.Find(WireGuid.Read(commandId));
+            if (cachedResult is not null)
             {
                 return cachedResult;
             }
 
-            // Unauthenticated peers must not be able to fill the log.
-            if (
-                !state.Map!.Revocations.JoinTokens.Any(i =>
-                    i.TokenHash == hash && i.Entity == claim.Entity && i.Hosts.Equals(claim.Hosts)
-                )
-            )
+            // The token is checked before the command is submitted, because unauthenticated peers must not be able to
+            // fill the log.
+            bool isTokenInMap = state.Map!.Revocations.JoinTokens.Any(token =>
+                token.TokenHash == tokenHash && token.Entity == claim.Entity && token.Hosts.Equals(claim.Hosts)
+            );
+            if (!isTokenInMap)
             {
                 throw CreateDeniedException(
                     ErrorCode.TokenInvalid,
-                    "the token has already been used, has expired, or was revoked; create a new one with 'cairn auth token'"
+                    "the token has already been used, has expired, or was revoked; "
+                        + "create a new one with 'cairn auth token'"
                 );
             }
 
             AuthRedeemToken redeem = new()
             {
-                TokenHash = hash,
+                TokenHash = tokenHash,
                 Entity = claim.Entity,
                 Hosts = { claim.Hosts },
                 Certificate = certificate,
             };
-            return await SubmitAsync(
-                new Command { Id = id, AuthRedeemToken = redeem },
-                settings.ClientTimeout,
-                cancellationToken
-            );
+            Command command = new() { Id = commandId, AuthRedeemToken = redeem };
+            return await SubmitAsync(command, settings.ClientTimeout, cancellationToken);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -263,6 +287,16 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
+    /// Derives the command ID from the token and the key, so that a caller whose reply was lost gets the same result
+    /// again.
+    /// </summary>
+    private static ByteString GetRedeemCommandId(ByteString tokenHash, ByteString publicKey)
+    {
+        byte[] hash = SHA256.HashData([.. tokenHash.Span, .. publicKey.Span]);
+        return ByteString.CopyFrom(hash, 0, CommandIdBytes);
+    }
+
+    /// <summary>
     /// Updates the list of certificates, at most once a day for each certificate and CA, because anyone who has seen
     /// one can renew it.
     /// </summary>
@@ -270,23 +304,21 @@ internal sealed class CertificateIssuer(
     {
         MonitorState state = feed.State;
         CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
-        if (
-            renewed.IssuerKeyId != known.IssuerKeyId
-            || renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay
-        )
+        bool hasNewIssuer = renewed.IssuerKeyId != known.IssuerKeyId;
+        bool isRecordOld = renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay;
+        if (!hasNewIssuer && !isRecordOld)
         {
-            try
-            {
-                await SubmitAsync(
-                    new Command { AuthRenew = new AuthRenew { Certificate = renewed } },
-                    RecordTimeout,
-                    cancellationToken
-                );
-            }
-            catch (MonitorException)
-            {
-                // The list keeps the earlier dates. The certificate is valid regardless.
-            }
+            return;
+        }
+
+        Command command = new() { AuthRenew = new AuthRenew { Certificate = renewed } };
+        try
+        {
+            await SubmitAsync(command, RecordTimeout, cancellationToken);
+        }
+        catch (MonitorException)
+        {
+            // The list of certificates keeps the earlier dates. The renewed certificate is valid regardless.
         }
     }
 
@@ -296,13 +328,8 @@ internal sealed class CertificateIssuer(
         CancellationToken cancellationToken
     )
     {
-        await using MonitorSession session = new(
-            [.. members.Members.Select(static m => m.Address)],
-            identity,
-            settings.Fsid,
-            timeout,
-            NullLogger.Instance
-        );
+        HostPort[] monitors = [.. members.Members.Select(static m => m.Address)];
+        await using MonitorSession session = new(monitors, identity, settings.Fsid, timeout, NullLogger.Instance);
         return await session.SubmitCommandAsync(command, cancellationToken);
     }
 
@@ -314,7 +341,8 @@ internal sealed class CertificateIssuer(
     {
         // 'cairn auth renew-ca' may have updated the file with a certificate that expires later.
         TrustedCas trustedCas = identity.TrustedCas.Merge(TrustedCas.Read(config.TlsDirectory));
-        return (ClusterCa.Open(config.TlsDirectory, trustedCas.Current), trustedCas);
+        ClusterCa ca = ClusterCa.Open(config.TlsDirectory, trustedCas.Current);
+        return (ca, trustedCas);
     }
 
     private (ClusterCa Ca, TrustedCas TrustedCas) OpenCaForRequest()
@@ -325,10 +353,11 @@ internal sealed class CertificateIssuer(
         }
         catch (IdentityException)
         {
-            // Do not reveal paths to unauthenticated peers.
+            // The original error is replaced, so that unauthenticated peers do not learn any paths.
             throw CreateRpcException(
                 StatusCode.Unavailable,
-                $"mon.{settings.Name} cannot read the current CA key; copy the latest ca.key to the TLS directory of its host and "
+                $"mon.{settings.Name} cannot read the current CA key; "
+                    + "copy the latest ca.key to the TLS directory of its host and "
                     + $"run 'cairn-bootstrap-mon --id {settings.Name}' there"
             );
         }
@@ -338,9 +367,14 @@ internal sealed class CertificateIssuer(
     {
         using ECDsa key = ECDsa.Create();
         key.ImportSubjectPublicKeyInfo(encoded.Span, out _);
-        return key.ExportParameters(includePrivateParameters: false).Curve is { IsNamed: true, Oid.Value: CurveOid }
-            ? new PublicKey(key)
-            : throw new CryptographicException("not an ECDSA P-256 key");
+
+        ECCurve curve = key.ExportParameters(includePrivateParameters: false).Curve;
+        if (!curve.IsNamed || curve.Oid?.Value != P256CurveOid)
+        {
+            throw new CryptographicException("not an ECDSA P-256 key");
+        }
+
+        return new PublicKey(key);
     }
 
     private static T ParseRequestField<T>(string what, Func<T> parse)
@@ -356,6 +390,7 @@ internal sealed class CertificateIssuer(
         }
     }
 
+    /// <summary>Encodes a certificate in a reply, and disposes of the certificate.</summary>
     private static CertificateReply CreateReply(X509Certificate2 certificate, TrustedCas trustedCas)
     {
         using (certificate)

@@ -48,16 +48,17 @@ internal sealed class EventFeed
     /// </summary>
     public Channel<ClusterEvent> Subscribe(int replayCount)
     {
-        Channel<ClusterEvent> watcher = Channel.CreateBounded<ClusterEvent>(
-            new BoundedChannelOptions(MaxQueued + MaxRetained)
-            {
-                FullMode = BoundedChannelFullMode.DropOldest,
-                SingleReader = true,
-            }
-        );
+        BoundedChannelOptions options = new(MaxQueued + MaxRetained)
+        {
+            FullMode = BoundedChannelFullMode.DropOldest,
+            SingleReader = true,
+        };
+        Channel<ClusterEvent> watcher = Channel.CreateBounded<ClusterEvent>(options);
+
         lock (_gate)
         {
-            foreach (ClusterEvent item in _recent.Skip(_recent.Count - Math.Min(replayCount, _recent.Count)))
+            int skipCount = _recent.Count - Math.Min(replayCount, _recent.Count);
+            foreach (ClusterEvent item in _recent.Skip(skipCount))
             {
                 watcher.Writer.TryWrite(item);
             }

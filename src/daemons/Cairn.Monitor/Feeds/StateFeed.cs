@@ -10,10 +10,11 @@ internal sealed class StateFeed
 {
     private readonly Lock _gate = new();
     private MonitorState _state = MonitorState.Empty;
-    private TaskCompletionSource _next = CreateSignal();
+    private TaskCompletionSource _nextEpoch = CreateSignal();
 
     // The encoded map is cached for new subscribers, because it changes only once per epoch.
-    private (Epoch Epoch, byte[] Bytes) _full;
+    private Epoch _encodedEpoch;
+    private byte[]? _encodedMap;
 
     public MonitorState State => Volatile.Read(ref _state);
 
@@ -22,15 +23,15 @@ internal sealed class StateFeed
         TaskCompletionSource signal;
         lock (_gate)
         {
-            bool newEpoch = state.Epoch != _state.Epoch;
+            bool isNewEpoch = state.Epoch != _state.Epoch;
             Volatile.Write(ref _state, state);
-            if (!newEpoch)
+            if (!isNewEpoch)
             {
                 return;
             }
 
-            signal = _next;
-            _next = CreateSignal();
+            signal = _nextEpoch;
+            _nextEpoch = CreateSignal();
         }
 
         signal.TrySetResult();
@@ -49,7 +50,7 @@ internal sealed class StateFeed
                     return _state;
                 }
 
-                next = _next.Task;
+                next = _nextEpoch.Task;
             }
 
             await next.WaitAsync(cancellationToken);
@@ -61,12 +62,13 @@ internal sealed class StateFeed
     {
         lock (_gate)
         {
-            if (_full.Epoch != map.Epoch)
+            if (_encodedEpoch != map.Epoch)
             {
-                _full = (map.Epoch, map.Encode());
+                _encodedMap = map.Encode();
+                _encodedEpoch = map.Epoch;
             }
 
-            return _full.Bytes;
+            return _encodedMap;
         }
     }
 

@@ -31,21 +31,23 @@ internal static class BackupFile
     {
         OsdMap map = state.Map!;
         using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
-        byte[] snapshot = MonitorStateCodec.Encode(
-            state with
-            {
-                History = MapHistory.Create(map),
-                Commands = CommandResultCache.Empty,
-                Secrets = SecretStore.Create(
-                    state.Secrets.Without(SecretStore.Monitors).All.Select(s => new Secret(s) { Value = key!.Seal(s) })
-                ),
-            }
-        );
-        string line = string.Create(
+        IEnumerable<Secret> sealedSecrets = state
+            .Secrets.Without(SecretStore.Monitors)
+            .All.Select(secret => new Secret(secret) { Value = key!.Seal(secret) });
+        MonitorState saved = state with
+        {
+            History = MapHistory.Create(map),
+            Commands = CommandResultCache.Empty,
+            Secrets = SecretStore.Create(sealedSecrets),
+        };
+        byte[] snapshot = MonitorStateCodec.Encode(saved);
+
+        string header = string.Create(
             CultureInfo.InvariantCulture,
-            $"{Kind} {Version} {Crc32C.Compute(snapshot):x8} cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n"
+            $"{Kind} {Version} {Crc32C.Compute(snapshot):x8} "
+                + $"cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n"
         );
-        return [.. Encoding.ASCII.GetBytes(line), .. snapshot];
+        return [.. Encoding.ASCII.GetBytes(header), .. snapshot];
     }
 
     /// <param name="name">The file's name, for messages.</param>
@@ -53,9 +55,10 @@ internal static class BackupFile
     /// <exception cref="MonitorStartupException">The file is not a backup, or is incomplete.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> file, string name)
     {
-        int end = file[..Math.Min(file.Length, MaxHeaderLength)].IndexOf((byte)'\n');
-        string[] words = end < 0 ? [] : Encoding.ASCII.GetString(file[..end]).Split(' ');
-        if (words is not [Kind, var version, var crc, ..])
+        ReadOnlySpan<byte> start = file[..Math.Min(file.Length, MaxHeaderLength)];
+        int headerLength = start.IndexOf((byte)'\n');
+        string[] words = headerLength < 0 ? [] : Encoding.ASCII.GetString(file[..headerLength]).Split(' ');
+        if (words is not [Kind, string version, string expectedCrc, ..])
         {
             throw new MonitorStartupException(
                 ErrorCode.FileCorrupt,
@@ -71,8 +74,9 @@ internal static class BackupFile
             );
         }
 
-        ReadOnlySpan<byte> snapshot = file[(end + 1)..];
-        if (crc != Crc32C.Compute(snapshot).ToString("x8", CultureInfo.InvariantCulture))
+        ReadOnlySpan<byte> snapshot = file[(headerLength + 1)..];
+        string actualCrc = Crc32C.Compute(snapshot).ToString("x8", CultureInfo.InvariantCulture);
+        if (actualCrc != expectedCrc)
         {
             throw new MonitorStartupException(
                 ErrorCode.FileCorrupt,

@@ -18,14 +18,18 @@ internal static class DaemonFileOwnership
 
     /// <summary>Prepares a command to run as the owner of a directory.</summary>
     /// <remarks>The process also gets the disk group, as in the daemons' systemd units.</remarks>
-    public static ProcessStartInfo CreateStartInfoAsOwner(string directory, string[] command) =>
-        Environment.IsPrivilegedProcess && Directory.Exists(directory)
-            ? new ProcessStartInfo(
-                "runuser",
-                ["-u", Run("stat", "-c", "%U", directory), "-G", "disk", "--", .. command]
-            )
-            : new ProcessStartInfo(command[0], command[1..]);
+    public static ProcessStartInfo CreateStartInfoAsOwner(string directory, string[] command)
+    {
+        if (!Environment.IsPrivilegedProcess || !Directory.Exists(directory))
+        {
+            return new ProcessStartInfo(command[0], command[1..]);
+        }
 
+        string owner = Run("stat", "-c", "%U", directory);
+        return new ProcessStartInfo("runuser", ["-u", owner, "-G", "disk", "--", .. command]);
+    }
+
+    /// <summary>Runs an executable to completion, and returns its output.</summary>
     private static string Run(string executable, params string[] arguments)
     {
         ProcessStartInfo start = new(executable, arguments)
@@ -37,8 +41,12 @@ internal static class DaemonFileOwnership
         string output = process.StandardOutput.ReadToEnd();
         string errors = process.StandardError.ReadToEnd();
         process.WaitForExit();
-        return process.ExitCode == 0
-            ? output.Trim()
-            : throw new MonitorStartupException(ErrorCode.ProgramFailed, $"{executable}: {errors.Trim()}");
+
+        if (process.ExitCode != 0)
+        {
+            throw new MonitorStartupException(ErrorCode.ProgramFailed, $"{executable}: {errors.Trim()}");
+        }
+
+        return output.Trim();
     }
 }

@@ -41,61 +41,55 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
 
     /// <summary>Returns the OSDs in a map that were not reached.</summary>
     public IEnumerable<string> GetUnreachableOsds(OsdMap map) =>
-        GetAdminAddresses(map)
-            .Select(static o => o.Name)
-            .Where(name => !skipped.Contains(name) && !_found.ContainsKey(name));
+        GetAdminEndpoints(map).Select(static osd => osd.Name).Where(NeedsQuery);
 
     /// <summary>Queries the OSDs in a map, and then those in any newer map that they have.</summary>
     public async Task QueryOsdsInMapAsync(OsdMap? map, CancellationToken cancellationToken)
     {
         while (map is not null)
         {
-            await QueryOsdsAsync(GetAdminAddresses(map), cancellationToken);
-            map = Newest is { } newest && newest.Newest.Epoch > map.Epoch ? newest.Newest : null;
+            await QueryOsdsAsync(GetAdminEndpoints(map), cancellationToken);
+
+            OsdMap? newest = Newest?.Newest;
+            if (newest is null || newest.Epoch <= map.Epoch)
+            {
+                return;
+            }
+
+            map = newest;
         }
     }
 
-    /// <summary>Queries running OSDs.</summary>
-    public async Task QueryOsdsAsync(
-        IEnumerable<(string Name, HostPort Address)> osds,
-        CancellationToken cancellationToken
-    )
+    /// <summary>
+    /// Asks running OSDs for their newest epochs, and fetches the maps only from an OSD that is ahead of all others so
+    /// far.
+    /// </summary>
+    public async Task QueryOsdsAsync(IEnumerable<OsdAdminEndpoint> osds, CancellationToken cancellationToken)
     {
-        (string Name, HostPort Address)[] targets =
-        [
-            .. osds.Where(o => !skipped.Contains(o.Name) && !_found.ContainsKey(o.Name)),
-        ];
+        OsdAdminEndpoint[] targets = [.. osds.Where(osd => NeedsQuery(osd.Name))];
         GetNewestMapReply?[] replies = await Task.WhenAll(
-            targets.Select(o =>
-                TryCallAsync(
-                    o.Address,
-                    static (osd, options) => osd.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, options),
-                    cancellationToken
-                )
-            )
+            targets.Select(osd => TryGetNewestMapIdAsync(osd.Address, cancellationToken))
         );
-        var newestFirst = targets.Zip(replies).OrderByDescending(static a => a.Second?.Epoch);
-        foreach (((string name, HostPort address), GetNewestMapReply? reply) in newestFirst)
+
+        var newestFirst = targets.Zip(replies).OrderByDescending(static pair => pair.Second?.Epoch);
+        foreach ((OsdAdminEndpoint osd, GetNewestMapReply? reply) in newestFirst)
         {
             if (reply is null)
             {
                 continue;
             }
 
-            if (reply.Epoch <= (Newest?.Newest.Epoch.Value ?? 0))
+            uint newestEpoch = Newest?.Newest.Epoch.Value ?? 0;
+            if (reply.Epoch <= newestEpoch)
             {
-                _found[name] = new MapVersion(new Epoch(reply.Epoch), reply.Digest);
+                _found[osd.Name] = new MapVersion(new Epoch(reply.Epoch), reply.Digest);
+                continue;
             }
-            else if (
-                await TryCallAsync(
-                    address,
-                    static (osd, options) => osd.GetKnownMapsAsync(new GetKnownMapsRequest(), options),
-                    cancellationToken
-                ) is
-                { } maps
-            )
+
+            MapUpdate? maps = await TryGetKnownMapsAsync(osd.Address, cancellationToken);
+            if (maps is not null)
             {
-                AddMaps(name, maps);
+                AddMaps(osd.Name, maps);
             }
         }
     }
@@ -105,43 +99,28 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
     public async Task QueryLocalOsdsAsync(RecoveryKey[] recoveryKeys, CancellationToken cancellationToken)
     {
         Dictionary<string, string> directories = config
-            .Osds.Select(static o => o.ToString())
-            .Where(o => !skipped.Contains(o))
-            .ToDictionary(static o => o, o => KnownOptions.LoadConfig(config.Path, o).GetText("osd_data"));
-        await QueryOsdsAsync(
-            from osd in directories
-            let address = AdminAddressFile.Read(osd.Value)
-            where address is not null
-            select (osd.Key, address.Value),
-            cancellationToken
-        );
-        foreach ((string name, string directory) in directories.Where(o => !_found.ContainsKey(o.Key)))
-        {
-            bool isEncrypted = KnownOptions.LoadConfig(config.Path, name).GetText("osd_luks_block").Length > 0;
-            foreach (RecoveryKey key in isEncrypted ? recoveryKeys : [])
-            {
-                if (
-                    await OfflineOsdReader.UnlockAsync(name, key, config.Path!, cancellationToken) is
-                    { Length: > 0 } failure
-                )
-                {
-                    Failures.Add($"{name}: {failure}");
-                }
-            }
+            .Osds.Select(static osd => osd.ToString())
+            .Where(name => !skipped.Contains(name))
+            .ToDictionary(static name => name, name => GetOsdOption(name, "osd_data"));
 
-            (byte[] maps, string errors) = await OfflineOsdReader.ReadMapsAsync(
-                name,
-                directory,
-                config.Path!,
-                cancellationToken
-            );
-            if (errors.Length > 0)
+        List<OsdAdminEndpoint> endpoints = [];
+        foreach ((string name, string directory) in directories)
+        {
+            HostPort? address = AdminAddressFile.Read(directory);
+            if (address is not null)
             {
-                Failures.Add($"{name}: {errors}");
+                endpoints.Add(new OsdAdminEndpoint(name, address.Value));
             }
-            else
+        }
+
+        await QueryOsdsAsync(endpoints, cancellationToken);
+
+        foreach ((string name, string directory) in directories)
+        {
+            if (!_found.ContainsKey(name))
             {
-                AddMaps(name, maps);
+                await UnlockIfEncryptedAsync(name, recoveryKeys, cancellationToken);
+                await ReadStoreAsync(name, directory, cancellationToken);
             }
         }
     }
@@ -154,13 +133,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         {
             AddMaps(name, MapUpdate.Parser.ParseFrom(file));
         }
-        catch (Exception e)
-            when (e
-                    is InvalidProtocolBufferException
-                        or MapFormatException
-                        or OsdMapMismatchException
-                        or DivergentMapException
-            )
+        catch (Exception e) when (IsInvalidMapData(e))
         {
             throw new MonitorStartupException(
                 ErrorCode.FileCorrupt,
@@ -169,10 +142,53 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         }
     }
 
+    private static bool IsInvalidMapData(Exception e) =>
+        e is InvalidProtocolBufferException or MapFormatException or OsdMapMismatchException or DivergentMapException;
+
+    private bool NeedsQuery(string osd) => !skipped.Contains(osd) && !_found.ContainsKey(osd);
+
+    private string GetOsdOption(string osd, string option) => KnownOptions.LoadConfig(config.Path, osd).GetText(option);
+
+    private async Task UnlockIfEncryptedAsync(string osd, RecoveryKey[] keys, CancellationToken cancellationToken)
+    {
+        bool isEncrypted = GetOsdOption(osd, "osd_luks_block").Length > 0;
+        if (!isEncrypted)
+        {
+            return;
+        }
+
+        foreach (RecoveryKey key in keys)
+        {
+            string failure = await OfflineOsdReader.UnlockAsync(osd, key, config.Path!, cancellationToken);
+            if (failure.Length > 0)
+            {
+                Failures.Add($"{osd}: {failure}");
+            }
+        }
+    }
+
+    private async Task ReadStoreAsync(string osd, string directory, CancellationToken cancellationToken)
+    {
+        (byte[] maps, string errors) = await OfflineOsdReader.ReadMapsAsync(
+            osd,
+            directory,
+            config.Path!,
+            cancellationToken
+        );
+        if (errors.Length > 0)
+        {
+            Failures.Add($"{osd}: {errors}");
+            return;
+        }
+
+        AddMaps(osd, maps);
+    }
+
     private void AddMaps(string name, MapUpdate update)
     {
         MapCollector maps = new();
-        if (MapUpdateApplier.Apply(null, update, maps) is not { } newest || newest.Fsid != config.Fsid)
+        OsdMap? newest = MapUpdateApplier.Apply(null, update, maps);
+        if (newest is null || newest.Fsid != config.Fsid)
         {
             throw new MonitorStartupException(
                 ErrorCode.WrongCluster,
@@ -187,11 +203,31 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         }
     }
 
-    private static IEnumerable<(string Name, HostPort Address)> GetAdminAddresses(OsdMap map) =>
-        Enumerable
-            .Range(0, map.Osds.Length)
-            .Where(i => map.Osds[i] is { Destroyed: false, AdminAddress.Length: > 0 })
-            .Select(i => ($"osd.{i}", HostPort.Parse(map.Osds[i]!.AdminAddress)));
+    private static IEnumerable<OsdAdminEndpoint> GetAdminEndpoints(OsdMap map)
+    {
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            Maps.OsdState? osd = map.Osds[id];
+            if (osd is not null && !osd.Destroyed && !string.IsNullOrEmpty(osd.AdminAddress))
+            {
+                yield return new OsdAdminEndpoint($"osd.{id}", HostPort.Parse(osd.AdminAddress));
+            }
+        }
+    }
+
+    private Task<GetNewestMapReply?> TryGetNewestMapIdAsync(HostPort address, CancellationToken cancellationToken) =>
+        TryCallAsync(
+            address,
+            static (osd, options) => osd.GetNewestMapAsync(new GetNewestMapRequest { IdOnly = true }, options),
+            cancellationToken
+        );
+
+    private Task<MapUpdate?> TryGetKnownMapsAsync(HostPort address, CancellationToken cancellationToken) =>
+        TryCallAsync(
+            address,
+            static (osd, options) => osd.GetKnownMapsAsync(new GetKnownMapsRequest(), options),
+            cancellationToken
+        );
 
     /// <returns>The reply, or null if the OSD did not respond.</returns>
     private async Task<T?> TryCallAsync<T>(

@@ -19,8 +19,15 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Rescue;
 
 /// <summary>Creates the data directory of a monitor that replaces all others. None of them may be running.</summary>
+/// <remarks>
+/// A recovery combines a saved state with the newest map that any OSD has. All checks run before the monitor's state is
+/// written, so a refused command does not change it. The new state is built in a scratch directory, and
+/// <see cref="DataDirectoryReplacer"/> moves it into place once it is complete.
+/// </remarks>
 internal sealed class MonitorRecovery(CairnConfig config, RecoverySources sources, TimeProvider time, TextWriter output)
 {
+    private const int MaxListedClients = 10;
+
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly MonitorSettings _settings = MonitorSettings.From(config);
@@ -35,11 +42,16 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     public async Task RestoreAsync(MonitorState saved, CancellationToken cancellationToken)
     {
         RequireSameCluster(saved);
+
         using DataDirectoryLock? directoryLock = LockDirectory();
-        OfflineMonitorStore existing = directoryLock is null
-            ? OfflineMonitorStore.Empty
-            : await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
-        if (existing.State.Map is { } map)
+        OfflineMonitorStore existing = OfflineMonitorStore.Empty;
+        if (directoryLock is not null)
+        {
+            existing = await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
+        }
+
+        OsdMap? map = existing.State.Map;
+        if (map is not null)
         {
             throw new MonitorStartupException(
                 ErrorCode.StoreExists,
@@ -48,9 +60,11 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             );
         }
 
-        MonitorRecoveryPlan plan = await CreatePlanAsync(UnsealSecrets(saved), cancellationToken);
+        MonitorState unsealed = UnsealSecrets(saved);
+        MonitorRecoveryPlan plan = await CreatePlanAsync(unsealed, cancellationToken);
         RequireRecoveryKey(plan.Map);
         RequireClientSecrets(plan);
+
         using DataDirectoryLock? newLock = directoryLock is null ? CreateAndLockDirectory() : null;
         await WriteStateAsync(existing, plan, cancellationToken);
     }
@@ -58,24 +72,30 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     /// <summary>Makes a monitor that still has its data directory the only monitor.</summary>
     public async Task PromoteAsync(bool isConfirmed, CancellationToken cancellationToken)
     {
-        using DataDirectoryLock directoryLock = LockDirectory()
-            ?? throw new MonitorStartupException(
+        using DataDirectoryLock? directoryLock = LockDirectory();
+        if (directoryLock is null)
+        {
+            throw new MonitorStartupException(
                 ErrorCode.StoreNotFound,
                 $"{_dataDirectory} does not exist; use 'cairn-mon restore' or 'cairn-mon rebuild' to create it"
             );
+        }
+
         OfflineMonitorStore existing = await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
         if (existing.State.Map is null)
         {
             throw new MonitorStartupException(
                 ErrorCode.StoreNotFound,
-                $"{_dataDirectory} contains no map; run 'cairn-mon rebuild --id {_settings.Name}' to rebuild it from the OSDs"
+                $"{_dataDirectory} contains no map; "
+                    + $"run 'cairn-mon rebuild --id {_settings.Name}' to rebuild it from the OSDs"
             );
         }
 
         MonitorRecoveryPlan plan = await CreatePlanAsync(existing.State, cancellationToken);
         if (existing.State.Secrets.GetOsdsWithOldKeys(plan.Map).Any())
         {
-            RequireRecoveryKey(plan.Map); // This monitor has missed the creation or rotation of a disk key.
+            // This monitor has missed the creation or rotation of a disk key.
+            RequireRecoveryKey(plan.Map);
         }
 
         RequireClientSecrets(plan);
@@ -84,78 +104,98 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             throw new MonitorStartupException(
                 ErrorCode.ConfirmationRequired,
                 $"this would make mon.{_settings.Name} the only monitor, starting from map epoch {plan.Map.Epoch}. "
-                    + "Acknowledged changes that "
-                    + "reached neither this monitor nor any OSD would be lost, and the other monitors could not rejoin with their current "
-                    + "data. Nothing was changed; pass --yes-i-really-mean-it to proceed"
+                    + "Acknowledged changes that reached neither this monitor nor any OSD would be lost, "
+                    + "and the other monitors could not rejoin with their current data. "
+                    + "Nothing was changed; pass --yes-i-really-mean-it to proceed"
             );
         }
 
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 
+    /// <summary>Requires the map's recovery key if any OSD is encrypted, unless lost secrets are allowed.</summary>
     private void RequireRecoveryKey(OsdMap map)
     {
-        if (
-            map.Encryption.EncryptedOsds.Count is > 0 and var count
-            && !sources.RecoveryKeys.Any(k => k.PublicKey == map.Encryption.RecoveryKey)
-        )
+        int encryptedOsds = map.Encryption.EncryptedOsds.Count;
+        if (encryptedOsds == 0 || FindRecoveryKey(map) is not null)
         {
-            ReportMissingKey(
-                $"without the cluster's current recovery key ({RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey)}), "
-                    + $"{count} encrypted OSD(s) may be unable to unlock their disks"
-            );
+            return;
         }
+
+        string fingerprint = RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey);
+        ReportMissingKey(
+            $"without the cluster's current recovery key ({fingerprint}), "
+                + $"{encryptedOsds} encrypted OSD(s) may be unable to unlock their disks"
+        );
     }
 
+    /// <summary>
+    /// Requires that no client's secrets are newer than the saved state, unless lost secrets are allowed.
+    /// </summary>
     private void RequireClientSecrets(MonitorRecoveryPlan plan)
     {
-        if (plan.ClientsWithLostSecrets is { Length: > 0 } clients)
+        string[] clients = plan.ClientsWithLostSecrets;
+        if (clients.Length == 0)
         {
-            ReportLostSecrets(
-                ErrorCode.ConfirmationRequired,
-                $"secrets that {string.Join(", ", clients.Take(10))}{(clients.Length > 10 ? " and others" : "")} stored are lost",
-                $"use 'cairn-mon restore' with a backup of map epoch {plan.Map.Encryption.SecretUpdates.Values.Max()} or later"
-            );
+            return;
         }
+
+        string names = string.Join(", ", clients.Take(MaxListedClients));
+        if (clients.Length > MaxListedClients)
+        {
+            names += " and others";
+        }
+
+        uint lastUpdateEpoch = plan.Map.Encryption.SecretUpdates.Values.Max();
+        ReportLostSecrets(
+            ErrorCode.ConfirmationRequired,
+            $"secrets that {names} stored are lost",
+            $"use 'cairn-mon restore' with a backup of map epoch {lastUpdateEpoch} or later"
+        );
     }
 
+    /// <summary>Returns the state with its secrets unsealed, and without those that cannot be unsealed.</summary>
     private MonitorState UnsealSecrets(MonitorState saved)
     {
-        RecoveryKey? key = sources.RecoveryKeys.FirstOrDefault(key =>
-            key.PublicKey == saved.Map?.Encryption.RecoveryKey
-        );
+        RecoveryKey? key = FindRecoveryKey(saved.Map);
         Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
-        if (secrets.Count(static secret => secret is null) is > 0 and var lost)
+
+        int lost = secrets.Count(static secret => secret is null);
+        if (lost > 0)
         {
-            ReportMissingKey(
-                $"without the backup's recovery key ({RecoveryKey.GetFingerprint(saved.Map!.Encryption.RecoveryKey)}), "
-                    + $"its {lost} secret(s) are lost"
+            string fingerprint = RecoveryKey.GetFingerprint(saved.Map!.Encryption.RecoveryKey);
+            ReportMissingKey($"without the backup's recovery key ({fingerprint}), its {lost} secret(s) are lost");
+        }
+
+        SecretStore unsealed = SecretStore.Create(secrets.OfType<Secret>());
+        return saved with { Secrets = unsealed };
+    }
+
+    /// <summary>Returns the map's recovery key, or null if the administrator has not passed it.</summary>
+    private RecoveryKey? FindRecoveryKey(OsdMap? map) =>
+        sources.RecoveryKeys.FirstOrDefault(key => key.PublicKey == map?.Encryption.RecoveryKey);
+
+    private void ReportMissingKey(string problem)
+    {
+        ErrorCode code = sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey;
+        ReportLostSecrets(code, problem, "pass that key with --recovery-key FILE");
+    }
+
+    /// <summary>Prints the problem if the administrator has allowed lost secrets, and otherwise throws.</summary>
+    private void ReportLostSecrets(ErrorCode code, string problem, string advice)
+    {
+        if (!sources.AllowLostSecrets)
+        {
+            throw new MonitorStartupException(
+                code,
+                $"{problem}. Nothing was changed; {advice}, or else pass --allow-lost-secrets"
             );
         }
 
-        return saved with
-        {
-            Secrets = SecretStore.Create(secrets.OfType<Secret>()),
-        };
+        output.WriteLine(problem);
     }
 
-    private void ReportMissingKey(string problem) =>
-        ReportLostSecrets(
-            sources.RecoveryKeys.Length == 0 ? ErrorCode.RecoveryKeyRequired : ErrorCode.WrongKey,
-            problem,
-            "pass that key with --recovery-key FILE"
-        );
-
-    private void ReportLostSecrets(ErrorCode code, string problem, string advice) =>
-        output.WriteLine(
-            sources.AllowLostSecrets
-                ? problem
-                : throw new MonitorStartupException(
-                    code,
-                    $"{problem}. Nothing was changed; {advice}, or else pass --allow-lost-secrets"
-                )
-        );
-
+    /// <returns>The lock, or null if the data directory does not exist.</returns>
     private DataDirectoryLock? LockDirectory()
     {
         if (!Directory.Exists(_dataDirectory))
@@ -165,17 +205,20 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
         if (Directory.EnumerateFileSystemEntries(_dataDirectory).Any())
         {
-            // Never touch a directory that does not belong to this monitor.
+            // A recovery must not touch a directory that does not belong to this monitor.
             MonitorDirectory.ValidateIdentity(_dataDirectory, _settings.Fsid, _settings.Name);
         }
 
         return DataDirectoryLock.Acquire(_dataDirectory);
     }
 
-    /// <summary>The directory is created only now, so that a refused command leaves nothing behind.</summary>
+    /// <summary>
+    /// Creates the data directory. This is done after all checks, so that a refused command leaves nothing behind.
+    /// </summary>
     private DataDirectoryLock CreateAndLockDirectory()
     {
-        DataDirectoryLock created = DataDirectoryLock.Acquire(Directory.CreateDirectory(_dataDirectory).FullName);
+        DirectoryInfo directory = Directory.CreateDirectory(_dataDirectory);
+        DataDirectoryLock created = DataDirectoryLock.Acquire(directory.FullName);
         if (DataDirectoryReplacer.GetEntries(_dataDirectory).Any())
         {
             created.Dispose();
@@ -187,7 +230,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
     private void RequireSameCluster(MonitorState saved)
     {
-        if (saved.Map is { } map && map.Fsid != _settings.Fsid)
+        OsdMap? map = saved.Map;
+        if (map is not null && map.Fsid != _settings.Fsid)
         {
             throw new MonitorStartupException(
                 ErrorCode.WrongCluster,
@@ -207,22 +251,16 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         LatestMapFinder mapFinder = new(config, identity, sources.Skipped);
         if (!sources.AllowWithoutOsds)
         {
-            foreach (string file in sources.Files)
-            {
-                mapFinder.AddMaps(file, await File.ReadAllBytesAsync(file, cancellationToken));
-            }
-
-            await mapFinder.QueryOsdsAsync(sources.Osds.Select(static o => (o, ParseAddress(o))), cancellationToken);
-            await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
-            OsdMap? newestOsdMap = mapFinder.Newest?.Newest;
-            await mapFinder.QueryOsdsInMapAsync(
-                newestOsdMap is null || newestOsdMap.Epoch < saved.Epoch ? saved.Map : newestOsdMap,
-                cancellationToken
-            );
+            await SearchForMapsAsync(mapFinder, saved, cancellationToken);
         }
 
-        mapFinder.Failures.ForEach(output.WriteLine);
-        if (mapFinder.Newest is null && !(sources.AllowWithoutOsds && saved.Map is not null))
+        foreach (string failure in mapFinder.Failures)
+        {
+            output.WriteLine(failure);
+        }
+
+        bool canUseSavedMap = sources.AllowWithoutOsds && saved.Map is not null;
+        if (mapFinder.Newest is null && !canUseSavedMap)
         {
             throw new MonitorStartupException(ErrorCode.NotFound, FormatNoMapError(saved.Map));
         }
@@ -233,13 +271,46 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         return plan;
     }
 
-    private static HostPort ParseAddress(string osd) =>
-        HostPort.TryParse(osd, out HostPort address)
-            ? address
-            : throw new MonitorStartupException(
+    /// <summary>
+    /// Searches the files and OSDs from the command line, then this host's OSDs, and finally all OSDs in the newest
+    /// map.
+    /// </summary>
+    private async Task SearchForMapsAsync(
+        LatestMapFinder mapFinder,
+        MonitorState saved,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (string file in sources.Files)
+        {
+            byte[] contents = await File.ReadAllBytesAsync(file, cancellationToken);
+            mapFinder.AddMaps(file, contents);
+        }
+
+        await mapFinder.QueryOsdsAsync(sources.Osds.Select(ParseOsdOption), cancellationToken);
+        await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
+
+        OsdMap? newest = mapFinder.Newest?.Newest;
+        if (newest is null || newest.Epoch < saved.Epoch)
+        {
+            newest = saved.Map;
+        }
+
+        await mapFinder.QueryOsdsInMapAsync(newest, cancellationToken);
+    }
+
+    private static OsdAdminEndpoint ParseOsdOption(string value)
+    {
+        if (!HostPort.TryParse(value, out HostPort address))
+        {
+            throw new MonitorStartupException(
                 ErrorCode.InvalidArgument,
-                $"invalid --osd value '{osd}': expected HOST:PORT"
+                $"invalid --osd value '{value}': expected HOST:PORT"
             );
+        }
+
+        return new OsdAdminEndpoint(value, address);
+    }
 
     private static MonitorRecoveryPlan ChoosePlan(MonitorState saved, LatestMapFinder mapFinder)
     {
@@ -251,21 +322,28 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         {
             throw new MonitorStartupException(
                 ErrorCode.HistoryDiverged,
-                $"the OSDs have divergent map histories: {e.Message}. Decide which OSDs have the correct data and exclude the others with "
-                    + "--skip; the excluded OSDs must be recreated"
+                $"the OSDs have divergent map histories: {e.Message}. "
+                    + "Decide which OSDs have the correct data and exclude the others with --skip; "
+                    + "the excluded OSDs must be recreated"
             );
         }
     }
 
-    private static string FormatNoMapError(OsdMap? saved) =>
-        "cannot determine the latest map because no OSD was found. Start some OSDs, specify one with --osd HOST:PORT, "
-        + "or export the maps of a stopped OSD with 'cairn-osd store get-osdmap' and pass them with --map FILE"
-        + (
-            saved is null
-                ? ""
-                : $". To continue from map epoch {saved.Epoch} ({Timestamp.FormatUtc(saved.ModifiedUnixMs)}) anyway, "
-                    + "pass --without-osds; later changes will be lost, and OSDs that have seen them will reject this monitor"
-        );
+    private static string FormatNoMapError(OsdMap? saved)
+    {
+        const string message =
+            "cannot determine the latest map because no OSD was found. "
+            + "Start some OSDs, specify one with --osd HOST:PORT, "
+            + "or export the maps of a stopped OSD with 'cairn-osd store get-osdmap' and pass them with --map FILE";
+        if (saved is null)
+        {
+            return message;
+        }
+
+        string modified = Timestamp.FormatUtc(saved.ModifiedUnixMs);
+        return $"{message}. To continue from map epoch {saved.Epoch} ({modified}) anyway, pass --without-osds; "
+            + "later changes will be lost, and OSDs that have seen them will reject this monitor";
+    }
 
     /// <summary>
     /// Checks that no other monitor is running. Otherwise the cluster would split in two, each half with some of the
@@ -278,38 +356,47 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     )
     {
         IEnumerable<MonitorPeer> members = map.Monitors.Members.Select(MonitorPeer.From).Concat(_settings.Members);
-        foreach (MonitorPeer member in members.DistinctBy(static m => m.Address).Where(m => m.Name != _settings.Name))
+        IEnumerable<MonitorPeer> others = members
+            .DistinctBy(static m => m.Address)
+            .Where(m => m.Name != _settings.Name);
+        foreach (MonitorPeer other in others)
         {
-            using GrpcChannel channel = GrpcChannelFactory.Create(
-                member.Address,
-                identity,
-                EntityType.Monitor,
-                ProbeTimeout
+            ProbeReply? reply = await TryProbeAsync(other.Address, identity, cancellationToken);
+            if (reply is null || reply.Epoch == 0)
+            {
+                continue;
+            }
+
+            string advice = reply.HasLeader
+                ? "the cluster still has a working quorum"
+                : "stop that monitor first, or promote it instead";
+            throw new MonitorStartupException(
+                ErrorCode.MonitorRunning,
+                $"mon.{other.Name} is running at {other.Address} with map e{reply.Epoch}; {advice}"
             );
-            try
-            {
-                ProbeReply reply = await new MonitorService.MonitorServiceClient(channel).ProbeAsync(
-                    new ProbeRequest(),
-                    deadline: time.GetDeadline(ProbeTimeout),
-                    cancellationToken: cancellationToken
-                );
-                if (reply.Epoch > 0)
-                {
-                    throw new MonitorStartupException(
-                        ErrorCode.MonitorRunning,
-                        $"mon.{member.Name} is running at {member.Address} with map e{reply.Epoch}; "
-                            + (
-                                reply.HasLeader
-                                    ? "the cluster still has a working quorum"
-                                    : "stop that monitor first, or promote it instead"
-                            )
-                    );
-                }
-            }
-            catch (RpcException) when (!cancellationToken.IsCancellationRequested)
-            {
-                // That monitor does not respond, as required.
-            }
+        }
+    }
+
+    /// <returns>The reply, or null if the monitor did not respond.</returns>
+    private async Task<ProbeReply?> TryProbeAsync(
+        HostPort address,
+        EntityIdentity identity,
+        CancellationToken cancellationToken
+    )
+    {
+        using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, EntityType.Monitor, ProbeTimeout);
+        try
+        {
+            MonitorService.MonitorServiceClient client = new(channel);
+            return await client.ProbeAsync(
+                new ProbeRequest(),
+                deadline: time.GetDeadline(ProbeTimeout),
+                cancellationToken: cancellationToken
+            );
+        }
+        catch (RpcException) when (!cancellationToken.IsCancellationRequested)
+        {
+            return null;
         }
     }
 
@@ -320,10 +407,12 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             output.WriteLine($"{where} has map epoch {map.Epoch}");
         }
 
-        if (mapFinder.GetUnreachableOsds(plan.Map).ToArray() is { Length: > 0 } missing)
+        string[] missing = [.. mapFinder.GetUnreachableOsds(plan.Map)];
+        if (missing.Length > 0)
         {
             output.WriteLine(
-                $"no response from {string.Join(", ", missing)}; any OSD with a map newer than epoch {plan.Map.Epoch} will stay down, "
+                $"no response from {string.Join(", ", missing)}; "
+                    + $"any OSD with a map newer than epoch {plan.Map.Epoch} will stay down, "
                     + "and 'cairn health' will report it"
             );
         }
@@ -344,7 +433,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             foreach (string client in plan.Map.Blocklist.Keys)
             {
                 output.WriteLine(
-                    $"the blocklist entry for {client} lasts about 30 days longer; to end it, run 'cairn osd blocklist rm {client}'"
+                    $"the blocklist entry for {client} lasts about 30 days longer; "
+                        + $"to end it, run 'cairn osd blocklist rm {client}'"
                 );
             }
         }
@@ -356,11 +446,11 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         CancellationToken cancellationToken
     )
     {
-        MonitorState state = plan.BuildState(
-            _settings.Self.ToEntry(),
-            sources.RecoveryKeys.Select(static key => ByteString.CopyFromUtf8(key.ToPem()))
+        IEnumerable<ByteString> recoveryKeys = sources.RecoveryKeys.Select(static key =>
+            ByteString.CopyFromUtf8(key.ToPem())
         );
-        string? old = await existing.ReplaceAsync(
+        MonitorState state = plan.BuildState(_settings.Self.ToEntry(), recoveryKeys);
+        string? oldDataPath = await existing.ReplaceAsync(
             _dataDirectory,
             state,
             _settings.Name,
@@ -368,10 +458,12 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             cancellationToken
         );
         DaemonFileOwnership.ChownToParentOwner(_dataDirectory);
+
+        string oldDataNote = oldDataPath is null ? "" : $" (its previous data is in {oldDataPath})";
         output.WriteLine(
-            $"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; start it now"
-                + (old is null ? "" : $" (its previous data is in {old})")
-                + ". Do not start the other monitors with their old data; remove it and run 'cairn host add HOST --monitor'"
+            $"mon.{_settings.Name} is now the only monitor, continuing from map epoch {plan.Map.Epoch}; "
+                + $"start it now{oldDataNote}. Do not start the other monitors with their old data; "
+                + "remove it and run 'cairn host add HOST --monitor'"
         );
     }
 }

@@ -16,7 +16,8 @@ internal static class MonitorRecoveryCommands
     private static readonly Option<string[]> Osds = new("--osd")
     {
         Description =
-            "Address of an OSD to query, as HOST:PORT (see osd_admin_addr). Use this option if no OSD runs on this host. Can be repeated.",
+            "Address of an OSD to query, as HOST:PORT (see osd_admin_addr). "
+            + "Use this option if no OSD runs on this host. Can be repeated.",
     };
 
     private static readonly Option<string[]> Maps = new("--map")
@@ -37,14 +38,18 @@ internal static class MonitorRecoveryCommands
     private static readonly Option<string[]> RecoveryKeys = new("--recovery-key")
     {
         Description =
-            "File with the recovery key of a cluster that has encrypted OSDs or other secrets. Can be repeated for older keys.",
+            "File with the recovery key of a cluster that has encrypted OSDs or other secrets. "
+            + "Can be repeated for older keys.",
     };
 
     private static readonly Option<bool> AllowLostSecrets = new("--allow-lost-secrets")
     {
         Description =
-            "Continue although secrets or a recovery key are missing. Encrypted OSDs may then be unable to start again.",
+            "Continue although secrets or a recovery key are missing. "
+            + "Encrypted OSDs may then be unable to start again.",
     };
+
+    private static readonly Option[] CommonOptions = [Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets];
 
     /// <param name="load">Loads the configuration that a command line specifies.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
@@ -54,65 +59,70 @@ internal static class MonitorRecoveryCommands
         {
             Description = "Backup file created by 'cairn mon backup', or - for standard input.",
         };
+        Command restore = new("restore", "Restore a monitor from a backup after all monitors have been lost.") { file };
+        Configure(restore, (recovery, parsed, stop) => RestoreAsync(recovery, parsed.GetRequiredValue(file), stop));
+
         Option<bool> confirm = new("--yes-i-really-mean-it")
         {
             Description = "Confirm that recent changes may be lost.",
         };
-        yield return Configure(
-            new Command("restore", "Restore a monitor from a backup after all monitors have been lost.") { file },
-            async (recovery, parsed, stop) =>
-            {
-                string name = KernelPath.ResolveParents(parsed.GetRequiredValue(file));
-                await recovery.RestoreAsync(BackupFile.Decode(await ReadFileOrStdinAsync(name, stop), name), stop);
-            }
-        );
-        yield return Configure(
-            new Command("promote", "Make a surviving monitor the only monitor after all the others have been lost.")
-            {
-                confirm,
-            },
-            (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop)
-        );
-        yield return Configure(
-            new Command("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost."),
-            (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop)
-        );
-
-        Command Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
+        Command promote = new(
+            "promote",
+            "Make a surviving monitor the only monitor after all the others have been lost."
+        )
         {
-            foreach (Option option in new Option[] { Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets })
+            confirm,
+        };
+        Configure(promote, (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
+
+        Command rebuild = new("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost.");
+        Configure(rebuild, (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
+
+        return [restore, promote, rebuild];
+
+        void Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
+        {
+            foreach (Option option in CommonOptions)
             {
                 command.Options.Add(option);
             }
 
-            command.SetAction(
-                (parsed, stop) =>
-                    guard(async () =>
-                    {
-                        RecoverySources sources = new(
-                            parsed.GetValue(Osds) ?? [],
-                            [.. (parsed.GetValue(Maps) ?? []).Select(KernelPath.ResolveParents)],
-                            [.. parsed.GetValue(Skipped) ?? []],
-                            parsed.GetValue(WithoutOsds)
-                        )
-                        {
-                            RecoveryKeys =
-                            [
-                                .. (parsed.GetValue(RecoveryKeys) ?? [])
-                                    .Select(KernelPath.ResolveParents)
-                                    .Select(RecoveryKey.Read),
-                            ],
-                            AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
-                        };
-                        await run(
-                            new MonitorRecovery(load(parsed), sources, TimeProvider.System, Console.Out),
-                            parsed,
-                            stop
-                        );
-                    })
-            );
-            return command;
+            command.SetAction((parsed, stop) => guard(() => RunAsync(run, parsed, stop)));
         }
+
+        async Task RunAsync(
+            Func<MonitorRecovery, ParseResult, CancellationToken, Task> run,
+            ParseResult parsed,
+            CancellationToken stop
+        )
+        {
+            RecoverySources sources = ReadSources(parsed);
+            MonitorRecovery recovery = new(load(parsed), sources, TimeProvider.System, Console.Out);
+            await run(recovery, parsed, stop);
+        }
+    }
+
+    private static RecoverySources ReadSources(ParseResult parsed)
+    {
+        string[] osds = parsed.GetValue(Osds) ?? [];
+        string[] mapFiles = parsed.GetValue(Maps) ?? [];
+        string[] skipped = parsed.GetValue(Skipped) ?? [];
+        string[] keyFiles = parsed.GetValue(RecoveryKeys) ?? [];
+
+        string[] mapPaths = [.. mapFiles.Select(KernelPath.ResolveParents)];
+        return new RecoverySources(osds, mapPaths, [.. skipped], parsed.GetValue(WithoutOsds))
+        {
+            RecoveryKeys = [.. keyFiles.Select(KernelPath.ResolveParents).Select(RecoveryKey.Read)],
+            AllowLostSecrets = parsed.GetValue(AllowLostSecrets),
+        };
+    }
+
+    private static async Task RestoreAsync(MonitorRecovery recovery, string file, CancellationToken cancellationToken)
+    {
+        string path = KernelPath.ResolveParents(file);
+        byte[] backup = await ReadFileOrStdinAsync(path, cancellationToken);
+        MonitorState saved = BackupFile.Decode(backup, path);
+        await recovery.RestoreAsync(saved, cancellationToken);
     }
 
     private static async Task<byte[]> ReadFileOrStdinAsync(string file, CancellationToken cancellationToken)

@@ -17,6 +17,9 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     // log than the new one.
     private const long MaxEntriesPerEpoch = 1000;
 
+    // Terms grow by less than one per microsecond, even though each process skips some.
+    private const long MaxTermsPerMillisecond = 1000;
+
     /// <summary>
     /// Reads a copy of the directory, so that the monitor can start unchanged if the recovery is abandoned.
     /// </summary>
@@ -29,24 +32,14 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         string copy = DataDirectoryReplacer.GetScratchPath(directory, "read");
         try
         {
-            foreach (
-                string file in DataDirectoryReplacer
-                    .GetEntries(directory)
-                    .SelectMany(static e =>
-                        File.Exists(e) ? [e] : Directory.EnumerateFiles(e, "*", SearchOption.AllDirectories)
-                    )
-            )
-            {
-                string target = Path.Combine(copy, Path.GetRelativePath(directory, file));
-                Directory.CreateDirectory(Path.GetDirectoryName(target)!);
-                File.Copy(file, target);
-            }
+            CopyStateFiles(directory, copy);
 
             await using MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(copy, cancellationToken);
             await using DurableRaftLog log = await DurableRaftLog.OpenAsync(copy, machine, cancellationToken);
             long last = log.LastEntryIndex;
             await log.CommitAsync(last, cancellationToken);
             await log.WaitForApplyAsync(last, cancellationToken);
+
             return new OfflineMonitorStore(machine.State, last, ((IPersistentState)log).Term);
         }
         finally
@@ -70,9 +63,10 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     {
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
         long index = Math.Max(Index + 1, state.Epoch.Value * MaxEntriesPerEpoch);
-        // No old monitor's term is this high, because terms grow by less than one per microsecond, even though each
-        // process skips some.
-        long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * 1000);
+
+        // The term is derived from the clock, so that it is higher than that of any old monitor.
+        long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * MaxTermsPerMillisecond);
+
         await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
         await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))
         await using (DurableRaftLog log = await DurableRaftLog.OpenAsync(staged, machine, cancellationToken))
@@ -81,6 +75,23 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         }
 
         MonitorDirectory.WriteIdentity(staged, state.Map!.Fsid, name);
-        return DataDirectoryReplacer.Replace(directory, staged, State.Map is null ? null : now);
+
+        // The old contents are kept only if they include a map.
+        DateTimeOffset? backupTime = State.Map is null ? null : now;
+        return DataDirectoryReplacer.Replace(directory, staged, backupTime);
     }
+
+    private static void CopyStateFiles(string directory, string copy)
+    {
+        foreach (string file in DataDirectoryReplacer.GetEntries(directory).SelectMany(ListFiles))
+        {
+            string target = Path.Combine(copy, Path.GetRelativePath(directory, file));
+            Directory.CreateDirectory(Path.GetDirectoryName(target)!);
+            File.Copy(file, target);
+        }
+    }
+
+    /// <summary>Returns the path itself if it is a file, and otherwise all files below it.</summary>
+    private static IEnumerable<string> ListFiles(string path) =>
+        File.Exists(path) ? [path] : Directory.EnumerateFiles(path, "*", SearchOption.AllDirectories);
 }

@@ -10,26 +10,20 @@ namespace Cairn.Monitor.Rescue;
 /// </summary>
 internal static class OfflineOsdReader
 {
-    private static string Executable =>
-        Path.Combine(AppContext.BaseDirectory, "cairn-osd") is var sibling && File.Exists(sibling)
-            ? sibling
-            : "cairn-osd";
-
     /// <returns>The output of <c>store get-osdmap</c>, or its error message if it failed.</returns>
     public static Task<(byte[] Maps, string Errors)> ReadMapsAsync(
         string osd,
         string directory,
         string configPath,
         CancellationToken cancellationToken
-    ) =>
-        RunAsync(
-            DaemonFileOwnership.CreateStartInfoAsOwner(
-                directory,
-                [Executable, "store", "get-osdmap", "--id", EntityName.Parse(osd).Id, "--conf", configPath, "-"]
-            ),
-            "",
-            cancellationToken
-        );
+    )
+    {
+        string executable = FindExecutable();
+        string id = EntityName.Parse(osd).Id;
+        string[] command = [executable, "store", "get-osdmap", "--id", id, "--conf", configPath, "-"];
+        ProcessStartInfo start = DaemonFileOwnership.CreateStartInfoAsOwner(directory, command);
+        return RunAsync(start, input: "", cancellationToken);
+    }
 
     /// <returns>The error message, or an empty string if the OSD's devices are unlocked.</returns>
     public static async Task<string> UnlockAsync(
@@ -39,20 +33,21 @@ internal static class OfflineOsdReader
         CancellationToken cancellationToken
     )
     {
-        string[] arguments =
-        [
-            "unlock",
-            "--id",
-            EntityName.Parse(osd).Id,
-            "--conf",
-            configPath,
-            "--recovery-key",
-            "-",
-            "--offline",
-        ];
-        return (await RunAsync(new ProcessStartInfo(Executable, arguments), key.ToPem(), cancellationToken)).Errors;
+        string id = EntityName.Parse(osd).Id;
+        string[] arguments = ["unlock", "--id", id, "--conf", configPath, "--recovery-key", "-", "--offline"];
+        ProcessStartInfo start = new(FindExecutable(), arguments);
+        (_, string errors) = await RunAsync(start, input: key.ToPem(), cancellationToken);
+        return errors;
     }
 
+    /// <summary>Prefers the executable that is installed next to this one, and otherwise relies on the PATH.</summary>
+    private static string FindExecutable()
+    {
+        string sibling = Path.Combine(AppContext.BaseDirectory, "cairn-osd");
+        return File.Exists(sibling) ? sibling : "cairn-osd";
+    }
+
+    /// <returns>The standard output, and the standard error if the process failed.</returns>
     private static async Task<(byte[] Output, string Errors)> RunAsync(
         ProcessStartInfo start,
         string input,
@@ -67,11 +62,18 @@ internal static class OfflineOsdReader
             using Process process = Process.Start(start)!;
             await process.StandardInput.WriteAsync(input);
             process.StandardInput.Close();
+
             Task<string> errors = process.StandardError.ReadToEndAsync(cancellationToken);
             using MemoryStream output = new();
             await process.StandardOutput.BaseStream.CopyToAsync(output, cancellationToken);
             await process.WaitForExitAsync(cancellationToken);
-            return (output.ToArray(), process.ExitCode == 0 ? "" : (await errors).Trim());
+            if (process.ExitCode == 0)
+            {
+                return (output.ToArray(), "");
+            }
+
+            string errorText = await errors;
+            return (output.ToArray(), errorText.Trim());
         }
         catch (Win32Exception e)
         {

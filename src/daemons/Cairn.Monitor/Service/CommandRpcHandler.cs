@@ -5,6 +5,7 @@ using Cairn.Configuration;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
@@ -22,6 +23,11 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Service;
 
 /// <summary>Handles administrative commands on the leader.</summary>
+/// <remarks>
+/// The leader first runs the checks that the state machine cannot run, such as those that need the option table, the
+/// statistics or the other monitors. It then proposes the command. The state keeps the results of commands by their
+/// IDs, so a client can retry a command without applying it twice.
+/// </remarks>
 internal sealed class CommandRpcHandler(
     Proposer proposer,
     StateFeed feed,
@@ -34,7 +40,10 @@ internal sealed class CommandRpcHandler(
     ILogger logger
 )
 {
-    private readonly List<(ByteString Id, Task<ChangeResult> Result)> _approved = [];
+    private const int CommandIdBytes = 16;
+
+    /// <summary>The commands that have passed their safety check and may still be in flight.</summary>
+    private readonly List<ApprovedCommand> _approved = [];
 
     /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
@@ -45,26 +54,19 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        // The first leader creates the cluster immediately. An earlier caller waits for that.
+        // The first leader creates the cluster immediately, so a command that arrives before that waits for it.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
-        if (command.ConfigSet is { } set && ValidateOption(set, feed.State.Map!) is { } error)
-        {
-            return ChangeResult.Invalid(error.Code, error.Message).ToWire();
-        }
 
-        if (command.EncryptionSet is { HasRecoveryKey: true, RecoveryKey: var publicKey })
+        ChangeResult? invalid = ValidateArguments(command);
+        if (invalid is not null)
         {
-            using RecoveryKey? key = RecoveryKey.FromPublicKey(publicKey);
-            if (key?.PublicKey != publicKey)
-            {
-                return ChangeResult.Invalid("the recovery key must be a public RSA-4096 key in DER").ToWire();
-            }
+            return invalid.ToWire();
         }
 
         NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
-
         command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
+
         Sender sender = new()
         {
             Entity = caller.Name.ToString(),
@@ -78,52 +80,23 @@ internal sealed class CommandRpcHandler(
         }
 
         // A retried command skips the checks and gets its earlier result again.
-        bool isRetry = command.Id.Length == 16 && feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
-        if (
-            !isRetry
-            && command.HealthMute is { } mute
-            && !(mute.Sticky && HealthCodes.IsKnown(mute.Code))
-            && !await IsHealthCheckActiveAsync(mute.Code, cancellationToken)
-        )
+        bool isRetry = HasValidId(command) && HasCachedResult(command);
+        if (!isRetry)
         {
-            return ChangeResult
-                .Refused(
-                    ErrorCode.Refused,
-                    $"cannot mute {mute.Code}: "
-                        + (
-                            HealthCodes.IsKnown(mute.Code)
-                                ? "the health check is not active; use --sticky to mute it in advance"
-                                : "there is no such health check; see 'cairn health detail'"
-                        )
-                )
-                .ToWire();
-        }
-
-        if (!isRetry && await members.PrepareCommandAsync(command, cancellationToken) is { } membershipError)
-        {
-            return ChangeResult.Refused(membershipError.Code, membershipError.Message).ToWire();
-        }
-
-        if (
-            !isRetry
-            && command.AuthSetTrustedCas is { TrustedCas: not null } cas
-            && CertificateIssuer.ValidateTrustedCas(cas, feed.State.Map!, identity) is { } caError
-        )
-        {
-            return ChangeResult.Refused(caError.Code, caError.Message).ToWire();
+            ChangeResult? refusal = await CheckPreconditionsAsync(command, cancellationToken);
+            if (refusal is not null)
+            {
+                return refusal.ToWire();
+            }
         }
 
         Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
         ChangeResult result;
         do
         {
-            result =
-                SafetyPolicy.IsForced(command) == false && command.Id.Length == 16
-                    ? await Approve(change, await safety.CheckAsync(change, cancellationToken))
-                        .WaitAsync(cancellationToken)
-                    : await safety.CheckAsync(change, cancellationToken)
-                        ?? await proposer.ProposeAsync(change, cancellationToken);
+            result = await CheckSafetyAndProposeAsync(command, change, cancellationToken);
         } while (SafetyPolicy.MustCheckAgain(result));
+
         if (result.Status == CommandStatus.Ok && !isRetry)
         {
             MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
@@ -132,28 +105,149 @@ internal sealed class CommandRpcHandler(
         return result.ToWire();
     }
 
+    private static bool HasValidId(Command command) => command.Id.Length == CommandIdBytes;
+
+    private bool HasCachedResult(Command command) => feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
+
+    /// <returns>The error, or null if the command's option or recovery key is valid or it has neither.</returns>
+    private ChangeResult? ValidateArguments(Command command)
+    {
+        if (command.ConfigSet is not null)
+        {
+            (ErrorCode Code, string Message)? error = ValidateOption(command.ConfigSet, feed.State.Map!);
+            if (error is not null)
+            {
+                return ChangeResult.Invalid(error.Value.Code, error.Value.Message);
+            }
+        }
+
+        if (command.EncryptionSet is { HasRecoveryKey: true })
+        {
+            ByteString publicKey = command.EncryptionSet.RecoveryKey;
+            using RecoveryKey? key = RecoveryKey.FromPublicKey(publicKey);
+            if (key?.PublicKey != publicKey)
+            {
+                return ChangeResult.Invalid("the recovery key must be a public RSA-4096 key in DER");
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Checks commands that mute a health check, change the monitors, or change the trusted CAs. A change of the
+    /// monitors is also completed with the leader's observations.
+    /// </summary>
+    /// <returns>The refusal, or null if the command can proceed.</returns>
+    private async Task<ChangeResult?> CheckPreconditionsAsync(Command command, CancellationToken cancellationToken)
+    {
+        if (command.HealthMute is not null)
+        {
+            ChangeResult? muteRefusal = await CheckMuteAsync(command.HealthMute, cancellationToken);
+            if (muteRefusal is not null)
+            {
+                return muteRefusal;
+            }
+        }
+
+        (ErrorCode Code, string Message)? membershipError = await members.PrepareCommandAsync(
+            command,
+            cancellationToken
+        );
+        if (membershipError is not null)
+        {
+            return ChangeResult.Refused(membershipError.Value.Code, membershipError.Value.Message);
+        }
+
+        if (command.AuthSetTrustedCas?.TrustedCas is not null)
+        {
+            (ErrorCode Code, string Message)? caError = CertificateIssuer.ValidateTrustedCas(
+                command.AuthSetTrustedCas,
+                feed.State.Map!,
+                identity
+            );
+            if (caError is not null)
+            {
+                return ChangeResult.Refused(caError.Value.Code, caError.Value.Message);
+            }
+        }
+
+        return null;
+    }
+
+    /// <returns>The refusal, or null if the health check is active or can be muted in advance.</returns>
+    private async Task<ChangeResult?> CheckMuteAsync(Maps.Commands.HealthMute mute, CancellationToken cancellationToken)
+    {
+        bool isKnownCheck = HealthCodes.IsKnown(mute.Code);
+        if (mute.Sticky && isKnownCheck)
+        {
+            return null;
+        }
+
+        HealthReport health = await status.GetHealthAsync(detail: false, cancellationToken);
+        if (health.Checks.Any(check => check.Code == mute.Code))
+        {
+            return null;
+        }
+
+        string reason = isKnownCheck
+            ? "the health check is not active; use --sticky to mute it in advance"
+            : "there is no such health check; see 'cairn health detail'";
+        return ChangeResult.Refused(ErrorCode.Refused, $"cannot mute {mute.Code}: {reason}");
+    }
+
+    /// <summary>Runs the command's safety check, if it has one, and proposes the change unless it is unsafe.</summary>
+    private async Task<ChangeResult> CheckSafetyAndProposeAsync(
+        Command command,
+        Change change,
+        CancellationToken cancellationToken
+    )
+    {
+        bool needsSafetyCheck = SafetyPolicy.IsForced(command) == false;
+        bool copiesShareResult = needsSafetyCheck && HasValidId(command);
+
+        ChangeResult? refusal = await safety.CheckAsync(change, cancellationToken);
+        if (copiesShareResult)
+        {
+            return await ProposeOrJoin(change, refusal).WaitAsync(cancellationToken);
+        }
+
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        return await proposer.ProposeAsync(change, cancellationToken);
+    }
+
     /// <summary>
     /// Proposes a checked command. A client may send copies through several monitors, and each is checked at a
     /// different moment. Once one has been approved, the others share its result, because a refusal would claim that
     /// nothing was changed.
     /// </summary>
-    private Task<ChangeResult> Approve(Change change, ChangeResult? refusal)
+    /// <param name="change">The change that contains the command.</param>
+    /// <param name="refusal">The outcome of this copy's safety check, or null if it has passed.</param>
+    private Task<ChangeResult> ProposeOrJoin(Change change, ChangeResult? refusal)
     {
         lock (_approved)
         {
-            _approved.RemoveAll(static a => a.Result.IsCompleted);
-            if (_approved.Find(a => a.Id == change.Command.Id).Result is { } running)
+            _approved.RemoveAll(static approved => approved.Result.IsCompleted);
+            ApprovedCommand? inFlight = _approved.Find(approved => approved.Id == change.Command.Id);
+            if (inFlight is not null)
             {
-                return running;
+                return inFlight.Result;
             }
 
-            if (refusal is not null && feed.State.Commands.Find(WireGuid.Read(change.Command.Id)) is null)
+            // If another copy has been applied in the meantime, proposing this one returns that copy's result.
+            if (refusal is not null && !HasCachedResult(change.Command))
             {
                 return Task.FromResult(refusal);
             }
 
-            _approved.Add((change.Command.Id, proposer.ProposeAsync(change, CancellationToken.None)));
-            return _approved[^1].Result;
+            ByteString id = change.Command.Id;
+            Task<ChangeResult> result = proposer.ProposeAsync(change, CancellationToken.None);
+            _approved.Add(new ApprovedCommand(id, result));
+            return result;
         }
     }
 
@@ -163,47 +257,57 @@ internal sealed class CommandRpcHandler(
     /// </summary>
     private static ByteString GetScopedId(EntityName caller, ByteString id)
     {
-        // A monitor's command may be retried through another monitor.
-        bool isKept = caller.Type == EntityType.Monitor || id.Length != 16;
-        return isKept
-            ? id
-            : ByteString.CopyFrom(SHA256.HashData([.. id.Span, .. Encoding.UTF8.GetBytes($"{caller}")]), 0, id.Length);
+        // A monitor's command keeps its ID, because it may be retried through another monitor.
+        if (caller.Type == EntityType.Monitor || id.Length != CommandIdBytes)
+        {
+            return id;
+        }
+
+        byte[] callerName = Encoding.UTF8.GetBytes($"{caller}");
+        byte[] hash = SHA256.HashData([.. id.Span, .. callerName]);
+        return ByteString.CopyFrom(hash, 0, CommandIdBytes);
     }
 
+    /// <summary>Overwrites the fields that describe the caller with what the monitor has authenticated.</summary>
     private static void RecordCaller(Command command, EntityName caller, string via, string address)
     {
-        if (command.NamespaceAcquire is { } acquire && caller.Type == EntityType.Client)
+        if (command.NamespaceAcquire is not null && caller.Type == EntityType.Client)
         {
-            acquire.Entity = caller.ToString(); // Its writes are identified by the name in its certificate.
+            // A client's writes are identified by the name in its certificate.
+            command.NamespaceAcquire.Entity = caller.ToString();
         }
 
         if (command.AuthCreateToken?.Token is { } token)
         {
-            (token.CreatedBy, token.Via) = (caller.ToString(), via);
+            token.CreatedBy = caller.ToString();
+            token.Via = via;
         }
 
+        Secret? secret = command.SecretPut ?? command.SecretRemove;
+        secret?.Owner = caller.ToString();
         command.OsdCreate?.CreatedBy = caller.ToString();
-        (command.SecretPut ?? command.SecretRemove)?.Owner = caller.ToString();
         command.AuthIssue?.Certificate?.Address = address;
     }
 
-    private async Task<bool> IsHealthCheckActiveAsync(string code, CancellationToken cancellationToken) =>
-        (await status.GetHealthAsync(detail: false, cancellationToken)).Checks.Any(c => c.Code == code);
-
-    // Validates an option before it enters the log. The state machine cannot do that, because the option table belongs
-    // to the daemons.
+    /// <summary>
+    /// Validates an option before it enters the log. The state machine cannot do that, because the option table belongs
+    /// to the daemons.
+    /// </summary>
+    /// <returns>The error, or null if the option can be set.</returns>
     private static (ErrorCode Code, string Message)? ValidateOption(ConfigSet set, OsdMap map)
     {
-        if (set.Section.Split('.')[0] == "client")
+        string entityType = set.Section.Split('.')[0];
+        if (entityType == "client")
         {
             return (
                 ErrorCode.OptionMisplaced,
-                "clients do not read the central configuration; set the option in the [client] section of the configuration file on the "
-                    + "client's host"
+                "clients do not read the central configuration; "
+                    + "set the option in the [client] section of the configuration file on the client's host"
             );
         }
 
-        if (set.Section is not ("global" or "mon" or "osd") && !EntityName.TryParse(set.Section, out _))
+        bool isGroupSection = set.Section is "global" or "mon" or "osd";
+        if (!isGroupSection && !EntityName.TryParse(set.Section, out _))
         {
             return (
                 ErrorCode.InvalidArgument,
@@ -211,12 +315,11 @@ internal sealed class CommandRpcHandler(
             );
         }
 
-        if (KnownOptions.Find(set.Name) is not { } option)
+        ConfigOption? option = KnownOptions.Find(set.Name);
+        if (option is null)
         {
-            return (
-                ErrorCode.OptionUnknown,
-                $"unknown option '{set.Name}'{KnownOptions.Catalog.FormatSuggestion(set.Name, maxEdits: 5)}"
-            );
+            string suggestion = KnownOptions.Catalog.FormatSuggestion(set.Name, maxEdits: 5);
+            return (ErrorCode.OptionUnknown, $"unknown option '{set.Name}'{suggestion}");
         }
 
         if (option.RequiresRestart && option.Name.StartsWith("mon_", StringComparison.Ordinal))
@@ -232,16 +335,13 @@ internal sealed class CommandRpcHandler(
         {
             return (
                 ErrorCode.OptionMisplaced,
-                $"{option.Name} cannot be set in the central configuration, because an incorrect value could disconnect daemons; "
+                $"{option.Name} cannot be set in the central configuration, "
+                    + "because an incorrect value could disconnect daemons; "
                     + "set it in the configuration file on each host"
             );
         }
 
-        if (
-            option.Kind == OptionKind.Url
-            && Uri.TryCreate(set.Value, UriKind.Absolute, out Uri? url)
-            && url.UserInfo.Length > 0
-        )
+        if (option.Kind == OptionKind.Url && HasUserInfo(set.Value))
         {
             return (
                 ErrorCode.OptionInvalid,
@@ -261,6 +361,9 @@ internal sealed class CommandRpcHandler(
         }
     }
 
+    private static bool HasUserInfo(string url) =>
+        Uri.TryCreate(url, UriKind.Absolute, out Uri? parsed) && parsed.UserInfo.Length > 0;
+
     /// <summary>Prevents one option from being stored under two names.</summary>
     private static void NormalizeOptionName(Command command)
     {
@@ -273,4 +376,6 @@ internal sealed class CommandRpcHandler(
             remove.Name = OptionCatalog.NormalizeName(remove.Name);
         }
     }
+
+    private sealed record ApprovedCommand(ByteString Id, Task<ChangeResult> Result);
 }

@@ -32,36 +32,45 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon"));
         }
 
-        // Administrators have to type the ID, and all monitors rely on the time, so neither is trusted from a daemon
-        // that may be faulty.
-        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        DateTimeOffset when = DateTimeOffset.FromUnixTimeMilliseconds(Math.Clamp(report.UnixMs, 0, nowMs));
-        CrashReport sanitized = CrashReportStore.ApplyLimits(report);
-        sanitized.Id = string.Create(CultureInfo.InvariantCulture, $"{daemon}-{when.UtcDateTime:yyyyMMdd-HHmmss}");
-        sanitized.Daemon = daemon.ToString();
-        sanitized.UnixMs = when.ToUnixTimeMilliseconds();
-        sanitized.Archived = false;
+        CrashReport sanitized = Sanitize(report, daemon);
         ChangeResult result = await proposer.ProposeAsync(new Change { Crash = sanitized }, cancellationToken);
-        return result.Status == CommandStatus.Ok
-            ? new ReportCrashReply()
-            : throw new RpcException(new Status(StatusCode.FailedPrecondition, result.Message));
+        if (result.Status != CommandStatus.Ok)
+        {
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, result.Message));
+        }
+
+        return new ReportCrashReply();
     }
 
     /// <summary>Sends a crash report of this monitor to the leader.</summary>
     public async Task SendToLeaderAsync(CrashReport report, CancellationToken cancellationToken)
     {
-        if (node.IsLeader || node.Leader is not { } leader)
+        MonitorPeer? leader = node.IsLeader ? null : node.Leader;
+        if (leader is null)
         {
             await HandleReportAsync(report, EntityName.Parse(report.Daemon), cancellationToken);
             return;
         }
 
-        await gateway
-            .GetClient(leader)
-            .ReportCrashAsync(
-                report,
-                deadline: (time.GetUtcNow() + ReportTimeout).UtcDateTime,
-                cancellationToken: cancellationToken
-            );
+        MonitorService.MonitorServiceClient client = gateway.GetClient(leader);
+        DateTime deadline = (time.GetUtcNow() + ReportTimeout).UtcDateTime;
+        await client.ReportCrashAsync(report, deadline: deadline, cancellationToken: cancellationToken);
+    }
+
+    /// <summary>
+    /// Limits a report's size and time, and assigns its ID. Administrators have to type the ID, and all monitors rely
+    /// on the time, so neither is trusted from a daemon that may be faulty.
+    /// </summary>
+    private CrashReport Sanitize(CrashReport report, EntityName daemon)
+    {
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        DateTimeOffset when = DateTimeOffset.FromUnixTimeMilliseconds(Math.Clamp(report.UnixMs, 0, nowMs));
+
+        CrashReport sanitized = CrashReportStore.ApplyLimits(report);
+        sanitized.Id = string.Create(CultureInfo.InvariantCulture, $"{daemon}-{when.UtcDateTime:yyyyMMdd-HHmmss}");
+        sanitized.Daemon = daemon.ToString();
+        sanitized.UnixMs = when.ToUnixTimeMilliseconds();
+        sanitized.Archived = false;
+        return sanitized;
     }
 }

@@ -13,43 +13,57 @@ internal static class DfReplyBuilder
     public static DfReply Build(OsdMap map, ClusterStats stats, IReadOnlyList<PgView> pgs, long nowMs)
     {
         DfReply reply = new();
-        uint[] pgCounts = new uint[map.Osds.Length];
-        foreach (OsdId osd in pgs.SelectMany(v => v.Mapping.Acting).Where(o => o.IsValid && o.Value < pgCounts.Length))
+        uint[] pgCounts = CountPgsPerOsd(map, pgs);
+        for (int id = 0; id < map.Osds.Length; id++)
         {
-            pgCounts[osd.Value]++;
-        }
-
-        for (int i = 0; i < map.Osds.Length; i++)
-        {
-            if (map.Osds[i] is { } state)
+            Maps.OsdState? state = map.Osds[id];
+            if (state is not null)
             {
-                AddOsd(reply, map, i, state, stats.GetOsdStat(new OsdId(i)), pgCounts[i]);
+                OsdStat? stat = stats.GetOsdStat(new OsdId(id));
+                AddOsd(reply, map, id, state, stat, pgCounts[id]);
             }
         }
 
         foreach (Pool pool in map.Pools.Values)
         {
-            reply.Pools.Add(BuildPoolUsage(map, pool, stats, [.. pgs.Where(v => v.Pg.Pool == pool.Id)], nowMs));
+            PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
+            reply.Pools.Add(BuildPoolUsage(map, pool, stats, poolPgs, nowMs));
         }
 
         return reply;
     }
 
+    /// <summary>Returns the number of acting sets that each OSD belongs to, indexed by OSD ID.</summary>
+    private static uint[] CountPgsPerOsd(OsdMap map, IReadOnlyList<PgView> pgs)
+    {
+        uint[] counts = new uint[map.Osds.Length];
+        foreach (OsdId osd in pgs.SelectMany(view => view.Mapping.Acting))
+        {
+            if (osd.IsValid && osd.Value < counts.Length)
+            {
+                counts[osd.Value]++;
+            }
+        }
+
+        return counts;
+    }
+
+    /// <summary>Adds an OSD's row. Its space counts toward the cluster's totals only if it is in.</summary>
     private static void AddOsd(DfReply reply, OsdMap map, int id, Maps.OsdState state, OsdStat? stat, uint pgs)
     {
-        reply.Osds.Add(
-            new DfReply.Types.Osd
-            {
-                Osd_ = id,
-                Up = state.Up,
-                In = state.In,
-                Stat = stat,
-                CrushWeight = FixedPoint.ToDouble(map.Crush.Tree.GetWeight(id) ?? 0),
-                Reweight = FixedPoint.ToDouble(state.Weight),
-                Pgs = pgs,
-                DeviceClass = map.Crush.Devices.GetValueOrDefault(id)?.Class ?? "",
-            }
-        );
+        DfReply.Types.Osd row = new()
+        {
+            Osd_ = id,
+            Up = state.Up,
+            In = state.In,
+            Stat = stat,
+            CrushWeight = FixedPoint.ToDouble(map.Crush.Tree.GetWeight(id) ?? 0),
+            Reweight = FixedPoint.ToDouble(state.Weight),
+            Pgs = pgs,
+            DeviceClass = map.Crush.Devices.GetValueOrDefault(id)?.Class ?? "",
+        };
+        reply.Osds.Add(row);
+
         if (state.In && stat is not null)
         {
             reply.CapacityBytes += stat.CapacityBytes;

@@ -40,11 +40,8 @@ internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership membe
 
         string truncated = reason.Length > MaxReasonLength ? reason[..MaxReasonLength] : reason;
         ExitReport report = new(truncated, feed.State.Epoch, time.GetUtcNow().ToUnixTimeMilliseconds());
-        ImmutableInterlocked.Update(
-            ref _reports,
-            static (reports, added) => reports.SetItem(added.Name, added.Word),
-            (Name: daemon.ToString(), Word: report)
-        );
+        string name = daemon.ToString();
+        ImmutableInterlocked.Update(ref _reports, reports => reports.SetItem(name, report));
     }
 
     /// <summary>
@@ -53,25 +50,36 @@ internal sealed class ExitReportRegistry(StateFeed feed, MonitorMembership membe
     /// </summary>
     public void ClearMonitorReports()
     {
-        long before = (time.GetUtcNow() - ExitGracePeriod).ToUnixTimeMilliseconds();
-        ImmutableInterlocked.Update(
-            ref _reports,
-            static (reports, until) =>
-                reports.RemoveRange(
-                    reports
-                        .Where(w => w.Key.StartsWith("mon.", StringComparison.Ordinal) && w.Value.AtUnixMs < until)
-                        .Select(static w => w.Key)
-                ),
-            before
-        );
+        long cutoffUnixMs = (time.GetUtcNow() - ExitGracePeriod).ToUnixTimeMilliseconds();
+        ImmutableInterlocked.Update(ref _reports, RemoveMonitorReportsBefore, cutoffUnixMs);
+    }
+
+    private static ImmutableSortedDictionary<string, ExitReport> RemoveMonitorReportsBefore(
+        ImmutableSortedDictionary<string, ExitReport> reports,
+        long cutoffUnixMs
+    )
+    {
+        ImmutableSortedDictionary<string, ExitReport> remaining = reports;
+        foreach ((string daemon, ExitReport report) in reports)
+        {
+            if (daemon.StartsWith("mon.", StringComparison.Ordinal) && report.AtUnixMs < cutoffUnixMs)
+            {
+                remaining = remaining.Remove(daemon);
+            }
+        }
+
+        return remaining;
     }
 
     private bool IsClusterDaemon(EntityName daemon) =>
         daemon.Type switch
         {
-            EntityType.Osd => int.TryParse(daemon.Id, NumberStyles.None, CultureInfo.InvariantCulture, out int id)
-                && feed.State.Map?.GetOsd(new OsdId(id)) is not null,
+            EntityType.Osd => IsOsdInMap(daemon),
             EntityType.Monitor => members.IsKnownMonitor(daemon),
             _ => false,
         };
+
+    private bool IsOsdInMap(EntityName osd) =>
+        int.TryParse(osd.Id, NumberStyles.None, CultureInfo.InvariantCulture, out int id)
+        && feed.State.Map?.GetOsd(new OsdId(id)) is not null;
 }

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
@@ -15,10 +17,13 @@ internal sealed class HealthRecorder(Proposer proposer, StateFeed feed, ClusterC
     public async Task RecordAsync(HealthReport report, bool isLeader, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
-        HealthUpdate update = new() { Changes = { _policy.GetChangesToLog(state.Log, report, clock.NowMs) } };
-        if (isLeader && update.Changes.Count > 0)
+        ImmutableArray<HealthRecord> changes = _policy.GetChangesToLog(state.Log, report, clock.NowMs);
+        if (!isLeader || changes.IsEmpty)
         {
-            await proposer.ProposeAsync(new Change { HealthUpdate = update }, cancellationToken);
+            return;
         }
+
+        HealthUpdate update = new() { Changes = { changes } };
+        await proposer.ProposeAsync(new Change { HealthUpdate = update }, cancellationToken);
     }
 }

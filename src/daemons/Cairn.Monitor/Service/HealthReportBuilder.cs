@@ -43,37 +43,40 @@ internal sealed class HealthReportBuilder(
     )
     {
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
-        HealthReport report = leaderState.ReadStats(
-            (stats, _) =>
-                HealthEvaluator.Evaluate(
-                    BuildHealthInput(state, map, pgs, stats, now) with
-                    {
-                        Caller = caller.EndsUnixMs > 0 ? caller : null,
-                    }
-                )
-        );
+        HealthReport report = leaderState.ReadStats((stats, _) => Evaluate(stats));
         report.IsProvisional = isProvisional;
         history.SetStartTimes(report, now, state.Log);
         return report;
+
+        HealthReport Evaluate(ClusterStats stats)
+        {
+            HealthInput input = BuildHealthInput(state, map, pgs, stats, now) with
+            {
+                Caller = caller.EndsUnixMs > 0 ? caller : null,
+            };
+            return HealthEvaluator.Evaluate(input);
+        }
     }
 
     /// <returns>The cluster metrics, or null if this monitor has not received all reports yet.</returns>
     public MetricPage? BuildMetrics(MonitorState state, OsdMap map, IReadOnlyList<PgView> pgs) =>
-        leaderState.ReadStats(
-            (stats, now) =>
-            {
-                HealthInput input = BuildHealthInput(state, map, pgs, stats, time.GetUtcNow().ToUnixTimeMilliseconds());
-                return ClusterMetrics.Collect(
-                    input with
-                    {
-                        VolumeLoads = volumes.GetLoads(state),
-                    },
-                    HealthEvaluator.Evaluate(input),
-                    settings.Current.Name,
-                    now
-                );
-            }
-        );
+        leaderState.ReadStats((stats, statsNowMs) => CollectMetrics(state, map, pgs, stats, statsNowMs));
+
+    /// <summary>Collects the cluster metrics. The caller holds the lock of the statistics.</summary>
+    private MetricPage? CollectMetrics(
+        MonitorState state,
+        OsdMap map,
+        IReadOnlyList<PgView> pgs,
+        ClusterStats stats,
+        long statsNowMs
+    )
+    {
+        long nowUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        HealthInput input = BuildHealthInput(state, map, pgs, stats, nowUnixMs);
+        HealthInput inputWithLoads = input with { VolumeLoads = volumes.GetLoads(state) };
+        HealthReport report = HealthEvaluator.Evaluate(input);
+        return ClusterMetrics.Collect(inputWithLoads, report, settings.Current.Name, statsNowMs);
+    }
 
     private HealthInput BuildHealthInput(
         MonitorState state,
@@ -81,14 +84,17 @@ internal sealed class HealthReportBuilder(
         IReadOnlyList<PgView> pgs,
         ClusterStats stats,
         long nowUnixMs
-    ) =>
-        new(
+    )
+    {
+        string[] monitors = [.. members.Members.Select(m => m.Name)];
+        string[] quorum = [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)];
+        return new HealthInput(
             state,
             map,
             pgs,
             stats,
-            [.. members.Members.Select(m => m.Name)],
-            [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)],
+            monitors,
+            quorum,
             settings.Current.Pools.Size,
             leaderState.LeaderForMs
         )
@@ -108,4 +114,5 @@ internal sealed class HealthReportBuilder(
             StalledOperations = operations.GetStalled(),
             CatalogProblems = volumes.CatalogProblems,
         };
+    }
 }

@@ -35,10 +35,14 @@ internal sealed class HealthWatcher(
     public async Task RunAsync(CancellationToken stop)
     {
         using PeriodicTimer timer = new(PollInterval, time);
-        for (int iteration = 0; await timer.WaitForNextTickAsync(stop); iteration++)
+        int tick = 0;
+        while (await timer.WaitForNextTickAsync(stop))
         {
+            bool isUnwatchedPollDue = tick % UnwatchedPollDivisor == 0;
+            tick++;
+
             bool isWatched = events.IsWatched;
-            if (!isWatched && iteration % UnwatchedPollDivisor != 0)
+            if (!isWatched && !isUnwatchedPollDue)
             {
                 continue;
             }
@@ -57,17 +61,9 @@ internal sealed class HealthWatcher(
     private async Task PollAsync(bool isWatched, CancellationToken stop)
     {
         bool isLeader = node.IsLeader;
-        HealthReport report =
-            isLeader || node.Leader is not { } leader
-                ? await status.GetHealthAsync(detail: false, stop)
-                : await gateway
-                    .GetClient(leader)
-                    .HealthAsync(
-                        new HealthRequest(),
-                        deadline: time.GetUtcNow().UtcDateTime + PollInterval,
-                        cancellationToken: stop
-                    );
-        if (!report.Checks.Any(static c => c.Code == "MON_DOWN"))
+        HealthReport report = await GetHealthAsync(isLeader, stop);
+        bool isMonitorDown = report.Checks.Any(static check => check.Code == "MON_DOWN");
+        if (!isMonitorDown)
         {
             exitReports.ClearMonitorReports();
         }
@@ -88,52 +84,72 @@ internal sealed class HealthWatcher(
         await recorder.RecordAsync(report, isLeader, stop);
     }
 
+    /// <summary>
+    /// Asks the leader for the cluster's health. If no other monitor leads, this one tries to answer.
+    /// </summary>
+    private async Task<HealthReport> GetHealthAsync(bool isLeader, CancellationToken stop)
+    {
+        MonitorPeer? leader = isLeader ? null : node.Leader;
+        if (leader is null)
+        {
+            return await status.GetHealthAsync(detail: false, stop);
+        }
+
+        MonitorService.MonitorServiceClient client = gateway.GetClient(leader);
+        DateTime deadline = time.GetUtcNow().UtcDateTime + PollInterval;
+        return await client.HealthAsync(new HealthRequest(), deadline: deadline, cancellationToken: stop);
+    }
+
     private void PublishChange(HealthChange change, bool isWatched, bool isLeader)
     {
-        switch (change)
+        HealthCheck? before = change.Before;
+        HealthCheck? after = change.After;
+        if (before is null && after is not null)
         {
-            case { Before: null, After: { } raised }:
-                Publish(raised.Code, raised.Severity, $"Health check failed: {raised.Summary} ({raised.Code})");
-                if (isLeader)
-                {
-                    LogLevel level = raised.Severity == HealthSeverity.HealthErr ? LogLevel.Error : LogLevel.Warning;
-                    MonitorLog.HealthCheckRaised(logger, level, raised.Code, raised.Summary);
-                }
-
-                break;
-            case { Before: { } cleared, After: null }:
-                Publish(
-                    cleared.Code,
-                    HealthSeverity.HealthOk,
-                    $"Health check cleared: {cleared.Code} (was: {cleared.Summary})"
-                );
-                if (isLeader)
-                {
-                    MonitorLog.HealthCheckCleared(
-                        logger,
-                        cleared.Code,
-                        cleared.Summary,
-                        DateTimeOffset.FromUnixTimeMilliseconds(cleared.SinceUnixMs)
-                    );
-                }
-
-                break;
-            case { After: { } now } when isWatched: // During recovery the numbers change every second, which only watchers care about.
-                Publish(now.Code, now.Severity, $"Health check update: {now.Summary} ({now.Code})");
-                break;
+            PublishRaised(after, isLeader);
+        }
+        else if (before is not null && after is null)
+        {
+            PublishCleared(before, isLeader);
+        }
+        else if (after is not null && isWatched)
+        {
+            // During recovery the numbers in a summary change every second, which only watchers care about.
+            Publish(after.Code, after.Severity, $"Health check update: {after.Summary} ({after.Code})");
         }
     }
 
-    private void Publish(string code, HealthSeverity severity, string message) =>
-        events.Publish(
-            new ClusterEvent
-            {
-                UnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-                Kind = EventKind.Health,
-                Severity = severity,
-                Message = message,
-                Osd = -1,
-                Code = code,
-            }
-        );
+    private void PublishRaised(HealthCheck check, bool isLeader)
+    {
+        Publish(check.Code, check.Severity, $"Health check failed: {check.Summary} ({check.Code})");
+        if (isLeader)
+        {
+            LogLevel level = check.Severity == HealthSeverity.HealthErr ? LogLevel.Error : LogLevel.Warning;
+            MonitorLog.HealthCheckRaised(logger, level, check.Code, check.Summary);
+        }
+    }
+
+    private void PublishCleared(HealthCheck check, bool isLeader)
+    {
+        Publish(check.Code, HealthSeverity.HealthOk, $"Health check cleared: {check.Code} (was: {check.Summary})");
+        if (isLeader)
+        {
+            DateTimeOffset since = DateTimeOffset.FromUnixTimeMilliseconds(check.SinceUnixMs);
+            MonitorLog.HealthCheckCleared(logger, check.Code, check.Summary, since);
+        }
+    }
+
+    private void Publish(string code, HealthSeverity severity, string message)
+    {
+        ClusterEvent healthEvent = new()
+        {
+            UnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+            Kind = EventKind.Health,
+            Severity = severity,
+            Message = message,
+            Osd = -1,
+            Code = code,
+        };
+        events.Publish(healthEvent);
+    }
 }

@@ -9,7 +9,7 @@ namespace Cairn.Monitor.Service;
 /// </summary>
 internal sealed class LargeReplyLimiter
 {
-    /// <summary>A page of a listing is smaller, and is not counted.</summary>
+    /// <summary>Replies up to this size, such as a page of a listing, are not counted.</summary>
     private const int SmallReplyBytes = 512 << 10;
 
     private const long MaxBytesPerEntity = 16 << 20;
@@ -47,24 +47,27 @@ internal sealed class LargeReplyLimiter
 
         lock (_lock)
         {
-            if (_bytes.GetValueOrDefault(entity) >= MaxBytesPerEntity)
+            long reserved = _bytes.GetValueOrDefault(entity);
+            if (reserved >= MaxBytesPerEntity)
             {
                 throw new RpcException(
                     new Status(StatusCode.Unavailable, $"{entity} has too many large replies in flight; try again")
                 );
             }
 
-            _bytes[entity] = _bytes.GetValueOrDefault(entity) + bytes;
+            _bytes[entity] = reserved + bytes;
         }
 
-        call.Features.Set(new Reservation(() => Release(entity, bytes)));
+        Reservation reservation = new(() => Release(entity, bytes));
+        call.Features.Set(reservation);
     }
 
     private void Release(EntityName entity, int bytes)
     {
         lock (_lock)
         {
-            if ((_bytes[entity] -= bytes) == 0)
+            _bytes[entity] -= bytes;
+            if (_bytes[entity] == 0)
             {
                 _bytes.Remove(entity);
             }

@@ -19,6 +19,11 @@ namespace Cairn.Monitor.Service;
 /// Routes a request to the current leader within a bounded time. The request runs locally if this monitor is the
 /// leader, and is forwarded over gRPC otherwise.
 /// </summary>
+/// <remarks>
+/// A forwarded request carries the original caller in its headers, so that the leader can authorize it again. These
+/// headers identify the caller only if the peer is a monitor. A request is never forwarded twice: if the receiver is
+/// not the leader, the first monitor looks for the leader again.
+/// </remarks>
 internal sealed class LeaderGateway(
     ILeaderView node,
     EntityIdentity identity,
@@ -61,34 +66,35 @@ internal sealed class LeaderGateway(
     public static Credential GetCredential(ServerCallContext context)
     {
         Credential peer = context.GetPeerCredential();
-        if (
-            peer.Name.Type != EntityType.Monitor
-            || !EntityName.TryParse(context.RequestHeaders.GetValue(OnBehalfOfHeader), out EntityName originalCaller)
-        )
+        if (peer.Name.Type != EntityType.Monitor)
         {
             return peer;
         }
 
-        _ = uint.TryParse(
-            context.RequestHeaders.GetValue(CallerGenerationHeader),
-            CultureInfo.InvariantCulture,
-            out uint generation
-        );
-        _ = ulong.TryParse(
-            context.RequestHeaders.GetValue(CallerKeyHeader),
-            CultureInfo.InvariantCulture,
-            out ulong keyId
-        );
+        Metadata headers = context.RequestHeaders;
+        if (!EntityName.TryParse(headers.GetValue(OnBehalfOfHeader), out EntityName originalCaller))
+        {
+            return peer;
+        }
+
+        uint generation = ParseOrZero<uint>(headers.GetValue(CallerGenerationHeader));
+        ulong keyId = ParseOrZero<ulong>(headers.GetValue(CallerKeyHeader));
         return new Credential(originalCaller, generation, keyId);
     }
 
     /// <summary>Returns the original caller's address.</summary>
-    public static string GetCallerAddress(ServerCallContext context) =>
-        context.GetPeerEntity().Type == EntityType.Monitor
-        && context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null
-            ? context.RequestHeaders.GetValue(CallerAddressHeader) ?? ""
-            : context.GetPeerAddress();
+    public static string GetCallerAddress(ServerCallContext context)
+    {
+        bool isPeerMonitor = context.GetPeerEntity().Type == EntityType.Monitor;
+        if (isPeerMonitor && IsForwarded(context))
+        {
+            return context.RequestHeaders.GetValue(CallerAddressHeader) ?? "";
+        }
 
+        return context.GetPeerAddress();
+    }
+
+    /// <summary>Has the leader handle a request, and retries until a leader replies or the time is up.</summary>
     /// <param name="local">Handles the request if this monitor is the leader.</param>
     /// <param name="remote">Forwards the request to the leader.</param>
     /// <exception cref="RpcException">
@@ -100,14 +106,9 @@ internal sealed class LeaderGateway(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote
     )
     {
-        bool isForwarded = context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null;
+        bool isForwarded = IsForwarded(context);
         DateTime deadline = Min(context.Deadline, time.GetUtcNow().UtcDateTime + settings.ClientTimeout);
-        TimeSpan remaining = deadline - time.GetUtcNow().UtcDateTime;
-        using TimeoutSource limit = new(
-            remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero,
-            time,
-            context.CancellationToken
-        );
+        using TimeoutSource limit = new(GetTimeUntil(deadline), time, context.CancellationToken);
         string problem = "no leader";
         try
         {
@@ -115,15 +116,14 @@ internal sealed class LeaderGateway(
             {
                 try
                 {
-                    if (node.IsLeader)
-                    {
-                        return await local(limit.Token);
-                    }
-
-                    if (
-                        !isForwarded
-                        && await TryForwardAsync(context, deadline, limit.Token, remote) is (true, var reply)
-                    )
+                    (bool isAnswered, TReply reply) = await TryRouteAsync(
+                        context,
+                        local,
+                        remote,
+                        deadline,
+                        limit.Token
+                    );
+                    if (isAnswered)
                     {
                         return reply;
                     }
@@ -136,12 +136,7 @@ internal sealed class LeaderGateway(
                 {
                     // This monitor was just removed and does not know it yet. Its callers should try another monitor
                     // rather than see a permission error.
-                    throw new RpcException(
-                        new Status(
-                            StatusCode.Unavailable,
-                            $"the leader no longer accepts requests from mon.{settings.Name}"
-                        )
-                    );
+                    throw CreateUnavailableException($"the leader no longer accepts requests from mon.{settings.Name}");
                 }
                 catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
                 {
@@ -151,9 +146,7 @@ internal sealed class LeaderGateway(
                 if (isForwarded)
                 {
                     // The forwarding monitor will look for the leader again.
-                    throw new RpcException(
-                        new Status(StatusCode.Unavailable, $"mon.{settings.Name} is not the leader")
-                    );
+                    throw CreateUnavailableException($"mon.{settings.Name} is not the leader");
                 }
 
                 await Task.Delay(RetryDelay, time, limit.Token);
@@ -161,24 +154,11 @@ internal sealed class LeaderGateway(
         }
         catch (TimeoutException e)
         {
-            throw new RpcException(new Status(StatusCode.Unavailable, e.Message));
+            throw CreateUnavailableException(e.Message);
         }
-        catch (Exception e)
-            when (!context.CancellationToken.IsCancellationRequested
-                && (
-                    e is OperationCanceledException
-                    || e is RpcException { StatusCode: StatusCode.Cancelled or StatusCode.DeadlineExceeded }
-                )
-            )
+        catch (Exception e) when (!context.CancellationToken.IsCancellationRequested && IsCanceledOrTimedOut(e))
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.Unavailable,
-                    Advice()
-                        ?? $"no quorum: none of the {members.Members.Count} monitors responded as the leader within "
-                            + $"{settings.ClientTimeout.TotalSeconds:0.#} s ({problem})"
-                )
-            );
+            throw CreateUnavailableException(Advice() ?? FormatNoQuorumError(problem));
         }
     }
 
@@ -193,29 +173,23 @@ internal sealed class LeaderGateway(
     )
         where TReply : class
     {
-        bool isForwarded = context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null;
-        while (!isForwarded && node.Leader is { } leader && leader.Name != settings.Name)
+        bool isForwarded = IsForwarded(context);
+        while (!isForwarded && GetRemoteLeader() is not null)
         {
             try
             {
-                if (
-                    await TryForwardAsync(context, context.Deadline, context.CancellationToken, remote) is
-                    (true, var reply)
-                )
+                (bool isAnswered, TReply reply) = await TryForwardAsync(
+                    context,
+                    remote,
+                    context.Deadline,
+                    context.CancellationToken
+                );
+                if (isAnswered)
                 {
                     return reply;
                 }
             }
-            catch (RpcException e)
-                when (PeerAuthInterceptor.IsPeerRejection(e)
-                    || e.StatusCode
-                        is not (
-                            StatusCode.Unavailable
-                            or StatusCode.Cancelled
-                            or StatusCode.DeadlineExceeded
-                            or StatusCode.Internal
-                        )
-                )
+            catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e) || !IsTransient(e.StatusCode))
             {
                 return null;
             }
@@ -231,14 +205,15 @@ internal sealed class LeaderGateway(
     }
 
     /// <summary>Returns a gRPC client for another monitor.</summary>
-    public MonitorService.MonitorServiceClient GetClient(MonitorPeer peer) =>
-        new(
-            _channels.GetOrAdd(
-                peer.Address,
-                static (address, identity) => GrpcChannelFactory.Create(address, identity, EntityType.Monitor),
-                identity
-            )
+    public MonitorService.MonitorServiceClient GetClient(MonitorPeer peer)
+    {
+        GrpcChannel channel = _channels.GetOrAdd(
+            peer.Address,
+            static (address, identity) => GrpcChannelFactory.Create(address, identity, EntityType.Monitor),
+            identity
         );
+        return new MonitorService.MonitorServiceClient(channel);
+    }
 
     /// <summary>Queries the status of another monitor.</summary>
     /// <param name="confirm">Whether the reply must come from a confirmed leader.</param>
@@ -247,12 +222,10 @@ internal sealed class LeaderGateway(
     {
         try
         {
-            return await GetClient(peer)
-                .ProbeAsync(
-                    new ProbeRequest { Confirm = confirm },
-                    deadline: (time.GetUtcNow() + ProbeTimeout).UtcDateTime,
-                    cancellationToken: cancellationToken
-                );
+            MonitorService.MonitorServiceClient client = GetClient(peer);
+            ProbeRequest request = new() { Confirm = confirm };
+            DateTime deadline = (time.GetUtcNow() + ProbeTimeout).UtcDateTime;
+            return await client.ProbeAsync(request, deadline: deadline, cancellationToken: cancellationToken);
         }
         catch (RpcException)
         {
@@ -269,21 +242,45 @@ internal sealed class LeaderGateway(
         }
     }
 
-    /// <returns>
-    /// False if no other monitor is the leader, or if it lost leadership before replying. A hung leader would not
-    /// report that itself.
-    /// </returns>
+    /// <summary>Makes one attempt to have the leader handle a request, either here or on another monitor.</summary>
+    private async Task<(bool IsAnswered, TReply Reply)> TryRouteAsync<TReply>(
+        ServerCallContext context,
+        Func<CancellationToken, Task<TReply>> local,
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote,
+        DateTime deadline,
+        CancellationToken cancellationToken
+    )
+    {
+        if (node.IsLeader)
+        {
+            TReply reply = await local(cancellationToken);
+            return (IsAnswered: true, reply);
+        }
+
+        if (IsForwarded(context))
+        {
+            return (IsAnswered: false, default!);
+        }
+
+        return await TryForwardAsync(context, remote, deadline, cancellationToken);
+    }
+
+    /// <summary>
+    /// Forwards a request to the leader. It is not answered if no other monitor is the leader, or if that monitor loses
+    /// its leadership before it replies. This monitor cancels the call then, because a hung leader would not end it.
+    /// </summary>
     private async Task<(bool IsAnswered, TReply Reply)> TryForwardAsync<TReply>(
         ServerCallContext context,
+        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote,
         DateTime deadline,
-        CancellationToken cancellationToken,
-        Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote
+        CancellationToken cancellationToken
     )
     {
         CancellationToken leaderChange = node.LeaderChangeToken;
-        if (node.Leader is not { } leader || leader.Name == settings.Name)
+        MonitorPeer? leader = GetRemoteLeader();
+        if (leader is null)
         {
-            return default;
+            return (IsAnswered: false, default!);
         }
 
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(
@@ -292,28 +289,75 @@ internal sealed class LeaderGateway(
         );
         try
         {
-            Credential caller = GetCredential(context);
-            Metadata origin = new()
-            {
-                { OnBehalfOfHeader, caller.Name.ToString() },
-                { CallerGenerationHeader, caller.Generation.ToString(CultureInfo.InvariantCulture) },
-                { CallerKeyHeader, caller.KeyId.ToString(CultureInfo.InvariantCulture) },
-                { CallerAddressHeader, GetCallerAddress(context) },
-            };
-            CallOptions options = new CallOptions(origin, deadline, end.Token).ForUser(
-                context.GetClaimedUser()?.ToString()
-            );
-            return (true, await remote(GetClient(leader), options));
+            CallOptions options = CreateForwardingOptions(context, deadline, end.Token);
+            TReply reply = await remote(GetClient(leader), options);
+            return (IsAnswered: true, reply);
         }
-        catch (RpcException e)
-            when (e.StatusCode == StatusCode.Cancelled
-                && leaderChange.IsCancellationRequested
-                && !cancellationToken.IsCancellationRequested
-            )
+        catch (RpcException e) when (IsCanceledByLeaderChange(e))
         {
-            return default;
+            return (IsAnswered: false, default!);
         }
+
+        bool IsCanceledByLeaderChange(RpcException e) =>
+            e.StatusCode == StatusCode.Cancelled
+            && leaderChange.IsCancellationRequested
+            && !cancellationToken.IsCancellationRequested;
     }
+
+    /// <summary>Creates the options of a forwarded call, with the headers that identify the original caller.</summary>
+    private static CallOptions CreateForwardingOptions(
+        ServerCallContext context,
+        DateTime deadline,
+        CancellationToken cancellationToken
+    )
+    {
+        Credential caller = GetCredential(context);
+        Metadata headers = new()
+        {
+            { OnBehalfOfHeader, caller.Name.ToString() },
+            { CallerGenerationHeader, caller.Generation.ToString(CultureInfo.InvariantCulture) },
+            { CallerKeyHeader, caller.KeyId.ToString(CultureInfo.InvariantCulture) },
+            { CallerAddressHeader, GetCallerAddress(context) },
+        };
+        string? user = context.GetClaimedUser()?.ToString();
+        return new CallOptions(headers, deadline, cancellationToken).ForUser(user);
+    }
+
+    /// <summary>Returns the leader, or null if there is none or it is this monitor.</summary>
+    private MonitorPeer? GetRemoteLeader()
+    {
+        MonitorPeer? leader = node.Leader;
+        return leader is not null && leader.Name != settings.Name ? leader : null;
+    }
+
+    private TimeSpan GetTimeUntil(DateTime deadline)
+    {
+        TimeSpan remaining = deadline - time.GetUtcNow().UtcDateTime;
+        return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
+    }
+
+    private string FormatNoQuorumError(string lastProblem) =>
+        $"no quorum: none of the {members.Members.Count} monitors responded as the leader within "
+        + $"{settings.ClientTimeout.TotalSeconds:0.#} s ({lastProblem})";
+
+    /// <summary>
+    /// Whether a request claims to be forwarded. Any peer can set the header, so this grants nothing.
+    /// </summary>
+    private static bool IsForwarded(ServerCallContext context) =>
+        context.RequestHeaders.GetValue(OnBehalfOfHeader) is not null;
+
+    private static bool IsCanceledOrTimedOut(Exception e) =>
+        e is OperationCanceledException
+        || e is RpcException { StatusCode: StatusCode.Cancelled or StatusCode.DeadlineExceeded };
+
+    private static bool IsTransient(StatusCode code) =>
+        code is StatusCode.Unavailable or StatusCode.Cancelled or StatusCode.DeadlineExceeded or StatusCode.Internal;
+
+    private static RpcException CreateUnavailableException(string message) =>
+        new(new Status(StatusCode.Unavailable, message));
+
+    private static T ParseOrZero<T>(string? text)
+        where T : struct, IParsable<T> => T.TryParse(text, CultureInfo.InvariantCulture, out T value) ? value : default;
 
     private static DateTime Min(DateTime a, DateTime b) => a < b ? a : b;
 }

@@ -13,7 +13,7 @@ internal sealed class LeaderTracker : IDisposable
     private static readonly TimeSpan LeaderlessTimeout = TimeSpan.FromSeconds(3);
 
     private readonly Lock _gate = new();
-    private readonly ITimer _timer;
+    private readonly ITimer _leaderlessTimer;
     private CancellationTokenSource _leaderless = new();
     private readonly RaftNode _node;
     private readonly EventFeed _events;
@@ -27,7 +27,7 @@ internal sealed class LeaderTracker : IDisposable
         _events = events;
         _time = time;
         _logger = logger;
-        _timer = time.CreateTimer(_ => DisconnectSubscribers(), null, LeaderlessTimeout, LeaderlessTimeout);
+        _leaderlessTimer = time.CreateTimer(_ => DisconnectSubscribers(), null, LeaderlessTimeout, LeaderlessTimeout);
         node.Cluster.LeaderChanged += (_, _) => OnLeaderChanged();
     }
 
@@ -45,13 +45,14 @@ internal sealed class LeaderTracker : IDisposable
         }
     }
 
+    /// <summary>The time of the last leader change.</summary>
+    public long SinceUnixMs => Volatile.Read(ref _sinceUnixMs);
+
     public void Dispose()
     {
-        _timer.Dispose();
+        _leaderlessTimer.Dispose();
         _leaderless.Dispose();
     }
-
-    public long SinceUnixMs => Volatile.Read(ref _sinceUnixMs);
 
     /// <summary>Forces this monitor's map subscribers to reconnect to another monitor.</summary>
     public void DisconnectSubscribers()
@@ -76,15 +77,17 @@ internal sealed class LeaderTracker : IDisposable
             Kind = EventKind.Leader,
             Osd = -1,
         };
-        if (_node.Leader is { } leader)
+
+        MonitorPeer? leader = _node.Leader;
+        if (leader is not null)
         {
-            _timer.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _leaderlessTimer.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
             MonitorLog.LeaderElected(_logger, leader.Name, _node.Term);
             leaderEvent.Message = $"mon.{leader.Name} is the new leader (term {_node.Term})";
         }
         else
         {
-            _timer.Change(LeaderlessTimeout, LeaderlessTimeout);
+            _leaderlessTimer.Change(LeaderlessTimeout, LeaderlessTimeout);
             MonitorLog.NoLeader(_logger);
             leaderEvent.Severity = HealthSeverity.HealthWarn;
             leaderEvent.Message = "the monitors have no leader";

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.State.Volumes;
+using Row = Cairn.Messaging.Wire.LoadReply.Types.Row;
 
 namespace Cairn.Monitor.Service;
 
@@ -18,36 +19,32 @@ internal static class LoadReplyBuilder
     )
     {
         int rowLimit = (int)Math.Clamp(rows, 1, MaxRows);
-        IReadOnlyList<ClientLoad> clients = ClientLoadAggregator.GetTopClients(
-            osds.SelectMany(static o => o.Load).Where(l => map.Pools.ContainsKey(l.Pool)),
-            rowLimit
-        );
-        ILookup<long, ClientLoad> pools = clients.ToLookup(static l => l.Pool);
+        IEnumerable<ClientLoad> loadsInExistingPools = osds.SelectMany(static osd => osd.Load)
+            .Where(load => map.Pools.ContainsKey(load.Pool));
+        IReadOnlyList<ClientLoad> clients = ClientLoadAggregator.GetTopClients(loadsInExistingPools, rowLimit);
+        ILookup<long, ClientLoad> clientsByPool = clients.ToLookup(static load => load.Pool);
+
+        IEnumerable<Row> poolRows = map.Pools.Values.Select(pool => CreatePoolRow(pool, clientsByPool[pool.Id]));
+        IEnumerable<Row> clientRows = clients.Select(load => CreateRow(map.Pools[load.Pool].Name, load));
+        IEnumerable<Row> volumeRows = volumes.Select(static v => CreateRow($"{v.Pool}/{v.Volume}", v.Rate));
+        IEnumerable<Row> osdRows = osds.Select(static osd => CreateOsdRow(osd.Osd, osd.Load));
         return new LoadReply
         {
-            Pools =
-            {
-                SortByCost(
-                    map.Pools.Values.Select(pool =>
-                        CreateRow(pool.Name, ClientLoadAggregator.Sum(pools[pool.Id], pool.Id))
-                    )
-                ),
-            },
-            Clients = { clients.Select(load => CreateRow(map.Pools[load.Pool].Name, load)) },
-            Volumes =
-            {
-                SortByCost(volumes.Select(static v => CreateRow($"{v.Pool}/{v.Volume}", v.Rate))).Take(rowLimit),
-            },
-            Osds =
-            {
-                SortByCost(osds.Select(static o => CreateRow(o.Osd.ToString(), ClientLoadAggregator.Sum(o.Load))))
-                    .Take(rowLimit),
-            },
+            Pools = { SortByCost(poolRows) },
+            Clients = { clientRows },
+            Volumes = { SortByCost(volumeRows).Take(rowLimit) },
+            Osds = { SortByCost(osdRows).Take(rowLimit) },
         };
     }
 
-    private static LoadReply.Types.Row CreateRow(string name, ClientLoad load) => new() { Name = name, Load = load };
+    private static Row CreatePoolRow(Pool pool, IEnumerable<ClientLoad> loads) =>
+        CreateRow(pool.Name, ClientLoadAggregator.Sum(loads, pool.Id));
 
-    private static IEnumerable<LoadReply.Types.Row> SortByCost(IEnumerable<LoadReply.Types.Row> rows) =>
+    private static Row CreateOsdRow(OsdId osd, IReadOnlyList<ClientLoad> loads) =>
+        CreateRow(osd.ToString(), ClientLoadAggregator.Sum(loads));
+
+    private static Row CreateRow(string name, ClientLoad load) => new() { Name = name, Load = load };
+
+    private static IEnumerable<Row> SortByCost(IEnumerable<Row> rows) =>
         rows.OrderByDescending(static row => row.Load.GetCost());
 }

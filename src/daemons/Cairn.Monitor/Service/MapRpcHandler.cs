@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -23,6 +24,9 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     private readonly SemaphoreSlim _daemonRebuilds = new(1, 1);
     private readonly SemaphoreSlim _clientRebuilds = new(1, 1);
 
+    /// <summary>
+    /// Streams every new map to a subscriber, until the call is canceled or the subscriber loses access.
+    /// </summary>
     public async Task SubscribeAsync(
         SubscribeMapsRequest request,
         RpcCaller caller,
@@ -38,18 +42,19 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
             MonitorState state = await feed.WaitForEpochAsync(have.Next, cancellationToken);
             MapUpdate update = BuildNextUpdate(state, have, request.Newest);
             await stream.WriteAsync(update, cancellationToken);
+
             have = new Epoch(update.LastEpoch);
             if (have == state.Epoch)
             {
-                // End the stream only after the caller has the map with the revocation, which makes an OSD stop.
+                // The stream ends only after the caller has the map with the revocation, which makes an OSD stop.
                 RpcAuthorizer.Reauthorize(caller, state.Map, isMapStream: true);
             }
         }
     }
 
     /// <summary>
-    /// Rebuilding a past map replays the history. Rebuilds run one at a time and outside the thread pool, on which Raft
-    /// depends: lagging OSDs all ask at once, exactly when the monitors are busy.
+    /// Runs <see cref="GetMaps"/>. Rebuilding a past map replays the history. Rebuilds run one at a time and outside
+    /// the thread pool, on which Raft depends: lagging OSDs all ask at once, exactly when the monitors are busy.
     /// </summary>
     public async Task<MapUpdate> GetMapsAsync(
         GetMapsRequest request,
@@ -57,7 +62,8 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         CancellationToken cancellationToken
     )
     {
-        if (request.FirstEpoch == 0 || request.IncrementalsOnly)
+        bool mayRebuildMap = request.FirstEpoch != 0 && !request.IncrementalsOnly;
+        if (!mayRebuildMap)
         {
             return GetMaps(request);
         }
@@ -79,6 +85,7 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         }
     }
 
+    /// <summary>Returns a range of maps. A first epoch of 0 means the newest map.</summary>
     public MapUpdate GetMaps(GetMapsRequest request)
     {
         MonitorState state = feed.State;
@@ -88,22 +95,18 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         {
             // The caller has seen this epoch, so another monitor has it. If the reply were NotFound, the caller would
             // continue without it.
-            throw new RpcException(
-                new Status(
-                    StatusCode.Unavailable,
-                    $"this monitor does not have map epoch {first} yet; its latest epoch is {state.Epoch}"
-                )
-            );
+            string message = $"this monitor does not have map epoch {first} yet; its latest epoch is {state.Epoch}";
+            throw new RpcException(new Status(StatusCode.Unavailable, message));
         }
 
-        if (state.Map is null || first < oldest || (request.IncrementalsOnly && first == oldest))
+        // The oldest epoch is retained only as a full map.
+        bool isRetained = request.IncrementalsOnly ? first > oldest : first >= oldest;
+        if (state.Map is null || !isRetained)
         {
-            throw new RpcException(
-                new Status(
-                    StatusCode.NotFound,
-                    $"map epoch {first} is no longer available: mon.{settings.Name} has epochs {oldest} to {state.Epoch}"
-                )
-            );
+            string message =
+                $"map epoch {first} is no longer available: "
+                + $"mon.{settings.Name} has epochs {oldest} to {state.Epoch}";
+            throw new RpcException(new Status(StatusCode.NotFound, message));
         }
 
         MapUpdate update = CreateUpdate(state);
@@ -118,6 +121,7 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         return update;
     }
 
+    /// <summary>Returns the incrementals that a subscriber lacks, or the newest map if it is too far behind.</summary>
     private MapUpdate BuildNextUpdate(MonitorState state, Epoch have, MapId? newest)
     {
         MapUpdate update = CreateUpdate(state);
@@ -141,10 +145,12 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     /// </param>
     private void AddFullMap(MapUpdate update, MonitorState state, Epoch epoch, MapId? newest)
     {
-        update.Ancestor =
-            newest is not null && state.Digests.FindNearest(new Epoch(newest.Epoch)) is { } ancestor
-                ? new MapId { Epoch = ancestor.Epoch.Value, Digest = ancestor.Digest }
-                : null;
+        MapVersion? ancestor = newest is null ? null : state.Digests.FindNearest(new Epoch(newest.Epoch));
+        if (ancestor is not null)
+        {
+            update.Ancestor = new MapId { Epoch = ancestor.Value.Epoch.Value, Digest = ancestor.Value.Digest };
+        }
+
         ReadOnlyMemory<byte> bytes =
             epoch == state.Epoch ? feed.GetEncodedMap(state.Map!) : state.History.RebuildMap(epoch)!.Encode();
         update.Full = UnsafeByteOperations.UnsafeWrap(bytes);
@@ -152,15 +158,18 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         update.LastEpoch = epoch.Value;
     }
 
+    /// <summary>Adds the incrementals of a range of epochs, as far as they fit into one message.</summary>
     private static void AddIncrementals(MapUpdate update, MonitorState state, Epoch from, Epoch to)
     {
         int bytes = 0;
-        for (
-            Epoch epoch = from;
-            epoch <= to && update.Incrementals.Count < MaxIncrementalsPerMessage && bytes < IncrementalBytesPerMessage;
-            epoch = epoch.Next
-        )
+        for (Epoch epoch = from; epoch <= to; epoch = epoch.Next)
         {
+            bool isFull = update.Incrementals.Count >= MaxIncrementalsPerMessage || bytes >= IncrementalBytesPerMessage;
+            if (isFull)
+            {
+                return;
+            }
+
             bool kept = state.History.TryGetDelta(epoch, out ReadOnlyMemory<byte> delta);
             Invariant.Require(kept, $"the incremental for {epoch} must be within the retained history");
             update.Incrementals.Add(UnsafeByteOperations.UnsafeWrap(delta));

@@ -41,39 +41,75 @@ internal sealed class MembershipRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        if (command.MonAdd is { } add)
+        if (command.MonAdd is not null)
         {
-            string? invalid = new[] { add.Address, add.RaftAddress }.FirstOrDefault(static a =>
-                !HostPort.TryParse(a, out HostPort at) || at.Port == 0
-            );
-            return !EntityName.TryParse($"mon.{add.Name}", out _)
-                    ? (ErrorCode.InvalidName, $"invalid monitor name '{add.Name}': use letters, digits, '-' and '_'")
-                : invalid is not null ? (ErrorCode.InvalidArgument, $"invalid address '{invalid}': expected HOST:PORT")
-                : null;
+            return ValidateAddition(command.MonAdd);
         }
 
-        if (command.HostRevoke is { } revoke)
+        if (command.HostRevoke is not null)
         {
-            await node.ConfirmLeadershipAsync(cancellationToken);
-            revoke.ReachableMonitors.Clear();
-            revoke.ReachableMonitors.Add(await WaitForOthersAsync(revoke.Host.Replace('.', '-'), cancellationToken));
+            await RecordReachableMonitorsAsync(command.HostRevoke, cancellationToken);
         }
 
-        if (command.MonRemove is not { } remove || members.Local.FindMember(remove.Name) is null)
+        if (command.MonRemove is not null)
+        {
+            return await PrepareRemovalAsync(command.MonRemove, cancellationToken);
+        }
+
+        return null;
+    }
+
+    private static (ErrorCode Code, string Message)? ValidateAddition(MonAdd add)
+    {
+        if (!EntityName.TryParse($"mon.{add.Name}", out _))
+        {
+            return (ErrorCode.InvalidName, $"invalid monitor name '{add.Name}': use letters, digits, '-' and '_'");
+        }
+
+        string[] addresses = [add.Address, add.RaftAddress];
+        foreach (string address in addresses)
+        {
+            if (!HostPort.TryParse(address, out HostPort parsed) || parsed.Port == 0)
+            {
+                return (ErrorCode.InvalidArgument, $"invalid address '{address}': expected HOST:PORT");
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Stores the monitors that the leader can reach in the command, replacing any that the client sent.
+    /// </summary>
+    private async Task RecordReachableMonitorsAsync(HostRevoke revoke, CancellationToken cancellationToken)
+    {
+        await node.ConfirmLeadershipAsync(cancellationToken);
+        revoke.ReachableMonitors.Clear();
+
+        string monitorOnHost = revoke.Host.Replace('.', '-');
+        string[] reachable = await WaitForOthersAsync(monitorOnHost, cancellationToken);
+        revoke.ReachableMonitors.Add(reachable);
+    }
+
+    /// <summary>
+    /// Checks that the quorum survives a member's removal, and stamps the command with the version of the member list
+    /// that was checked.
+    /// </summary>
+    private async Task<(ErrorCode Code, string Message)?> PrepareRemovalAsync(
+        MonRemove remove,
+        CancellationToken cancellationToken
+    )
+    {
+        if (members.Local.FindMember(remove.Name) is null)
         {
             return null;
         }
 
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorMap monitors = members.Local;
-        if (
-            MembershipPolicy.ValidateRemoval(
-                monitors,
-                remove.Name,
-                await WaitForOthersAsync(remove.Name, cancellationToken)
-            ) is
-            { } reason
-        )
+        string[] reachable = await WaitForOthersAsync(remove.Name, cancellationToken);
+        string? reason = MembershipPolicy.ValidateRemoval(monitors, remove.Name, reachable);
+        if (reason is not null)
         {
             return (ErrorCode.QuorumAtRisk, reason);
         }
@@ -93,19 +129,24 @@ internal sealed class MembershipRpcHandler(
     /// </summary>
     private async Task<string[]> WaitForOthersAsync(string leaving, CancellationToken cancellationToken)
     {
-        for (long start = time.GetTimestamp(); ; await Task.Delay(ProbeInterval, time, cancellationToken))
+        long start = time.GetTimestamp();
+        while (true)
         {
             string[] reachable = await GetReachableMonitorsAsync(cancellationToken);
-            if (
-                reachable.Length == members.Local.Members.Length
-                || time.GetElapsedTime(start) > ContactTimeout
-                || MembershipPolicy.ValidateRemoval(members.Local, leaving, reachable) is null
-            )
+            bool areAllReachable = reachable.Length == members.Local.Members.Length;
+            if (areAllReachable || time.GetElapsedTime(start) > ContactTimeout)
+            {
+                return reachable;
+            }
+
+            bool keepsQuorum = MembershipPolicy.ValidateRemoval(members.Local, leaving, reachable) is null;
+            if (keepsQuorum)
             {
                 return reachable;
             }
 
             await node.ConfirmLeadershipAsync(cancellationToken);
+            await Task.Delay(ProbeInterval, time, cancellationToken);
         }
     }
 
@@ -115,14 +156,22 @@ internal sealed class MembershipRpcHandler(
     private async Task<string[]> GetReachableMonitorsAsync(CancellationToken cancellationToken)
     {
         MonitorPeer[] candidates = [.. node.InQuorum];
-        bool[] isReachable = await Task.WhenAll(
-            candidates.Select(async m =>
-                m.Name == settings.Name || await gateway.TryProbeAsync(m, confirm: false, cancellationToken) is not null
-            )
-        );
+        bool[] isReachable = await Task.WhenAll(candidates.Select(m => IsReachableAsync(m, cancellationToken)));
         return [.. candidates.Where((_, i) => isReachable[i]).Select(static m => m.Name)];
     }
 
+    private async Task<bool> IsReachableAsync(MonitorPeer monitor, CancellationToken cancellationToken)
+    {
+        if (monitor.Name == settings.Name)
+        {
+            return true;
+        }
+
+        ProbeReply? reply = await gateway.TryProbeAsync(monitor, confirm: false, cancellationToken);
+        return reply is not null;
+    }
+
+    /// <summary>Streams a snapshot of the leader's state to another monitor.</summary>
     public async Task SendStateAsync(IServerStreamWriter<StatePart> stream, CancellationToken cancellationToken)
     {
         try
@@ -130,7 +179,8 @@ internal sealed class MembershipRpcHandler(
             await node.ConfirmLeadershipAsync(cancellationToken);
             if (node.StateMachine.LastApplied is null)
             {
-                // The monitor has applied nothing since startup, so propose a harmless entry.
+                // The snapshot needs the index and term of an applied entry. This monitor has applied nothing since
+                // startup, so it proposes a harmless one.
                 await proposer.ProposeAsync(new Change { Expire = new Expire() }, cancellationToken);
             }
         }
@@ -141,19 +191,17 @@ internal sealed class MembershipRpcHandler(
 
         AppliedState applied = node.StateMachine.LastApplied!;
         ReadOnlyMemory<byte> snapshot = MonitorStateCodec.Encode(applied.State);
-        for (int at = 0; at < snapshot.Length; at += PartBytes)
+        for (int offset = 0; offset < snapshot.Length; offset += PartBytes)
         {
-            await stream.WriteAsync(
-                new StatePart
-                {
-                    Index = at == 0 ? (ulong)applied.Index : 0,
-                    Term = at == 0 ? (ulong)applied.Term : 0,
-                    Data = UnsafeByteOperations.UnsafeWrap(
-                        snapshot.Slice(at, Math.Min(PartBytes, snapshot.Length - at))
-                    ),
-                },
-                cancellationToken
-            );
+            int length = Math.Min(PartBytes, snapshot.Length - offset);
+            StatePart part = new() { Data = UnsafeByteOperations.UnsafeWrap(snapshot.Slice(offset, length)) };
+            if (offset == 0)
+            {
+                part.Index = (ulong)applied.Index;
+                part.Term = (ulong)applied.Term;
+            }
+
+            await stream.WriteAsync(part, cancellationToken);
         }
     }
 }

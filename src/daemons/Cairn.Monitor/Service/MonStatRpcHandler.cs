@@ -40,29 +40,32 @@ internal sealed class MonStatRpcHandler(
             ClockMs = clock.NowMs,
             LeaderSinceUnixMs = leader is null ? 0 : leaders.SinceUnixMs,
         };
-        // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
-        HashSet<string> inQuorum =
-            leader is null ? []
-            : node.IsLeader ? [.. node.InQuorum.Select(m => m.Name)]
-            : [leader.Name, settings.Name];
-        reply.Monitors.AddRange(
-            members.Members.Select(m => new MonitorInfo
+
+        HashSet<string> inQuorum = GetKnownQuorum(leader);
+        foreach (MonitorPeer member in members.Members)
+        {
+            MonitorInfo info = new()
             {
-                Name = m.Name,
-                Address = m.Address.ToString(),
-                RaftAddress = m.RaftAddress.ToString(),
-                InQuorum = inQuorum.Contains(m.Name),
-            })
-        );
-        reply.Monitors.AddRange(
-            members.Newest.Joining.Select(static m => new MonitorInfo
+                Name = member.Name,
+                Address = member.Address.ToString(),
+                RaftAddress = member.RaftAddress.ToString(),
+                InQuorum = inQuorum.Contains(member.Name),
+            };
+            reply.Monitors.Add(info);
+        }
+
+        foreach (MonitorEntry joining in members.Newest.Joining)
+        {
+            MonitorInfo info = new()
             {
-                Name = m.Name,
-                Address = m.Address,
-                RaftAddress = m.RaftAddress,
+                Name = joining.Name,
+                Address = joining.Address,
+                RaftAddress = joining.RaftAddress,
                 Joining = true,
-            })
-        );
+            };
+            reply.Monitors.Add(info);
+        }
+
         return reply;
     }
 
@@ -83,9 +86,11 @@ internal sealed class MonStatRpcHandler(
         ProbeReply reply = BuildProbeReply();
         reply.HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "";
         reply.HistoryConfirmed = historyGuard.IsConfirmedByMajority;
-        reply.LatestConfirmedMap = historyGuard.LatestConfirmedMap is { } map
-            ? new MapId { Epoch = map.Epoch.Value, Digest = map.Digest }
-            : null;
+        if (historyGuard.LatestConfirmedMap is { } map)
+        {
+            reply.LatestConfirmedMap = new MapId { Epoch = map.Epoch.Value, Digest = map.Digest };
+        }
+
         return reply;
     }
 
@@ -100,6 +105,36 @@ internal sealed class MonStatRpcHandler(
         reply.AdoptedCaVersion = identity.AdoptedCaVersion;
         reply.Stat.DivergedEpoch = node.HasDiverged ? reply.Epoch : 0;
         return reply;
+    }
+
+    /// <summary>Returns the names of the monitors that this monitor knows to be in quorum.</summary>
+    private HashSet<string> GetKnownQuorum(MonitorPeer? leader)
+    {
+        if (leader is null)
+        {
+            return [];
+        }
+
+        if (node.IsLeader)
+        {
+            return [.. node.InQuorum.Select(m => m.Name)];
+        }
+
+        // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
+        return [leader.Name, settings.Name];
+    }
+
+    /// <summary>
+    /// Returns the newest member list, or the configuration file's while the map does not define one.
+    /// </summary>
+    private MonitorMap GetMemberList()
+    {
+        if (members.Newest.Version > 0)
+        {
+            return members.Newest;
+        }
+
+        return MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()), version: 0);
     }
 
     private ProbeReply BuildProbeReply() =>
@@ -117,11 +152,7 @@ internal sealed class MonStatRpcHandler(
             Version = ReleaseVersion.Text,
             UnixMs = clock.WallMs,
             Stat = statCollector.Collect(),
-            Monitors = (
-                members.Newest.Version > 0
-                    ? members.Newest
-                    : MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()), version: 0)
-            ).ToWire(),
+            Monitors = GetMemberList().ToWire(),
             CanBootstrap = MonitorDirectory.CanBootstrap(settings.DataDirectory),
         };
 }

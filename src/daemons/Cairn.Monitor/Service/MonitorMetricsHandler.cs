@@ -1,5 +1,7 @@
 using System.Text.Json;
+using Cairn.Configuration;
 using Cairn.Daemons.Metrics;
+using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.Wire;
@@ -10,6 +12,7 @@ using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
+using Cairn.Monitor.State.Stats;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
@@ -35,35 +38,17 @@ internal sealed class MonitorMetricsHandler(
     /// <summary>The default port, which is that of Ceph's manager.</summary>
     public const int Port = 9283;
 
+    private const int HttpOk = 200;
+    private const int HttpServiceUnavailable = 503;
+
     private static readonly TimeSpan DiscoveryTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>Builds the metrics page without waiting for any other daemon.</summary>
     public MetricsReply Collect()
     {
-        MetricPage own = new();
-        string name = $"mon.{settings.Current.Name}";
-        (string, string) daemon = ("ceph_daemon", name);
-        ProcessMetrics.AddTo(own, name);
-        own.AddGauge(
-                "cairn_mon_has_leader",
-                "Whether a monitor is in contact with a leader. Without a leader, the cluster state cannot be changed."
-            )
-            .Add(node.Leader is null ? 0 : 1, daemon);
-        own.AddGauge("cairn_mon_osdmap_epoch", "Epoch of a monitor's latest OSD map.")
-            .Add(feed.State.Epoch.Value, daemon);
-        MonitorStat stat = statCollector.Collect();
-        if (stat.DataTotalBytes > 0)
-        {
-            own.AddGauge("cairn_mon_data_size_bytes", "Size of the file system containing a monitor's data directory.")
-                .Add(stat.DataTotalBytes, daemon);
-            own.AddGauge(
-                    "cairn_mon_data_avail_bytes",
-                    "Available space on the file system containing a monitor's data directory."
-                )
-                .Add(stat.DataAvailableBytes, daemon);
-        }
-
-        return MetricsReply.FromPages(CollectClusterMetrics() is { } cluster ? [own, cluster] : [own]);
+        MetricPage own = CollectOwnMetrics();
+        MetricPage? cluster = CollectClusterMetrics();
+        return cluster is null ? MetricsReply.FromPages(own) : MetricsReply.FromPages(own, cluster);
     }
 
     /// <summary>
@@ -75,43 +60,112 @@ internal sealed class MonitorMetricsHandler(
         using TimeoutSource limit = new(DiscoveryTimeout, time, stop);
         try
         {
-            Task<string[]> monitors = Task.WhenAll(
+            // The other monitors are probed while the OSDs are being listed.
+            Task<string[]> probes = Task.WhenAll(
                 members.Others.Select(other => GetMetricsAddressAsync(other, limit.Token))
             );
-            DfReply df =
-                node.Leader is { } leader && !node.IsLeader
-                    ? await gateway.GetClient(leader).DfAsync(new DfRequest(), cancellationToken: limit.Token)
-                    : await status.GetUsageAsync(limit.Token);
-            IEnumerable<string> osds = df.Osds.Where(ShouldScrape).Select(static o => o.Stat.MetricsAddress);
-            return df.Osds.Any(static o => o.Up && o.Stat is null)
-                ? MetricsReply.FromError(503, "not all OSDs have reported their metrics addresses to the leader yet")
-                : FormatTargets([statCollector.Collect().MetricsAddress, .. await monitors, .. osds]);
+            DfReply usage = await GetUsageAsync(limit.Token);
+            if (usage.Osds.Any(static osd => osd.Up && osd.Stat is null))
+            {
+                return MetricsReply.FromError(
+                    HttpServiceUnavailable,
+                    "not all OSDs have reported their metrics addresses to the leader yet"
+                );
+            }
+
+            string ownAddress = statCollector.Collect().MetricsAddress;
+            string[] monitors = await probes;
+            IEnumerable<string> osds = usage.Osds.Where(ShouldScrape).Select(static osd => osd.Stat.MetricsAddress);
+            return FormatTargets([ownAddress, .. monitors, .. osds]);
         }
         catch (Exception e) when (e is NotRaftLeaderException or RpcException or OperationCanceledException)
         {
-            return MetricsReply.FromError(503, "cannot list the OSDs: the monitors have no leader");
+            return MetricsReply.FromError(HttpServiceUnavailable, "cannot list the OSDs: the monitors have no leader");
         }
     }
 
     /// <summary>Whether an OSD should be scraped. A down OSD may return soon, unless it was marked out.</summary>
     private static bool ShouldScrape(DfReply.Types.Osd osd) => osd.Stat is not null && (osd.Up || osd.In);
 
+    private MetricPage CollectOwnMetrics()
+    {
+        MetricPage page = new();
+        string name = $"mon.{settings.Current.Name}";
+        ProcessMetrics.AddTo(page, name);
+
+        AddGauge(
+            "cairn_mon_has_leader",
+            "Whether a monitor is in contact with a leader. Without a leader, the cluster state cannot be changed.",
+            node.Leader is null ? 0 : 1
+        );
+        AddGauge("cairn_mon_osdmap_epoch", "Epoch of a monitor's latest OSD map.", feed.State.Epoch.Value);
+
+        MonitorStat stat = statCollector.Collect();
+        if (stat.DataTotalBytes > 0)
+        {
+            AddGauge(
+                "cairn_mon_data_size_bytes",
+                "Size of the file system containing a monitor's data directory.",
+                stat.DataTotalBytes
+            );
+            AddGauge(
+                "cairn_mon_data_avail_bytes",
+                "Available space on the file system containing a monitor's data directory.",
+                stat.DataAvailableBytes
+            );
+        }
+
+        return page;
+
+        void AddGauge(string metric, string help, double value) =>
+            page.AddGauge(metric, help).Add(value, ("ceph_daemon", name));
+    }
+
+    /// <returns>
+    /// The cluster metrics, or null if this monitor is not the leader or is not ready to report them.
+    /// </returns>
     private MetricPage? CollectClusterMetrics()
     {
         MonitorState state = feed.State;
-        return state.Map is { } map && node.IsLeader && leaderState.Term == node.Term
-            ? health.BuildMetrics(state, map, leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs))
-            : null;
+        OsdMap? map = state.Map;
+        if (map is null || !node.IsLeader || leaderState.Term != node.Term)
+        {
+            return null;
+        }
+
+        PgView[] pgs = leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
+        return health.BuildMetrics(state, map, pgs);
+    }
+
+    /// <summary>
+    /// Asks the leader for the OSDs' statistics. If no other monitor leads, this one tries to answer.
+    /// </summary>
+    private async Task<DfReply> GetUsageAsync(CancellationToken stop)
+    {
+        MonitorPeer? leader = node.Leader;
+        if (leader is null || node.IsLeader)
+        {
+            return await status.GetUsageAsync(stop);
+        }
+
+        return await gateway.GetClient(leader).DfAsync(new DfRequest(), cancellationToken: stop);
     }
 
     /// <returns>
     /// The address, or an empty string if the monitor serves no metrics. The address of a down monitor is guessed, so
     /// that Prometheus detects the outage.
     /// </returns>
-    private async Task<string> GetMetricsAddressAsync(MonitorPeer other, CancellationToken stop) =>
-        await gateway.TryProbeAsync(other, confirm: false, stop) is { } reply ? reply.Stat?.MetricsAddress ?? ""
-        : MetricsEndpoint.GetDefaultAddress(other.Address, Port) is { Port: > 0 } guess ? guess.ToString()
-        : "";
+    private async Task<string> GetMetricsAddressAsync(MonitorPeer other, CancellationToken stop)
+    {
+        ProbeReply? reply = await gateway.TryProbeAsync(other, confirm: false, stop);
+        if (reply is not null)
+        {
+            return reply.Stat?.MetricsAddress ?? "";
+        }
+
+        HostPort guess = MetricsEndpoint.GetDefaultAddress(other.Address, Port);
+        return guess.Port > 0 ? guess.ToString() : "";
+    }
 
     private MetricsReply FormatTargets(IEnumerable<string> targets)
     {
@@ -134,6 +188,6 @@ internal sealed class MonitorMetricsHandler(
             writer.WriteEndArray();
         }
 
-        return new MetricsReply(200, "application/json", json.ToArray());
+        return new MetricsReply(HttpOk, "application/json", json.ToArray());
     }
 }

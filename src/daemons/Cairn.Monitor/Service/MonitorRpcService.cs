@@ -21,6 +21,11 @@ using Status = Grpc.Core.Status;
 namespace Cairn.Monitor.Service;
 
 /// <summary>The monitors' gRPC service. It authorizes each call and routes it to a handler.</summary>
+/// <remarks>
+/// A call that needs the leader is passed to <see cref="LeaderGateway"/> with two functions: one that handles it here,
+/// and one that repeats it on another monitor. A forwarded call arrives at the same method on the leader, which
+/// authorizes the original caller again.
+/// </remarks>
 internal sealed class MonitorRpcService(
     LeaderGateway leader,
     CommandRpcHandler commands,
@@ -43,34 +48,28 @@ internal sealed class MonitorRpcService(
     IHostApplicationLifetime lifetime
 ) : MonitorService.MonitorServiceBase
 {
+    private const int MaxReplayedEvents = 1000;
+
     private readonly LargeReplyLimiter _replies = new();
 
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         RpcAuthorizer.RequireNonOsd(request, context);
         RpcAuthorizer.RequireMonitorIfReserved(request, context);
+
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        if (
-            request.Volume?.Heartbeat is not null
-            && RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, static caps => caps.CanReadMaps)
-                is { } denial
-        )
+        if (request.Volume?.Heartbeat is not null)
         {
-            // The process still has its volumes open, and its I/O is blocked. The leader has to know both.
-            return await leader.RouteToLeaderAsync<CommandResult>(
-                context,
-                _ =>
-                {
-                    volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
-                    throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
-                },
-                (client, options) => client.SubmitCommandAsync(request, options)
-            );
+            string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, CanReadMaps);
+            if (denial is not null)
+            {
+                return await RejectHeartbeatAsync(request, caller, denial, context);
+            }
         }
 
-        await RequireAccessAsync(context, CommandPolicy.GetRequiredAccess(request), caps =>
-            CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request)
-        );
+        Access required = CommandPolicy.GetRequiredAccess(request);
+        await RequireAccessAsync(context, required, caps => AllowsCommand(caller, caps, request));
+
         CommandResult result = await leader.RouteToLeaderAsync(
             context,
             token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
@@ -78,7 +77,7 @@ internal sealed class MonitorRpcService(
         );
         _replies.Reserve(context.GetHttpContext(), caller.Credential.Name, result.CalculateSize());
 
-        // Wait for the map, so that the caller's next request to this monitor sees the change.
+        // The reply waits for the new map, so that the caller's next request to this monitor sees the change.
         await feed.WaitForEpochAsync(new Epoch(result.Epoch), context.CancellationToken);
         return result;
     }
@@ -91,32 +90,29 @@ internal sealed class MonitorRpcService(
     {
         await RequireMapAccessAsync(context);
         await SendHeadersAsync(context);
+
         CancellationToken leaderless = leaders.LeaderlessToken;
         using CancellationTokenSource end = CreateStreamTokenSource(context, leaderless);
-        await RunStreamAsync(
-            maps.SubscribeAsync(request, LeaderGateway.GetCaller(context), responseStream, end.Token),
-            context,
-            leaderless
-        );
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        Task stream = maps.SubscribeAsync(request, caller, responseStream, end.Token);
+        await RunStreamAsync(stream, context, leaderless);
     }
 
     public override async Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context)
     {
         await RequireMapAccessAsync(context);
 
-        // The first leader creates the cluster immediately.
+        // The first leader creates the cluster immediately, so a call that arrives before that waits for it.
         await feed.WaitForEpochAsync(new Epoch(1), context.CancellationToken);
-        if (request is { Confirm: true, FirstEpoch: 0 })
+
+        bool wantsConfirmedNewestMap = request.Confirm && request.FirstEpoch == 0;
+        if (wantsConfirmedNewestMap)
         {
-            ProbeReply newest = await ProbeLeaderAsync(context);
-            await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
+            await CatchUpWithLeaderAsync(context);
         }
 
-        return await maps.GetMapsAsync(
-            request,
-            LeaderGateway.GetCaller(context).Name.Type == EntityType.Client,
-            context.CancellationToken
-        );
+        bool isClient = LeaderGateway.GetCaller(context).Name.Type == EntityType.Client;
+        return await maps.GetMapsAsync(request, isClient, context.CancellationToken);
     }
 
     public override async Task<OsdBootReply> OsdBoot(OsdBootRequest request, ServerCallContext context)
@@ -231,21 +227,20 @@ internal sealed class MonitorRpcService(
 
     public override async Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context)
     {
-        await RequireMapAccessAsync(context); // Clients use this call to learn the latest epoch.
-        return
-            await leader.TryQueryLeaderAsync(context, (client, options) => client.MonStatAsync(request, options))
-                is { } seen
-            ? monitors.SetResponderName(seen)
-            : monitors.GetMonStat();
+        // Access to maps is sufficient, because clients use this call to learn the latest epoch.
+        await RequireMapAccessAsync(context);
+
+        MonStatReply? leaderReply = await leader.TryQueryLeaderAsync(context, (client, options) =>
+            client.MonStatAsync(request, options)
+        );
+        return leaderReply is null ? monitors.GetMonStat() : monitors.SetResponderName(leaderReply);
     }
 
     public override async Task<VersionsReply> Versions(VersionsRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
-        DfReply? osds = await leader.TryQueryLeaderAsync(context, static (client, options) =>
-            client.DfAsync(new DfRequest(), options)
-        ) ?? await TryRunAsLeaderAsync(status.GetUsageAsync, context.CancellationToken);
-        return await versions.GetVersionsAsync(osds, context.CancellationToken);
+        DfReply? usage = await TryGetUsageAsync(context);
+        return await versions.GetVersionsAsync(usage, context.CancellationToken);
     }
 
     public override async Task<DfReply> Df(DfRequest request, ServerCallContext context)
@@ -285,19 +280,9 @@ internal sealed class MonitorRpcService(
             token => status.GetConfigAsync(request.Entity, token),
             (client, options) => client.GetConfigAsync(request, options)
         );
-        // Only daemons need the secrets in the values. The digest would allow guessing them.
-        return LeaderGateway.GetCaller(context).Name.Type != EntityType.Client
-            ? reply
-            : new GetConfigReply
-            {
-                Options =
-                {
-                    reply.Options.Select(static o => new GetConfigReply.Types.Option(o)
-                    {
-                        Value = UrlSecrets.Mask(o.Value),
-                    }),
-                },
-            };
+
+        bool isClient = LeaderGateway.GetCaller(context).Name.Type == EntityType.Client;
+        return isClient ? MaskSecrets(reply) : reply;
     }
 
     public override async Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
@@ -319,20 +304,23 @@ internal sealed class MonitorRpcService(
     public override async Task<PreviewReply> Preview(Command request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
+
+        // If the caller could not submit the command, the preview shows that as the command's refusal.
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        string? denial = RpcAuthorizer.GetDenialReason(
-            caller,
-            feed.State.Map,
-            CommandPolicy.GetRequiredAccess(request),
-            caps => CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, request)
+        Access required = CommandPolicy.GetRequiredAccess(request);
+        string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, caps =>
+            AllowsCommand(caller, caps, request)
         );
-        return denial is not null
-            ? new() { Refusal = denial }
-            : await leader.RouteToLeaderAsync(
-                context,
-                token => safety.PreviewAsync(request, token),
-                (client, options) => client.PreviewAsync(request, options)
-            );
+        if (denial is not null)
+        {
+            return new PreviewReply { Refusal = denial };
+        }
+
+        return await leader.RouteToLeaderAsync(
+            context,
+            token => safety.PreviewAsync(request, token),
+            (client, options) => client.PreviewAsync(request, options)
+        );
     }
 
     public override async Task<ListOperationsReply> ListOperations(
@@ -352,18 +340,17 @@ internal sealed class MonitorRpcService(
     )
     {
         await RequireAccessAsync(context, Access.Read);
-        return await leader.TryQueryLeaderAsync(context, (client, options) =>
+        ListCertificatesReply? leaderReply = await leader.TryQueryLeaderAsync(context, (client, options) =>
             client.ListCertificatesAsync(request, options)
-        )
-            ?? new ListCertificatesReply
-            {
-                Certificates =
-                {
-                    request.Entity.Length == 0
-                        ? feed.State.Certificates.All
-                        : feed.State.Certificates.Of(request.Entity),
-                },
-            };
+        );
+        if (leaderReply is not null)
+        {
+            return leaderReply;
+        }
+
+        IEnumerable<CertificateRecord> certificates =
+            request.Entity.Length == 0 ? feed.State.Certificates.All : feed.State.Certificates.Of(request.Entity);
+        return new ListCertificatesReply { Certificates = { certificates } };
     }
 
     public override async Task<GetSecretsReply> GetSecrets(GetSecretsRequest request, ServerCallContext context)
@@ -397,10 +384,7 @@ internal sealed class MonitorRpcService(
             token => status.DumpPgsAsync(request, token),
             (client, options) => StreamingCallAdapter.ToUnaryCall(client.PgDump(request, options))
         );
-        foreach (PgStat pg in pgs)
-        {
-            await responseStream.WriteAsync(pg, context.CancellationToken);
-        }
+        await WriteAllAsync(responseStream, pgs, context.CancellationToken);
     }
 
     public override async Task Watch(
@@ -411,15 +395,14 @@ internal sealed class MonitorRpcService(
     {
         await RequireAccessAsync(context, Access.Read);
         await SendHeadersAsync(context);
-        using CancellationTokenSource end = CreateStreamTokenSource(context, CancellationToken.None);
-        Channel<ClusterEvent> watcher = events.Subscribe((int)Math.Min(request.ReplayCount, 1000));
+
+        using CancellationTokenSource end = CreateStreamTokenSource(context, leaderless: CancellationToken.None);
+        Channel<ClusterEvent> watcher = events.Subscribe((int)Math.Min(request.ReplayCount, MaxReplayedEvents));
         try
         {
-            await RunStreamAsync(
-                StreamEventsAsync(watcher, LeaderGateway.GetCaller(context), responseStream, end.Token),
-                context,
-                CancellationToken.None
-            );
+            RpcCaller caller = LeaderGateway.GetCaller(context);
+            Task stream = StreamEventsAsync(watcher, caller, responseStream, end.Token);
+            await RunStreamAsync(stream, context, leaderless: CancellationToken.None);
         }
         finally
         {
@@ -434,13 +417,11 @@ internal sealed class MonitorRpcService(
     )
     {
         await RequireAccessAsync(context, Access.Read);
-        IReadOnlyList<ClusterRecord> records = await leader.TryQueryLeaderAsync(context, (client, options) =>
+        IReadOnlyList<ClusterRecord>? records = await leader.TryQueryLeaderAsync(context, (client, options) =>
             StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options))
-        ) ?? feed.State.Log.Find(request);
-        foreach (ClusterRecord record in records)
-        {
-            await responseStream.WriteAsync(record, context.CancellationToken);
-        }
+        );
+        records ??= feed.State.Log.Find(request);
+        await WriteAllAsync(responseStream, records, context.CancellationToken);
     }
 
     public override async Task ReadCrashes(
@@ -450,13 +431,11 @@ internal sealed class MonitorRpcService(
     )
     {
         await RequireAccessAsync(context, Access.Read);
-        IReadOnlyList<CrashReport> reports = await leader.TryQueryLeaderAsync(context, (client, options) =>
+        IReadOnlyList<CrashReport>? reports = await leader.TryQueryLeaderAsync(context, (client, options) =>
             StreamingCallAdapter.ToUnaryCall(client.ReadCrashes(request, options))
-        ) ?? feed.State.Crashes.Reports;
-        foreach (CrashReport report in reports)
-        {
-            await responseStream.WriteAsync(report, context.CancellationToken);
-        }
+        );
+        reports ??= feed.State.Crashes.Reports;
+        await WriteAllAsync(responseStream, reports, context.CancellationToken);
     }
 
     public override async Task GetState(
@@ -486,29 +465,29 @@ internal sealed class MonitorRpcService(
         Func<MonCaps, bool>? alternative = null
     )
     {
-        if (
-            RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative)
-            is null
-        )
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative);
+        if (denial is null)
         {
             return;
         }
 
-        // Avoid Raft's read barrier, because it leaves a connection open to the leader. If that leader hung, an
-        // election would wait for it.
-        ProbeReply newest = await ProbeLeaderAsync(context);
-        await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
-        if (
-            RpcAuthorizer.GetDenialReason(LeaderGateway.GetCaller(context), feed.State.Map, required, alternative) is
-            { } reason
-        )
+        await CatchUpWithLeaderAsync(context);
+
+        denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative);
+        if (denial is not null)
         {
-            throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, reason);
+            throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
         }
     }
 
     private Task RequireMapAccessAsync(ServerCallContext context) =>
-        RequireAccessAsync(context, Access.Read, static caps => caps.CanReadMaps);
+        RequireAccessAsync(context, Access.Read, CanReadMaps);
+
+    private static bool CanReadMaps(MonCaps caps) => caps.CanReadMaps;
+
+    private bool AllowsCommand(RpcCaller caller, MonCaps caps, Command command) =>
+        CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, command);
 
     /// <summary>Requires that the caller is the given OSD and is still in the map.</summary>
     private Task RequireOsdAsync(ServerCallContext context, int osd)
@@ -517,18 +496,58 @@ internal sealed class MonitorRpcService(
         return RequireAccessAsync(context, Access.None);
     }
 
+    /// <summary>
+    /// Denies a volume heartbeat on the leader. The client's process still has its volumes open, and its I/O is
+    /// blocked. The leader has to know both, so it records the heartbeat before it throws.
+    /// </summary>
+    private Task<CommandResult> RejectHeartbeatAsync(
+        Command request,
+        RpcCaller caller,
+        string denial,
+        ServerCallContext context
+    )
+    {
+        return leader.RouteToLeaderAsync(context, RecordAndDeny, (client, options) =>
+            client.SubmitCommandAsync(request, options)
+        );
+
+        Task<CommandResult> RecordAndDeny(CancellationToken _)
+        {
+            volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
+            throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
+        }
+    }
+
+    /// <summary>Waits until this monitor has the leader's newest map.</summary>
+    /// <remarks>
+    /// This avoids Raft's read barrier, which leaves a connection open to the leader. If that leader hung, an election
+    /// would wait for it.
+    /// </remarks>
+    private async Task CatchUpWithLeaderAsync(ServerCallContext context)
+    {
+        ProbeReply newest = await ProbeLeaderAsync(context);
+        await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
+    }
+
     private static (string Name, long EndsUnixMs) GetCallerInfo(ServerCallContext context, long endsUnixMs) =>
         (LeaderGateway.GetCredential(context).Name.ToString(), endsUnixMs);
 
-    private static async Task<T?> TryRunAsLeaderAsync<T>(
-        Func<CancellationToken, Task<T>> asLeader,
-        CancellationToken cancellationToken
-    )
-        where T : class
+    /// <returns>
+    /// The leader's usage report, or null if neither another monitor nor this one answers as the leader.
+    /// </returns>
+    private async Task<DfReply?> TryGetUsageAsync(ServerCallContext context)
     {
+        DfReply? leaderReply = await leader.TryQueryLeaderAsync(context, static (client, options) =>
+            client.DfAsync(new DfRequest(), options)
+        );
+        if (leaderReply is not null)
+        {
+            return leaderReply;
+        }
+
         try
         {
-            return await asLeader(cancellationToken);
+            return await status.GetUsageAsync(context.CancellationToken);
         }
         catch (NotRaftLeaderException)
         {
@@ -536,8 +555,37 @@ internal sealed class MonitorRpcService(
         }
     }
 
-    // Sends the headers immediately. A stream may have no data for a long time, and the caller tries another monitor if
-    // this one stays silent.
+    /// <summary>
+    /// Returns the configuration without the secrets in its values, which only daemons need. The digest is omitted too,
+    /// because it would allow guessing them.
+    /// </summary>
+    private static GetConfigReply MaskSecrets(GetConfigReply reply)
+    {
+        GetConfigReply masked = new();
+        foreach (GetConfigReply.Types.Option option in reply.Options)
+        {
+            masked.Options.Add(new GetConfigReply.Types.Option(option) { Value = UrlSecrets.Mask(option.Value) });
+        }
+
+        return masked;
+    }
+
+    private static async Task WriteAllAsync<T>(
+        IServerStreamWriter<T> stream,
+        IReadOnlyList<T> items,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (T item in items)
+        {
+            await stream.WriteAsync(item, cancellationToken);
+        }
+    }
+
+    /// <summary>
+    /// Sends the headers immediately. A stream may have no data for a long time, and the caller tries another monitor
+    /// if this one stays silent.
+    /// </summary>
     private static Task SendHeadersAsync(ServerCallContext context) => context.WriteResponseHeadersAsync([]);
 
     private Task<ProbeReply> ProbeLeaderAsync(ServerCallContext context) =>
@@ -566,8 +614,10 @@ internal sealed class MonitorRpcService(
             leaderless
         );
 
-    // An endless stream completes normally when the client disconnects. When this monitor stops, the client is
-    // redirected to another.
+    /// <summary>
+    /// Awaits an endless stream. It completes normally when the client disconnects. When this monitor stops or has no
+    /// leader, the client is redirected to another monitor.
+    /// </summary>
     private async Task RunStreamAsync(Task stream, ServerCallContext context, CancellationToken leaderless)
     {
         try

@@ -52,7 +52,8 @@ internal sealed class MuteExpiryTask(
             return;
         }
 
-        if (feed.State.Mutes.Values.All(m => m.Sticky) || leaderState.LeaderForMs < ReportGraceMs)
+        bool hasClearableMutes = feed.State.Mutes.Values.Any(mute => !mute.Sticky);
+        if (!hasClearableMutes || leaderState.LeaderForMs < ReportGraceMs)
         {
             return;
         }

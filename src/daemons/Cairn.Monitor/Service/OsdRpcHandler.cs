@@ -30,9 +30,12 @@ internal sealed class OsdRpcHandler(
 )
 {
     private const int MaxDiskBytes = 512;
+    private const int MaxQuotedAddressLength = 64;
 
     private readonly OsdExitVerifier _exitVerifier = new(leaderState, leaderTasks.Wake, time);
 
+    /// <summary>Marks an OSD up, and returns the epoch in which that happened.</summary>
+    /// <param name="generation">The generation of the OSD's certificate.</param>
     public async Task<OsdBootReply> HandleBootAsync(
         OsdBootRequest request,
         uint generation,
@@ -40,20 +43,45 @@ internal sealed class OsdRpcHandler(
     )
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
-        foreach (string address in (string[])[request.DataAddress, request.HeartbeatAddress, request.AdminAddress])
+        RequireValidAddress(request.DataAddress);
+        RequireValidAddress(request.HeartbeatAddress);
+        RequireValidAddress(request.AdminAddress);
+        OsdBooted boot = CreateBootChange(request, generation);
+
+        MapVersion newestMap = request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), Digest: 0);
+        await historyGuard.RecordOsdMapAsync(new OsdId(request.Osd), newestMap, cancellationToken);
+
+        while (true)
         {
-            // The addresses are distributed with every map and are printed, so they must be valid.
-            if (!HostPort.TryParse(address, out _))
+            ChangeResult result = await proposer.ProposeAsync(new Change { OsdBooted = boot }, cancellationToken);
+            if (result.Status == CommandStatus.Ok)
             {
-                throw new RpcException(
-                    new Status(
-                        StatusCode.InvalidArgument,
-                        $"invalid address '{PrintableText.Truncate(address, 64)}': expected HOST:PORT"
-                    )
-                );
+                return new OsdBootReply { Epoch = result.Epoch };
+            }
+
+            // The leader retries only if the boot has to wait for the next epoch. The OSD handles longer delays.
+            if (!result.Retry || result.RetryAfterMs > 0)
+            {
+                throw CreateBootRefusal(result);
             }
         }
+    }
 
+    /// <summary>An OSD's addresses are distributed with every map and are printed, so they must be valid.</summary>
+    private static void RequireValidAddress(string address)
+    {
+        if (!HostPort.TryParse(address, out _))
+        {
+            string printable = PrintableText.Truncate(address, MaxQuotedAddressLength);
+            throw new RpcException(
+                new Status(StatusCode.InvalidArgument, $"invalid address '{printable}': expected HOST:PORT")
+            );
+        }
+    }
+
+    private static OsdBooted CreateBootChange(OsdBootRequest request, uint generation)
+    {
+        bool hasUsableDiskInfo = request.Disk is not null && request.Disk.CalculateSize() <= MaxDiskBytes;
         OsdBooted boot = new()
         {
             Osd = request.Osd,
@@ -68,41 +96,32 @@ internal sealed class OsdRpcHandler(
             Incarnation = request.Incarnation,
             FeatureLevel = request.FeatureLevel,
             Generation = generation,
-            Disk = request.Disk?.CalculateSize() <= MaxDiskBytes ? request.Disk : null,
+            Disk = hasUsableDiskInfo ? request.Disk : null,
         };
         if (request.UpdateCrush)
         {
             boot.Location.AddRange(request.Location);
         }
 
-        await historyGuard.RecordOsdMapAsync(
-            new OsdId(request.Osd),
-            request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), 0),
-            cancellationToken
-        );
-        while (true)
-        {
-            ChangeResult result = await proposer.ProposeAsync(new Change { OsdBooted = boot }, cancellationToken);
-            if (result.Status == CommandStatus.Ok)
-            {
-                return new OsdBootReply { Epoch = result.Epoch };
-            }
-
-            // Retry here only if the wait is for the next epoch. The OSD handles longer delays.
-            if (!result.Retry || result.RetryAfterMs > 0)
-            {
-                throw new RpcException(
-                    new Status(
-                        result.Status == CommandStatus.NotFound ? StatusCode.NotFound : StatusCode.FailedPrecondition,
-                        result.RetryAfterMs > 0
-                            ? $"{result.Message}; retry in {(result.RetryAfterMs + 999) / 1000} s"
-                            : result.Message
-                    )
-                );
-            }
-        }
+        return boot;
     }
 
+    private static RpcException CreateBootRefusal(ChangeResult result)
+    {
+        StatusCode code = result.Status == CommandStatus.NotFound ? StatusCode.NotFound : StatusCode.FailedPrecondition;
+        string message = result.Message;
+        if (result.RetryAfterMs > 0)
+        {
+            long secondsRoundedUp = (result.RetryAfterMs + 999) / 1000;
+            message += $"; retry in {secondsRoundedUp} s";
+        }
+
+        return new RpcException(new Status(code, message));
+    }
+
+    /// <summary>
+    /// Records an OSD's reports about its peers. The leader's tasks decide whether to mark them down.
+    /// </summary>
     public Task<OsdFailureReply> HandleFailureAsync(OsdFailureRequest request, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
@@ -114,18 +133,14 @@ internal sealed class OsdRpcHandler(
                 new Epoch(request.ReporterUpFrom),
                 new OsdId(failure.Osd),
                 new Epoch(failure.UpFrom),
-                failure.Kind switch
-                {
-                    Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ConnectionRefused,
-                    Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
-                    _ => State.Liveness.FailureKind.NoResponse,
-                },
+                ConvertFailureKind(failure.Kind),
                 (long)failure.FailedForMs,
                 failure.Network
             );
             leaderState.AddFailureReport(map, report);
             if (report.Kind == State.Liveness.FailureKind.ConnectionRefused)
             {
+                // The leader tries to connect to the OSD in the background, so the reply does not wait for that.
                 _ = _exitVerifier.VerifyAsync(map, report);
             }
         }
@@ -134,56 +149,57 @@ internal sealed class OsdRpcHandler(
         return Task.FromResult(new OsdFailureReply { Epoch = map.Epoch.Value });
     }
 
+    private static State.Liveness.FailureKind ConvertFailureKind(Messaging.Wire.FailureKind kind) =>
+        kind switch
+        {
+            Messaging.Wire.FailureKind.ProcessGone => State.Liveness.FailureKind.ConnectionRefused,
+            Messaging.Wire.FailureKind.StillAlive => State.Liveness.FailureKind.StillAlive,
+            _ => State.Liveness.FailureKind.NoResponse,
+        };
+
     public async Task<EpochReply> HandleMarkMeDownAsync(
         OsdMarkMeDownRequest request,
         CancellationToken cancellationToken
     )
     {
-        ChangeResult result = await proposer.ProposeAsync(
-            new Change
-            {
-                OsdMarkDown = new OsdMarkDown
-                {
-                    Osd = request.Osd,
-                    UpFrom = request.UpFrom,
-                    Cause = DownCause.Stopped,
-                    Reason = "clean shutdown",
-                },
-            },
-            cancellationToken
-        );
+        OsdMarkDown markDown = new()
+        {
+            Osd = request.Osd,
+            UpFrom = request.UpFrom,
+            Cause = DownCause.Stopped,
+            Reason = "clean shutdown",
+        };
+        ChangeResult result = await proposer.ProposeAsync(new Change { OsdMarkDown = markDown }, cancellationToken);
         return new EpochReply { Epoch = result.Epoch };
     }
 
     public async Task<EpochReply> HandleAliveAsync(OsdAliveRequest request, CancellationToken cancellationToken)
     {
-        ChangeResult result = await proposer.ProposeAsync(
-            new Change
-            {
-                OsdAlive = new OsdAlive
-                {
-                    Osd = request.Osd,
-                    UpFrom = request.UpFrom,
-                    UpThru = request.WantUpThru,
-                },
-            },
-            cancellationToken
-        );
+        OsdAlive alive = new()
+        {
+            Osd = request.Osd,
+            UpFrom = request.UpFrom,
+            UpThru = request.WantUpThru,
+        };
+        ChangeResult result = await proposer.ProposeAsync(new Change { OsdAlive = alive }, cancellationToken);
         return new EpochReply { Epoch = result.Epoch };
     }
 
     public async Task<EpochReply> HandlePgTempAsync(OsdPgTempRequest request, CancellationToken cancellationToken)
     {
-        PgTempRequest change = new() { Osd = request.Osd, UpFrom = request.UpFrom };
-        change.Entries.AddRange(
-            request.Entries.Select(e => new PgTempRequest.Types.Entry
+        PgTempRequest pgTemp = new() { Osd = request.Osd, UpFrom = request.UpFrom };
+        foreach (OsdPgTempRequest.Types.Entry requested in request.Entries)
+        {
+            PgTempRequest.Types.Entry entry = new()
             {
-                Pool = e.Pool,
-                Seed = e.Seed,
-                Acting = { e.Acting },
-            })
-        );
-        ChangeResult result = await proposer.ProposeAsync(new Change { PgTemp = change }, cancellationToken);
+                Pool = requested.Pool,
+                Seed = requested.Seed,
+                Acting = { requested.Acting },
+            };
+            pgTemp.Entries.Add(entry);
+        }
+
+        ChangeResult result = await proposer.ProposeAsync(new Change { PgTemp = pgTemp }, cancellationToken);
         return new EpochReply { Epoch = result.Epoch };
     }
 
@@ -197,15 +213,13 @@ internal sealed class OsdRpcHandler(
             ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the statistics report has no OSD ID"));
         await historyGuard.RecordOsdMapAsync(new OsdId(osd.Osd), request.Newest.ToMapVersion(), cancellationToken);
 
-        // This map is at least as new as the OSD's. PG statistics from a newer one would be dropped.
+        // The map is read again, so that it is at least as new as the OSD's. PG statistics from a newer map than the
+        // leader's would be dropped.
         OsdMap map = RequireLeaderReady();
         if (request.IsStarting)
         {
-            return new ReportStatsReply
-            {
-                Epoch = map.Epoch.Value,
-                HistoryLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken) ?? "",
-            };
+            string? historyLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken);
+            return new ReportStatsReply { Epoch = map.Epoch.Value, HistoryLoss = historyLoss ?? "" };
         }
 
         leaderState.RecordStats(map, osd, request.Pgs, request.Load);
@@ -223,6 +237,7 @@ internal sealed class OsdRpcHandler(
     /// Requires that the leader has started its tasks. It clears its state at that point, so earlier reports would be
     /// lost.
     /// </summary>
+    /// <returns>The current map.</returns>
     private OsdMap RequireLeaderReady()
     {
         if (leaderState.Term == 0)
@@ -231,8 +246,6 @@ internal sealed class OsdRpcHandler(
             throw new NotRaftLeaderException("the new leader is not ready yet");
         }
 
-        return RequireMap();
+        return feed.State.Map ?? throw new NotRaftLeaderException("the cluster has no map yet");
     }
-
-    private OsdMap RequireMap() => feed.State.Map ?? throw new NotRaftLeaderException("the cluster has no map yet");
 }

@@ -28,15 +28,12 @@ internal static class RpcAuthorizer
     /// <summary>
     /// Creates the error for a denied call. Its code distinguishes a revoked certificate from missing capabilities.
     /// </summary>
-    public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason) =>
-        new(
-            new Status(StatusCode.PermissionDenied, reason),
-            (
-                caller.Credential.GetRevocationReason(map) is null
-                    ? ErrorCode.PermissionDenied
-                    : ErrorCode.CertificateRejected
-            ).ToTrailers()
-        );
+    public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason)
+    {
+        bool isRevoked = caller.Credential.GetRevocationReason(map) is not null;
+        ErrorCode code = isRevoked ? ErrorCode.CertificateRejected : ErrorCode.PermissionDenied;
+        return new RpcException(new Status(StatusCode.PermissionDenied, reason), code.ToTrailers());
+    }
 
     /// <summary>
     /// Requires that the caller is a monitor. Only monitors can fetch the entire state, because it contains data that
@@ -55,7 +52,8 @@ internal static class RpcAuthorizer
     public static void RequireNonOsd(Command command, ServerCallContext context)
     {
         EntityName caller = LeaderGateway.GetCaller(context).Name;
-        if ((command.SecretPut ?? command.SecretRemove) is not null)
+        bool isSecretCommand = command.SecretPut is not null || command.SecretRemove is not null;
+        if (isSecretCommand)
         {
             RequireOwnCertificate(context);
         }
@@ -70,7 +68,8 @@ internal static class RpcAuthorizer
     /// <summary>Requires that no gateway is acting for the caller, because a secret is for its owner alone.</summary>
     public static void RequireOwnCertificate(ServerCallContext context)
     {
-        if (LeaderGateway.GetCaller(context) is { User: not null } caller)
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        if (caller.User is not null)
         {
             throw new RpcException(
                 new Status(StatusCode.PermissionDenied, $"{caller.Via} cannot access the secrets of {caller.Name}")
@@ -83,10 +82,13 @@ internal static class RpcAuthorizer
     /// </summary>
     public static void RequireMonitorIfReserved(Command command, ServerCallContext context)
     {
-        if (
-            CommandPolicy.IsForMonitors(command)
-            && LeaderGateway.GetCaller(context) is { Name.Type: not EntityType.Monitor } caller
-        )
+        if (!CommandPolicy.IsForMonitors(command))
+        {
+            return;
+        }
+
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        if (caller.Name.Type != EntityType.Monitor)
         {
             throw new RpcException(
                 new Status(
@@ -109,25 +111,32 @@ internal static class RpcAuthorizer
         Func<MonCaps, bool>? alternative = null
     )
     {
-        string? rejection = map is null ? null : CertificateValidator.GetRefusalReason(caller.Credential, map);
-        rejection ??=
-            caller.User is null ? null
-            : map is null ? "the cluster has not been initialized yet"
-            : MonCaps.GetActAsDenial(map, caller.Via, caller.Name.ToString());
-        if (rejection is not null || caller.Name.Type != EntityType.Client)
+        string? rejection = GetIdentityRejection(caller, map);
+        if (rejection is not null)
         {
             return rejection;
         }
 
-        string entityName = caller.Name.ToString();
-        string text =
-            map is not null ? ClientCaps.Get(map, entityName).Mon
-            : entityName == ClientCaps.Administrator ? "allow *"
-            : "";
-        MonCaps caps = MonCaps.Parse(text);
-        return caps.Allows(required) || alternative?.Invoke(caps) == true
-            ? null
-            : $"{entityName} has mon capabilities '{text}', but this operation requires '{FormatAccess(required)}'";
+        // Only clients have capabilities.
+        if (caller.Name.Type != EntityType.Client)
+        {
+            return null;
+        }
+
+        string client = caller.Name.ToString();
+        string capsText = GetMonCapsText(map, client);
+        MonCaps caps = MonCaps.Parse(capsText);
+        if (caps.Allows(required))
+        {
+            return null;
+        }
+
+        if (alternative is not null && alternative(caps))
+        {
+            return null;
+        }
+
+        return $"{client} has mon capabilities '{capsText}', but this operation requires '{FormatAccess(required)}'";
     }
 
     /// <summary>
@@ -138,14 +147,74 @@ internal static class RpcAuthorizer
     /// </param>
     public static void Reauthorize(RpcCaller caller, OsdMap? map, bool isMapStream)
     {
-        string? denial =
-            caller.Name.Type == EntityType.Client
-                ? GetDenialReason(caller, map, Access.Read, caps => isMapStream && caps.CanReadMaps)
-                : caller.Credential.GetRevocationReason(map);
-        if (denial is { } reason)
+        string? denial;
+        if (caller.Name.Type == EntityType.Client)
         {
-            throw CreateDeniedException(caller, map, reason);
+            denial = GetDenialReason(caller, map, Access.Read, caps => isMapStream && caps.CanReadMaps);
         }
+        else
+        {
+            denial = caller.Credential.GetRevocationReason(map);
+        }
+
+        if (denial is not null)
+        {
+            throw CreateDeniedException(caller, map, denial);
+        }
+    }
+
+    /// <summary>Requires that the caller belongs to this cluster, unless it has not sent a cluster ID.</summary>
+    public static void RequireFsid(Guid expected, Google.Protobuf.ByteString actual)
+    {
+        if (actual.Length == 0)
+        {
+            return;
+        }
+
+        Guid callerFsid = State.WireGuid.Read(actual);
+        if (callerFsid != expected)
+        {
+            string message =
+                $"cluster mismatch: this monitor belongs to cluster {expected}, but the caller belongs to {callerFsid}";
+            throw new RpcException(
+                new Status(StatusCode.FailedPrecondition, message),
+                ErrorCode.WrongCluster.ToTrailers()
+            );
+        }
+    }
+
+    /// <summary>
+    /// Checks the caller's certificate and then, if the caller is a gateway, that it may act for its user.
+    /// </summary>
+    /// <returns>The reason for the rejection, or null if the caller's identity is accepted.</returns>
+    private static string? GetIdentityRejection(RpcCaller caller, OsdMap? map)
+    {
+        bool isGateway = caller.User is not null;
+        if (map is null)
+        {
+            return isGateway ? "the cluster has not been initialized yet" : null;
+        }
+
+        string? certificateRefusal = CertificateValidator.GetRefusalReason(caller.Credential, map);
+        if (certificateRefusal is not null)
+        {
+            return certificateRefusal;
+        }
+
+        return isGateway ? MonCaps.GetActAsDenial(map, caller.Via, caller.Name.ToString()) : null;
+    }
+
+    /// <summary>
+    /// Returns a client's monitor capabilities. Until there is a map, only the administrator has any.
+    /// </summary>
+    private static string GetMonCapsText(OsdMap? map, string client)
+    {
+        if (map is not null)
+        {
+            return ClientCaps.Get(map, client).Mon;
+        }
+
+        return client == ClientCaps.Administrator ? "allow *" : "";
     }
 
     private static string FormatAccess(Access required) =>
@@ -155,19 +224,4 @@ internal static class RpcAuthorizer
             Access.Read => "allow r",
             _ => "allow rw",
         };
-
-    public static void RequireFsid(Guid expected, Google.Protobuf.ByteString actual)
-    {
-        if (actual.Length > 0 && State.WireGuid.Read(actual) != expected)
-        {
-            throw new RpcException(
-                new Status(
-                    StatusCode.FailedPrecondition,
-                    $"cluster mismatch: this monitor belongs to cluster {expected}, "
-                        + $"but the caller belongs to {State.WireGuid.Read(actual)}"
-                ),
-                ErrorCode.WrongCluster.ToTrailers()
-            );
-        }
-    }
 }

@@ -1,5 +1,7 @@
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -31,50 +33,63 @@ internal sealed class SafetyRpcHandler(
     /// <summary>A preview maps every PG twice. Many at once would starve Raft of threads.</summary>
     private readonly SemaphoreSlim _previewGate = new(1, 1);
 
+    /// <summary>Determines whether daemons can be stopped, or OSDs destroyed, without putting data at risk.</summary>
     public async Task<SafetyReply> CheckAsync(SafetyRequest request, CancellationToken cancellationToken)
     {
         (MonitorState state, ClusterObservation seen) = await ObserveAsync(
-            true,
-            request.Buckets.Count > 0,
+            needsPgs: true,
+            needsHosts: request.Buckets.Count > 0,
             cancellationToken
         );
-        OsdId[] osds = [.. ResolveOsds(request, state.Map!).Distinct()];
-        string[] names = request.Kind == SafetyCheckKind.Stop ? [.. ResolveMonitors(request, state.Map!, seen)] : [];
-        SafetyVerdict verdict = request switch
+        OsdMap map = state.Map!;
+        OsdId[] osds = ResolveOsds(request, map);
+        string[] monitorNames = request.Kind == SafetyCheckKind.Stop ? ResolveMonitors(request, map, seen) : [];
+
+        SafetyVerdict verdict;
+        if (request.Kind != SafetyCheckKind.Destroy)
         {
-            { Kind: SafetyCheckKind.Destroy, Discard: true } => SafeToDestroyChecker.CheckOfflineDiscard(
-                state.Map!,
-                osds,
-                seen.Pgs
-            ),
-            { Kind: SafetyCheckKind.Destroy } => SafeToDestroyChecker.Check(state.Map!, osds, seen.Pgs),
-            _ => SafetyPolicy.CheckOkToStop(state, osds, names, seen),
+            verdict = SafetyPolicy.CheckOkToStop(state, osds, monitorNames, seen);
+        }
+        else if (request.Discard)
+        {
+            verdict = SafeToDestroyChecker.CheckOfflineDiscard(map, osds, seen.Pgs);
+        }
+        else
+        {
+            verdict = SafeToDestroyChecker.Check(map, osds, seen.Pgs);
+        }
+
+        SafetyReply reply = new()
+        {
+            Safe = verdict.Reason is null,
+            Reason = verdict.Reason ?? "",
+            ErrorNumber = (uint)(verdict.Code ?? 0),
+            DetailCount = (uint)verdict.Detail.Length,
         };
-        SafetyReply reply = new() { Safe = verdict.Reason is null, Reason = verdict.Reason ?? "" };
-        (reply.ErrorNumber, reply.DetailCount) = ((uint)(verdict.Code ?? 0), (uint)verdict.Detail.Length);
         reply.Detail.AddRange(verdict.Detail.Take(MaxDetailLines));
-        reply.Daemons.AddRange([.. osds.Select(o => o.ToString()), .. names.Select(n => $"mon.{n}")]);
+        reply.Daemons.AddRange(osds.Select(osd => osd.ToString()));
+        reply.Daemons.AddRange(monitorNames.Select(name => $"mon.{name}"));
         return reply;
     }
 
     /// <inheritdoc cref="SafetyPolicy.Check"/>
     public async Task<ChangeResult?> CheckAsync(Change change, CancellationToken cancellationToken)
     {
-        if (SafetyPolicy.IsForced(change.Command) != false)
+        Command command = change.Command;
+        bool needsSafetyCheck = SafetyPolicy.IsForced(command) == false;
+        if (!needsSafetyCheck)
         {
             return null;
         }
 
+        bool needsPgs = command.MonRemove is null;
         bool needsHosts =
-            change.Command is { OsdMaintenance: not null } or { OperationStart.Kind: OperationKind.RemoveHost };
-        (MonitorState state, ClusterObservation seen) = await ObserveAsync(
-            needsPgs: change.Command.MonRemove is null,
-            needsHosts,
-            cancellationToken
-        );
+            command.OsdMaintenance is not null || command.OperationStart?.Kind == OperationKind.RemoveHost;
+        (MonitorState state, ClusterObservation seen) = await ObserveAsync(needsPgs, needsHosts, cancellationToken);
         return SafetyPolicy.Check(state, change, seen);
     }
 
+    /// <summary>Reports what a command would do now, without changing anything.</summary>
     public async Task<PreviewReply> PreviewAsync(Command command, CancellationToken cancellationToken)
     {
         if (!CommandPreviewer.Supports(command))
@@ -87,7 +102,12 @@ internal sealed class SafetyRpcHandler(
         await _previewGate.WaitAsync(cancellationToken);
         try
         {
-            return Describe(command, await ObserveAsync(command.PoolCreate is null, true, cancellationToken));
+            (MonitorState state, ClusterObservation seen) = await ObserveAsync(
+                needsPgs: command.PoolCreate is null,
+                needsHosts: true,
+                cancellationToken
+            );
+            return BuildPreview(command, state, seen);
         }
         finally
         {
@@ -95,31 +115,43 @@ internal sealed class SafetyRpcHandler(
         }
     }
 
-    private PreviewReply Describe(Command command, (MonitorState State, ClusterObservation Seen) now)
+    private PreviewReply BuildPreview(Command command, MonitorState state, ClusterObservation seen)
     {
-        (string? refusal, OsdMap after, int pgs, long bytes) = CommandPreviewer.Preview(
-            now.State,
-            settings.Current.Pools.ApplyTo(command),
-            now.Seen
-        );
+        Command withDefaults = settings.Current.Pools.ApplyTo(command);
+        CommandPreview preview = CommandPreviewer.Preview(state, withDefaults, seen);
         PreviewReply reply = new()
         {
-            Refusal = refusal ?? "",
-            MovedPgs = (uint)pgs,
-            MovedBytes = (ulong)bytes,
+            Refusal = preview.Refusal ?? "",
+            MovedPgs = (uint)preview.MovedPgs,
+            MovedBytes = (ulong)preview.MovedBytes,
         };
-        if (refusal is null && command.PoolCreate is { } create && after.FindPool(create.Name) is { } pool)
+        if (preview.Refusal is not null || command.PoolCreate is null)
         {
-            (reply.Size, reply.MinSize, reply.DataShards) = (pool.Size, pool.MinSize, pool.DataShards);
-            reply.FailureDomain = after
-                .Crush.Rules[pool.CrushRule]
-                .Steps.Where(static step => step.IsChoose)
-                .Select(step => after.Crush.Types.GetValueOrDefault(step.Arg2))
-                .LastOrDefault()
-                ?? "osd";
+            return reply;
+        }
+
+        Pool? pool = preview.After.FindPool(command.PoolCreate.Name);
+        if (pool is not null)
+        {
+            reply.Size = pool.Size;
+            reply.MinSize = pool.MinSize;
+            reply.DataShards = pool.DataShards;
+            reply.FailureDomain = GetFailureDomain(preview.After, pool);
         }
 
         return reply;
+    }
+
+    /// <summary>
+    /// Returns the bucket type of the last choose step in a pool's CRUSH rule, or "osd" if there is none.
+    /// </summary>
+    private static string GetFailureDomain(OsdMap map, Pool pool)
+    {
+        CrushRule rule = map.Crush.Rules[pool.CrushRule];
+        IEnumerable<string?> chosenTypes = rule
+            .Steps.Where(static step => step.IsChoose)
+            .Select(step => map.Crush.Types.GetValueOrDefault(step.Arg2));
+        return chosenTypes.LastOrDefault() ?? "osd";
     }
 
     public async Task<ListOperationsReply> ListOperationsAsync(CancellationToken cancellationToken)
@@ -128,7 +160,12 @@ internal sealed class SafetyRpcHandler(
         return operations.List(feed.State);
     }
 
-    // Daemons report to a new leader within seconds. Until then, it gives no verdict that depends on them.
+    /// <summary>
+    /// Returns the state and what the leader has observed. Daemons report to a new leader within seconds. Until then,
+    /// it gives no verdict that depends on them.
+    /// </summary>
+    /// <param name="needsPgs">Whether the verdict depends on the statistics of all PGs.</param>
+    /// <param name="needsHosts">Whether the verdict depends on the hosts on which the monitors run.</param>
     private async Task<(MonitorState State, ClusterObservation Seen)> ObserveAsync(
         bool needsPgs,
         bool needsHosts,
@@ -137,82 +174,105 @@ internal sealed class SafetyRpcHandler(
     {
         await status.ConfirmLeadershipAsync(cancellationToken);
         MonitorState state = feed.State;
-        ClusterObservation seen = new(
-            status.GetPgViews(
-                state.Map ?? throw new NotRaftLeaderException("the cluster has not been initialized yet")
-            ),
-            leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray()),
-            [
-                .. monitors
-                    .GetMonStat()
-                    .Monitors.Select(m => new ObservedMonitor(
-                        m.Name,
-                        statPoller.Stats.GetValueOrDefault(m.Name)?.Host ?? "",
-                        m.InQuorum,
-                        m.Joining
-                    )),
-            ]
-        );
-        bool isIncomplete =
-            (needsPgs && seen.Pgs.Any(static v => v.Stat is null))
-            || (needsHosts && seen.Monitors.Any(m => m.IsInQuorum && !statPoller.Stats.ContainsKey(m.Name)));
-        return status.IsProvisional && isIncomplete
-            ? throw new NotRaftLeaderException("the new leader has not received reports from all daemons yet")
-            : (state, seen);
+        OsdMap map = state.Map ?? throw new NotRaftLeaderException("the cluster has not been initialized yet");
+
+        PgView[] pgs = status.GetPgViews(map);
+        OsdStat[] osds = leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray());
+        ObservedMonitor[] observedMonitors = [.. monitors.GetMonStat().Monitors.Select(ObserveMonitor)];
+
+        bool lacksPgStats = needsPgs && pgs.Any(static pg => pg.Stat is null);
+        bool lacksHosts =
+            needsHosts && observedMonitors.Any(m => m.IsInQuorum && !statPoller.Stats.ContainsKey(m.Name));
+        if (status.IsProvisional && (lacksPgStats || lacksHosts))
+        {
+            throw new NotRaftLeaderException("the new leader has not received reports from all daemons yet");
+        }
+
+        return (state, new ClusterObservation(pgs, osds, observedMonitors));
+    }
+
+    private ObservedMonitor ObserveMonitor(MonitorInfo monitor)
+    {
+        string host = statPoller.Stats.GetValueOrDefault(monitor.Name)?.Host ?? "";
+        return new ObservedMonitor(monitor.Name, host, monitor.InQuorum, monitor.Joining);
     }
 
     /// <summary>
     /// Returns the monitors that were specified by name or host, plus those on the hosts of the specified buckets,
     /// because they stop with the host.
     /// </summary>
-    private static IEnumerable<string> ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation seen)
+    private static string[] ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation seen)
     {
         string[] members = [.. seen.Monitors.Select(m => m.Name)];
-        string[] byHost =
-        [
-            .. request
-                .Monitors.Except(members)
-                .SelectMany(host =>
-                    seen.GetMonitorsOnHost(host).ToArray() is [_, ..] onHost
-                        ? onHost
-                        : throw CreateNotFoundException(
-                            ErrorCode.MonitorNotFound,
-                            $"'{host}' is neither a monitor nor a monitor host"
-                        )
-                ),
-        ];
-        IEnumerable<string> inBuckets = seen.GetColocatedMonitors(
-            map,
-            ResolveOsds(new SafetyRequest { Buckets = { request.Buckets } }, map)
-        );
-        return request
-            .Monitors.Concat(byHost)
-            .Concat(request.Buckets.SelectMany(seen.GetMonitorsOnHost))
-            .Concat(inBuckets)
-            .Intersect(members);
-    }
+        List<string> candidates = [.. request.Monitors];
 
-    private static IEnumerable<OsdId> ResolveOsds(SafetyRequest request, OsdMap map)
-    {
-        foreach (int osd in request.Osds)
+        // A name that is not a monitor's must be that of a monitor's host.
+        foreach (string host in request.Monitors.Except(members))
         {
-            yield return map.GetOsd(new OsdId(osd)) is null
-                ? throw CreateNotFoundException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
-                : new OsdId(osd);
+            string[] onHost = [.. seen.GetMonitorsOnHost(host)];
+            if (onHost.Length == 0)
+            {
+                throw CreateNotFoundException(
+                    ErrorCode.MonitorNotFound,
+                    $"'{host}' is neither a monitor nor a monitor host"
+                );
+            }
+
+            candidates.AddRange(onHost);
         }
 
-        foreach (string name in request.Buckets)
+        List<OsdId> osdsInBuckets = GetOsdsInBuckets(request.Buckets, map);
+        candidates.AddRange(request.Buckets.SelectMany(seen.GetMonitorsOnHost));
+        candidates.AddRange(seen.GetColocatedMonitors(map, osdsInBuckets));
+
+        // The intersection removes the host names and the duplicates.
+        return [.. candidates.Intersect(members)];
+    }
+
+    /// <summary>Returns the OSDs that were specified by ID or by bucket, without duplicates.</summary>
+    private static OsdId[] ResolveOsds(SafetyRequest request, OsdMap map)
+    {
+        List<OsdId> osds = [];
+        foreach (int id in request.Osds)
         {
-            int bucket = map.Crush.Tree.FindBucket(name)?.Id
-                ?? throw CreateNotFoundException(
+            OsdId osd = new(id);
+            if (map.GetOsd(osd) is null)
+            {
+                throw CreateNotFoundException(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
+            }
+
+            osds.Add(osd);
+        }
+
+        osds.AddRange(GetOsdsInBuckets(request.Buckets, map));
+        return [.. osds.Distinct()];
+    }
+
+    private static List<OsdId> GetOsdsInBuckets(IEnumerable<string> buckets, OsdMap map)
+    {
+        List<OsdId> osds = [];
+        foreach (string name in buckets)
+        {
+            int? bucketId = map.Crush.Tree.FindBucket(name)?.Id;
+            if (bucketId is null)
+            {
+                throw CreateNotFoundException(
                     ErrorCode.HostNotFound,
                     $"'{name}' is not an OSD, host or other CRUSH bucket"
                 );
-            foreach (int osd in map.Crush.Tree.GetDevicesUnder(bucket).Where(o => map.GetOsd(new OsdId(o)) is not null))
+            }
+
+            foreach (int device in map.Crush.Tree.GetDevicesUnder(bucketId.Value))
             {
-                yield return new OsdId(osd);
+                OsdId osd = new(device);
+                if (map.GetOsd(osd) is not null)
+                {
+                    osds.Add(osd);
+                }
             }
         }
+
+        return osds;
     }
 
     private static RpcException CreateNotFoundException(ErrorCode code, string message) =>

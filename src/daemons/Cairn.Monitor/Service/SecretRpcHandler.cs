@@ -6,14 +6,16 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Security;
+using Google.Protobuf;
 
 namespace Cairn.Monitor.Service;
 
 /// <summary>Returns secrets to their owners.</summary>
 internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 {
-    private const int MaxSealed = 8;
+    private const int MaxSealedSecrets = 8;
 
+    /// <summary>Returns the caller's secrets. An OSD can also have sealed secrets that it owns unsealed.</summary>
     public async Task<GetSecretsReply> GetAsync(
         GetSecretsRequest request,
         RpcCaller caller,
@@ -22,37 +24,48 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
     {
         // A deposed leader would not know that a stolen host has been locked out.
         await node.ConfirmLeadershipAsync(cancellationToken);
-        (MonitorState state, string owner) = (feed.State, $"{caller.Name}");
-        if (
-            RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>
-                caps.IsService
-            ) is
-            { } denial
-        )
+        MonitorState state = feed.State;
+        string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>
+            caps.IsService
+        );
+        if (denial is not null)
         {
             throw RpcAuthorizer.CreateDeniedException(caller, state.Map, denial);
         }
 
-        GetSecretsReply reply = new()
+        string owner = $"{caller.Name}";
+        IEnumerable<Secret> owned = state.Secrets.Of(owner).Values;
+        GetSecretsReply reply = new();
+        reply.Secrets.AddRange(owned.Where(secret => request.Name == "" || secret.Name == request.Name));
+
+        if (caller.Name.IsOsd && request.Sealed.Count > 0)
         {
-            Secrets = { state.Secrets.Of(owner).Values.Where(s => request.Name == "" || s.Name == request.Name) },
-        };
-        foreach (
-            Secret held in caller.Name.IsOsd && request.Sealed.Count > 0
-                ? state.Secrets.Of(SecretStore.Monitors).Values
-                : []
-        )
-        {
-            using RecoveryKey key = RecoveryKey.Parse(held.Value.ToStringUtf8(), "the monitors' state");
-            reply.Unsealed.AddRange(
-                request
-                    .Sealed.Take(MaxSealed)
-                    .Select(key.TryUnseal)
-                    .OfType<Secret>()
-                    .Where(secret => secret.Owner == owner && SecretHandler.HasOwner(state.Map!, secret))
-            );
+            reply.Unsealed.AddRange(Unseal(request, owner, state));
         }
 
         return reply;
+    }
+
+    /// <summary>
+    /// Tries each recovery key that the monitors hold on the request's sealed secrets, and returns only those that
+    /// belong to the caller.
+    /// </summary>
+    private static List<Secret> Unseal(GetSecretsRequest request, string owner, MonitorState state)
+    {
+        List<Secret> unsealed = [];
+        foreach (Secret storedKey in state.Secrets.Of(SecretStore.Monitors).Values)
+        {
+            using RecoveryKey key = RecoveryKey.Parse(storedKey.Value.ToStringUtf8(), "the monitors' state");
+            foreach (ByteString sealedSecret in request.Sealed.Take(MaxSealedSecrets))
+            {
+                Secret? secret = key.TryUnseal(sealedSecret);
+                if (secret is not null && secret.Owner == owner && SecretHandler.HasOwner(state.Map!, secret))
+                {
+                    unsealed.Add(secret);
+                }
+            }
+        }
+
+        return unsealed;
     }
 }

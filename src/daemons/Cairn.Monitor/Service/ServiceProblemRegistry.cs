@@ -14,44 +14,65 @@ internal sealed class ServiceProblemRegistry(TimeProvider time)
     private const int MaxProblems = 8;
     private const int MaxLength = 500;
 
-    private readonly Dictionary<(string Client, string Instance), (long Timestamp, string[] Problems)> _reports = [];
+    private readonly Dictionary<Reporter, ReceivedReport> _reports = [];
 
+    /// <summary>Returns the current reports, ordered by client and instance.</summary>
     public IReadOnlyList<ServiceReport> GetReports()
     {
         lock (_reports)
         {
             RemoveObsolete();
-            return
-            [
-                .. _reports
-                    .OrderBy(static r => r.Key)
-                    .Select(r => new ServiceReport(r.Key.Client, r.Key.Instance, r.Value.Problems)),
-            ];
+
+            List<ServiceReport> reports = [];
+            foreach (Reporter reporter in _reports.Keys.OrderBy(static r => r.Client).ThenBy(static r => r.Instance))
+            {
+                reports.Add(new ServiceReport(reporter.Client, reporter.Instance, _reports[reporter].Problems));
+            }
+
+            return reports;
         }
     }
 
+    /// <summary>Replaces an instance's report. A new instance is ignored if its client already has too many.</summary>
     public Task<ReportProblemsReply> AddAsync(EntityName client, ReportProblemsRequest report)
     {
-        (string Client, string) key = ($"{client}", Sanitize(report.Instance));
+        Reporter reporter = new($"{client}", Sanitize(report.Instance));
         lock (_reports)
         {
             RemoveObsolete();
-            if (_reports.Remove(key) || _reports.Keys.Count(other => other.Client == key.Client) < MaxInstances)
+
+            bool isKnownInstance = _reports.Remove(reporter);
+            if (isKnownInstance || CountInstances(reporter.Client) < MaxInstances)
             {
-                _reports[key] = (time.GetTimestamp(), [.. report.Problems.Take(MaxProblems).Select(Sanitize)]);
+                string[] problems = [.. report.Problems.Take(MaxProblems).Select(Sanitize)];
+                _reports[reporter] = new ReceivedReport(time.GetTimestamp(), problems);
             }
         }
 
         return Task.FromResult(new ReportProblemsReply());
     }
 
-    /// <summary>The text reaches the terminals of administrators.</summary>
+    /// <summary>
+    /// Truncates a text and keeps only printable ASCII, because it reaches the terminals of administrators.
+    /// </summary>
     private static string Sanitize(string text) =>
         string.Concat(text.Take(MaxLength).Select(static c => c is < ' ' or > '~' ? '?' : c));
 
-    private void RemoveObsolete() =>
-        _reports
-            .Where(r => time.GetElapsedTime(r.Value.Timestamp).TotalMilliseconds > ServiceReport.LifetimeMs)
-            .ToList()
-            .ForEach(report => _reports.Remove(report.Key));
+    private int CountInstances(string client) => _reports.Keys.Count(reporter => reporter.Client == client);
+
+    private void RemoveObsolete()
+    {
+        Reporter[] obsolete = [.. _reports.Keys.Where(IsObsolete)];
+        foreach (Reporter reporter in obsolete)
+        {
+            _reports.Remove(reporter);
+        }
+    }
+
+    private bool IsObsolete(Reporter reporter) =>
+        time.GetElapsedTime(_reports[reporter].Timestamp).TotalMilliseconds > ServiceReport.LifetimeMs;
+
+    private readonly record struct Reporter(string Client, string Instance);
+
+    private readonly record struct ReceivedReport(long Timestamp, string[] Problems);
 }

@@ -7,6 +7,7 @@ using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
+using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Stats;
 
@@ -64,13 +65,8 @@ internal sealed class StatusRpcHandler(
         reply.PgStates.AddRange(
             summary.States.Select(s => new StatusReply.Types.StateCount { State = s.Key, Pgs = s.Value })
         );
-        foreach (HealthCheck check in reply.Health.Checks)
-        {
-            check.Detail.Clear();
-        }
-
-        leaderState.ReadStats((stats, now) => AddUsage(reply, map, stats, now));
-        return reply;
+        RemoveDetails(reply.Health);
+        return leaderState.ReadStats((stats, now) => AddUsage(reply, map, stats, now));
     }
 
     /// <inheritdoc cref="GetStatusAsync"/>
@@ -85,10 +81,7 @@ internal sealed class StatusRpcHandler(
         HealthReport report = health.Build(state, map, GetPgViews(map), IsProvisional, caller);
         if (!detail)
         {
-            foreach (HealthCheck check in report.Checks)
-            {
-                check.Detail.Clear();
-            }
+            RemoveDetails(report);
         }
 
         return report;
@@ -103,7 +96,9 @@ internal sealed class StatusRpcHandler(
         foreach (DfReply.Types.Osd osd in reply.Osds)
         {
             OsdRecord record = state.GetOsdRecord(new OsdId(osd.Osd_));
-            (osd.NoOut, osd.InMaintenance, osd.Disk) = (record.NoOut, record.InMaintenance, record.Disk);
+            osd.NoOut = record.NoOut;
+            osd.InMaintenance = record.InMaintenance;
+            osd.Disk = record.Disk;
         }
 
         return reply;
@@ -113,12 +108,8 @@ internal sealed class StatusRpcHandler(
     {
         await ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, OsdMap map) = GetCurrentState();
-        return LoadReplyBuilder.Build(
-            map,
-            leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray()),
-            volumes.GetLoads(state),
-            rows
-        );
+        var osdLoads = leaderState.ReadStats((stats, now) => stats.GetClientLoads(map, now).ToArray());
+        return LoadReplyBuilder.Build(map, osdLoads, volumes.GetLoads(state), rows);
     }
 
     public async Task<AutoscaleStatusReply> GetAutoscaleStatusAsync(CancellationToken cancellationToken)
@@ -126,21 +117,22 @@ internal sealed class StatusRpcHandler(
         await ConfirmLeadershipAsync(cancellationToken);
         (_, OsdMap map) = GetCurrentState();
         AutoscaleStatusReply reply = new();
-        reply.Pools.AddRange(
-            AutoscalerTask
-                .GetPlans(map, leaderState, settings.Current)
-                .Select(static plan => new AutoscaleStatusReply.Types.Pool
-                {
-                    Name = plan.Pool.Name,
-                    Enabled = PoolOptions.IsAutoscaled(plan.Pool),
-                    Bytes = plan.Bytes,
-                    PgNum = plan.Pool.PgNum,
-                    TargetPgNum = plan.TargetPgNum,
-                    Reason = plan.Reason,
-                    NextPgNum = plan.NextPgNum,
-                    WaitReason = plan.WaitReason ?? "",
-                })
-        );
+        foreach (PoolScalingPlan plan in AutoscalerTask.GetPlans(map, leaderState, settings.Current))
+        {
+            AutoscaleStatusReply.Types.Pool row = new()
+            {
+                Name = plan.Pool.Name,
+                Enabled = PoolOptions.IsAutoscaled(plan.Pool),
+                Bytes = plan.Bytes,
+                PgNum = plan.Pool.PgNum,
+                TargetPgNum = plan.TargetPgNum,
+                Reason = plan.Reason,
+                NextPgNum = plan.NextPgNum,
+                WaitReason = plan.WaitReason ?? "",
+            };
+            reply.Pools.Add(row);
+        }
+
         return reply;
     }
 
@@ -153,14 +145,13 @@ internal sealed class StatusRpcHandler(
         GetConfigReply reply = new();
         foreach ((ConfigKey key, string value) in CentralOptionResolver.GetOptionsForEntity(feed.State.Config, entity))
         {
-            reply.Options.Add(
-                new GetConfigReply.Types.Option
-                {
-                    Section = key.Section,
-                    Name = key.Name,
-                    Value = value,
-                }
-            );
+            GetConfigReply.Types.Option option = new()
+            {
+                Section = key.Section,
+                Name = key.Name,
+                Value = value,
+            };
+            reply.Options.Add(option);
         }
 
         reply.Digest = CentralOptionResolver.ComputeDigest(feed.State.Config, entity);
@@ -184,19 +175,42 @@ internal sealed class StatusRpcHandler(
         }
     }
 
-    private static bool MatchesFilter(PgDumpRequest request, PgView view) =>
-        (!request.HasPool || request.Pool == view.Pg.Pool)
-        && (
-            !request.HasOsd
-            || view.Mapping.Acting.Contains(new OsdId(request.Osd))
-            || view.Mapping.Up.Contains(new OsdId(request.Osd))
-        )
-        && request.States.All(view.State.Split('+').Contains)
-        && (request.Pgs.Count == 0 || request.Pgs.Contains(view.Pg.ToString()));
-
     public PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
 
-    private static bool AddUsage(StatusReply reply, OsdMap map, ClusterStats stats, long now)
+    private static bool MatchesFilter(PgDumpRequest request, PgView view)
+    {
+        if (request.HasPool && request.Pool != view.Pg.Pool)
+        {
+            return false;
+        }
+
+        if (request.HasOsd && !IsMappedTo(view, new OsdId(request.Osd)))
+        {
+            return false;
+        }
+
+        string[] states = view.State.Split('+');
+        if (!request.States.All(states.Contains))
+        {
+            return false;
+        }
+
+        return request.Pgs.Count == 0 || request.Pgs.Contains(view.Pg.ToString());
+    }
+
+    private static bool IsMappedTo(PgView view, OsdId osd) =>
+        view.Mapping.Acting.Contains(osd) || view.Mapping.Up.Contains(osd);
+
+    private static void RemoveDetails(HealthReport report)
+    {
+        foreach (HealthCheck check in report.Checks)
+        {
+            check.Detail.Clear();
+        }
+    }
+
+    /// <summary>Adds the capacity, the rates and the recovery estimate to a reply, and returns that reply.</summary>
+    private static StatusReply AddUsage(StatusReply reply, OsdMap map, ClusterStats stats, long now)
     {
         foreach (OsdStat osd in stats.Osds.Where(o => map.GetOsd(new OsdId(o.Osd)) is { In: true }))
         {
@@ -211,15 +225,24 @@ internal sealed class StatusRpcHandler(
         reply.WriteBytesPerSecond = stats.Rates.WriteBytes.GetRate(now);
         reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.GetRate(now);
         reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.GetRate(now);
-        reply.Recovery = stats.Recovery.Estimate(now) is { } estimate
-            ? new StatusReply.Types.Recovery { BytesLeft = estimate.Bytes, MsLeft = (ulong)(estimate.RemainingMs ?? 0) }
-            : null;
-        return true;
+
+        RecoveryEstimate? estimate = stats.Recovery.Estimate(now);
+        if (estimate is not null)
+        {
+            reply.Recovery = new StatusReply.Types.Recovery
+            {
+                BytesLeft = estimate.Bytes,
+                MsLeft = (ulong)(estimate.RemainingMs ?? 0),
+            };
+        }
+
+        return reply;
     }
 
     private (MonitorState State, OsdMap Map) GetCurrentState()
     {
         MonitorState state = feed.State;
-        return (state, state.Map ?? throw new NotRaftLeaderException("the cluster has no map yet"));
+        OsdMap map = state.Map ?? throw new NotRaftLeaderException("the cluster has no map yet");
+        return (state, map);
     }
 }

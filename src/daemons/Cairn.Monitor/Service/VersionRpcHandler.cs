@@ -20,6 +20,9 @@ internal sealed class VersionRpcHandler(
     StateFeed feed
 )
 {
+    /// <summary>The feature level that is reported for a daemon that did not respond.</summary>
+    private const uint NoResponse = 0;
+
     /// <param name="osds">The OSDs as the leader knows them, or null without a leader.</param>
     public async Task<VersionsReply> GetVersionsAsync(DfReply? osds, CancellationToken cancellationToken)
     {
@@ -29,80 +32,110 @@ internal sealed class VersionRpcHandler(
             FeatureLevel = Math.Max(state.ActiveFeatureLevel, FeatureLevel.Oldest),
             OsdFeatureLevel = state.MinOsdFeatureLevel,
         };
+
         MonitorPeer[] others = [.. members.Others];
-        ProbeReply?[] replies = await Task.WhenAll(
-            others.Select(o => gateway.TryProbeAsync(o, confirm: false, cancellationToken))
+        ProbeReply?[] probes = await Task.WhenAll(
+            others.Select(other => gateway.TryProbeAsync(other, confirm: false, cancellationToken))
         );
-        reply.Daemons.Add(
-            CreateDaemonEntry($"mon.{settings.Name}", ReleaseVersion.Text, settings.SupportedFeatureLevel)
-        );
-        reply.Daemons.AddRange(
-            others.Zip(replies, static (o, r) =>
-                CreateDaemonEntry($"mon.{o.Name}", r?.Version ?? "", r?.FeatureLevel ?? 0)
-            )
-        );
-        reply.Daemons.AddRange(
-            (osds?.Osds ?? []).Select(static o =>
-                CreateDaemonEntry($"osd.{o.Osd_}", o.Stat?.Version ?? "", o.Stat?.FeatureLevel ?? 0)
-            )
-        );
-        if (osds is null)
+        AddMonitors(reply, others, probes);
+
+        if (osds is not null)
         {
-            // Omitting the OSDs would make an upgrade look complete.
-            reply.Daemons.AddRange(
-                (state.Map?.Osds ?? [])
-                    .Index()
-                    .Where(static o => o.Item is { Destroyed: false })
-                    .Select(static o => CreateDaemonEntry($"osd.{o.Index}", "", 0))
-            );
+            AddReportedOsds(reply, osds);
+        }
+        else if (state.Map is not null)
+        {
+            // Without a leader the OSDs' releases are unknown, but omitting the OSDs would make an upgrade look
+            // complete.
+            AddOsdsAsUnknown(reply, state.Map);
         }
 
-        uint newest = reply.Daemons.Max(static d => d.FeatureLevel);
-        string[] behind =
-        [
-            .. reply
-                .Daemons.Where(d => d.FeatureLevel < newest)
-                .Select(static d => d.FeatureLevel == 0 ? $"{d.Name} (not responding)" : d.Name),
-        ];
-        string[] monitors = [.. behind.Where(static d => d.StartsWith("mon.", StringComparison.Ordinal))];
-        if (reply.FeatureLevel < newest)
-        {
-            string blockers =
-                monitors.Length > 0
-                    ? string.Join(", ", monitors)
-                    : "the leader to enable it, which takes a few seconds";
-            reply.Waiting.Add($"monitor feature level {newest} is waiting for {blockers}");
-        }
+        ReportPendingFeatureLevels(reply);
 
-        if (reply.OsdFeatureLevel < newest && behind.Length > monitors.Length)
+        bool mapDefinesMembership = state.Map is not null && state.Map.Monitors.Version > 0;
+        if (!mapDefinesMembership)
         {
-            reply.Waiting.Add(
-                $"OSD feature level {newest} is waiting for {string.Join(", ", behind.Except(monitors))}"
-            );
-        }
-
-        if (state.Map is not { Monitors.Version: > 0 })
-        {
-            ReportMonitorListMismatch(reply, others, replies);
+            ReportMonitorListMismatch(reply, others, probes);
         }
 
         return reply;
     }
 
-    private void ReportMonitorListMismatch(VersionsReply reply, MonitorPeer[] others, ProbeReply?[] replies)
+    private void AddMonitors(VersionsReply reply, MonitorPeer[] others, ProbeReply?[] probes)
+    {
+        AddDaemon(reply, $"mon.{settings.Name}", ReleaseVersion.Text, settings.SupportedFeatureLevel);
+        foreach ((MonitorPeer other, ProbeReply? probe) in others.Zip(probes))
+        {
+            AddDaemon(reply, $"mon.{other.Name}", probe?.Version ?? "", probe?.FeatureLevel ?? NoResponse);
+        }
+    }
+
+    private static void AddReportedOsds(VersionsReply reply, DfReply osds)
+    {
+        foreach (DfReply.Types.Osd osd in osds.Osds)
+        {
+            AddDaemon(reply, $"osd.{osd.Osd_}", osd.Stat?.Version ?? "", osd.Stat?.FeatureLevel ?? NoResponse);
+        }
+    }
+
+    private static void AddOsdsAsUnknown(VersionsReply reply, OsdMap map)
+    {
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is { Destroyed: false })
+            {
+                AddDaemon(reply, $"osd.{id}", version: "", NoResponse);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Names the daemons that keep the cluster below the highest feature level that any daemon supports.
+    /// </summary>
+    private static void ReportPendingFeatureLevels(VersionsReply reply)
+    {
+        uint newest = reply.Daemons.Max(static daemon => daemon.FeatureLevel);
+        string[] behind = [.. reply.Daemons.Where(daemon => daemon.FeatureLevel < newest).Select(FormatDaemonName)];
+        string[] monitorsBehind = [.. behind.Where(static name => name.StartsWith("mon.", StringComparison.Ordinal))];
+        string[] osdsBehind = [.. behind.Except(monitorsBehind)];
+
+        if (reply.FeatureLevel < newest)
+        {
+            string blockers =
+                monitorsBehind.Length > 0
+                    ? string.Join(", ", monitorsBehind)
+                    : "the leader to enable it, which takes a few seconds";
+            reply.Waiting.Add($"monitor feature level {newest} is waiting for {blockers}");
+        }
+
+        if (reply.OsdFeatureLevel < newest && osdsBehind.Length > 0)
+        {
+            reply.Waiting.Add($"OSD feature level {newest} is waiting for {string.Join(", ", osdsBehind)}");
+        }
+    }
+
+    private static string FormatDaemonName(VersionsReply.Types.Daemon daemon) =>
+        daemon.FeatureLevel == NoResponse ? $"{daemon.Name} (not responding)" : daemon.Name;
+
+    private void ReportMonitorListMismatch(VersionsReply reply, MonitorPeer[] others, ProbeReply?[] probes)
     {
         MonitorMap own = MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()));
-        string[] differing =
-        [
-            .. others
-                .Zip(replies)
-                .Where(o =>
-                    o.Second?.Monitors is { } reported
-                    && !MonitorMap.FromWire(reported).Members.AsSpan().SequenceEqual(own.Members.AsSpan())
-                )
-                .Select(static o => $"mon.{o.First.Name}"),
-        ];
-        if (differing.Length > 0)
+        List<string> differing = [];
+        foreach ((MonitorPeer other, ProbeReply? probe) in others.Zip(probes))
+        {
+            if (probe?.Monitors is null)
+            {
+                continue;
+            }
+
+            MonitorMap reported = MonitorMap.FromWire(probe.Monitors);
+            if (!reported.Members.AsSpan().SequenceEqual(own.Members.AsSpan()))
+            {
+                differing.Add($"mon.{other.Name}");
+            }
+        }
+
+        if (differing.Count > 0)
         {
             reply.Waiting.Add(
                 $"'cairn mon add' and related commands are unavailable until the configuration files match: "
@@ -111,11 +144,14 @@ internal sealed class VersionRpcHandler(
         }
     }
 
-    private static VersionsReply.Types.Daemon CreateDaemonEntry(string name, string version, uint featureLevel) =>
-        new()
+    private static void AddDaemon(VersionsReply reply, string name, string version, uint featureLevel)
+    {
+        VersionsReply.Types.Daemon daemon = new()
         {
             Name = name,
             Version = version,
             FeatureLevel = featureLevel,
         };
+        reply.Daemons.Add(daemon);
+    }
 }

@@ -5,6 +5,7 @@ using Cairn.Maps.Volumes;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
@@ -14,6 +15,11 @@ namespace Cairn.Monitor.Volumes;
 /// Loads one pool's catalog from its volume directory, or saves it there. Every write is conditional on the version
 /// entry, so a former leader cannot overwrite what its successor has saved.
 /// </summary>
+/// <remarks>
+/// A save may need several writes. Removals come after all other changes, so an interrupted save never leaves a volume
+/// without a record, and the new version entry completes the save. After a failure or a restart, the directory's
+/// contents are unknown, so the next save reads all of it and writes the difference.
+/// </remarks>
 internal sealed class VolumeDirectorySynchronizer(
     CairnClient client,
     long pool,
@@ -24,8 +30,13 @@ internal sealed class VolumeDirectorySynchronizer(
 {
     private const int PageEntries = 1000;
     private const int BatchEntries = 500;
-    private const int BatchBytes = 16 << 10; // One more entry of the largest size still fits into an operation.
 
+    /// <summary>
+    /// A batch can exceed this by one entry. Even with the largest entry, it still fits into an operation.
+    /// </summary>
+    private const int BatchBytes = 16 << 10;
+
+    /// <summary>The catalog that the directory is known to contain, or null.</summary>
     private volatile PoolCatalog? _saved;
 
     /// <summary>The version that the directory has, or null if that is unknown.</summary>
@@ -38,16 +49,21 @@ internal sealed class VolumeDirectorySynchronizer(
         MonitorState state = feed.State;
         await client.ConnectAsync(stop);
 
-        // OSDs then reject the writes of clients before they serve our reads.
+        // The reads below carry at least this epoch, so an OSD rejects clients' writes to a frozen directory before it
+        // serves those reads.
         await client.WaitForEpochAsync(state.Epoch.Value, stop);
         PoolContext context = client.OpenPool(pool);
         try
         {
-            await (
-                state.Volumes.Pools.GetValueOrDefault(pool) is { IsLoaded: true }
-                    ? SaveAsync(context, stop)
-                    : LoadAsync(context, state, stop)
-            );
+            PoolCatalog? catalog = state.Volumes.Pools.GetValueOrDefault(pool);
+            if (catalog is { IsLoaded: true })
+            {
+                await SaveAsync(context, stop);
+            }
+            else
+            {
+                await LoadAsync(context, state, stop);
+            }
         }
         catch
         {
@@ -61,19 +77,18 @@ internal sealed class VolumeDirectorySynchronizer(
         Dictionary<string, byte[]> entries = [];
         try
         {
-            for (OmapPage page = new([], More: true); page.More; )
+            string? lastKey = null;
+            OmapPage page;
+            do
             {
-                page = await context.GetOmapRangeAsync(
-                    VolumeDirectory.ObjectName,
-                    page.Entries.Count == 0 ? null : page.Entries[^1].Key,
-                    PageEntries,
-                    stop
-                );
+                page = await context.GetOmapRangeAsync(VolumeDirectory.ObjectName, lastKey, PageEntries, stop);
                 foreach ((string key, byte[] value) in page.Entries)
                 {
                     entries[key] = value;
                 }
-            }
+
+                lastKey = page.Entries.Count == 0 ? null : page.Entries[^1].Key;
+            } while (page.More);
         }
         catch (ObjectNotFoundException)
         {
@@ -83,6 +98,10 @@ internal sealed class VolumeDirectorySynchronizer(
         return entries;
     }
 
+    /// <summary>
+    /// Proposes the changes that load the directory into the catalog. If the pool has volumes and its directory is not
+    /// frozen yet, this step only freezes it.
+    /// </summary>
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
         _saved = null;
@@ -90,46 +109,47 @@ internal sealed class VolumeDirectorySynchronizer(
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
         PoolCatalog? own = state.Volumes.Pools.GetValueOrDefault(pool);
-        if (
-            !map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog)
-            && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool))
-        )
+
+        bool isFrozen = map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog);
+        if (!isFrozen && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
         {
+            // Clients may change the directory until it is frozen, so the next step reads it again.
             await ProposeAsync(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool } }, stop);
-            return; // Clients may have changed the directory before it was frozen.
+            return;
         }
 
         CatalogLoader.DropUntrustedParents(map, pool, own, volumes);
-        foreach (
-            Change change in CatalogLoader.CreateChanges(
-                pool,
-                own,
-                volumes,
-                entries.GetValueOrDefault(VolumeDirectory.VersionKey)
-            )
-        )
+        byte[]? storedVersion = entries.GetValueOrDefault(VolumeDirectory.VersionKey);
+        foreach (Change change in CatalogLoader.CreateChanges(pool, own, volumes, storedVersion))
         {
             await ProposeAsync(change, stop);
         }
     }
 
+    /// <summary>Writes the difference between the catalog and the directory.</summary>
     private async Task SaveAsync(PoolContext context, CancellationToken stop)
     {
         PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-        (IReadOnlyDictionary<string, byte[]?>? changes, byte[] expected) = _saved is { } saved
-            ? (current?.GetDirectoryChanges(saved), VolumeDirectory.EncodeVersion(saved.Version))
-            : (null, []);
+        IReadOnlyDictionary<string, byte[]?>? changes = null;
+        byte[] expectedVersion = [];
+
+        // If the directory's contents are known, the catalog's journal has the changes, unless it is too short.
+        PoolCatalog? saved = _saved;
+        if (saved is not null)
+        {
+            changes = current?.GetDirectoryChanges(saved);
+            expectedVersion = VolumeDirectory.EncodeVersion(saved.Version);
+        }
+
         if (changes is null)
         {
             Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
 
-            // What has just been read cannot be newer than this monitor's state.
+            // Leadership is confirmed after the read, so what was read cannot be newer than this monitor's state.
             await node.ConfirmLeadershipAsync(stop);
             current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-            (changes, expected) = (
-                current?.GetDirectoryChanges(stored),
-                stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? []
-            );
+            changes = current?.GetDirectoryChanges(stored);
+            expectedVersion = stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? [];
         }
 
         if (current is null || changes is null)
@@ -137,41 +157,63 @@ internal sealed class VolumeDirectorySynchronizer(
             return; // The pool has been removed.
         }
 
-        // Removals come last, so that an interrupted save never leaves a volume without a record. The version entry
-        // completes the save.
-        Queue<KeyValuePair<string, byte[]?>> pending = new(
-            changes
-                .OrderBy(static c => c.Value is null)
-                .Append(new(VolumeDirectory.VersionKey, VolumeDirectory.EncodeVersion(current.Version)))
-        );
+        Queue<KeyValuePair<string, byte[]?>> pending = OrderChanges(changes, current.Version);
         while (pending.Count > 0)
         {
-            List<KeyValuePair<string, byte[]?>> batch = [];
-            for (int bytes = 0; bytes < BatchBytes && batch.Count < BatchEntries && pending.TryDequeue(out var next); )
-            {
-                batch.Add(next);
-                bytes += next.Key.Length + (next.Value?.Length ?? 0);
-            }
-
-            IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> updates = batch
-                .Where(static c => c.Value is not null)
-                .Select(static c => KeyValuePair.Create(c.Key, (ReadOnlyMemory<byte>)c.Value));
-            ObjectOperation write = new ObjectOperation()
-                .Create(exclusive: false)
-                .CompareOmap(VolumeDirectory.VersionKey, ValueComparison.Equal, expected)
-                .SetOmap(updates)
-                .RemoveOmapKeys(batch.Where(static c => c.Value is null).Select(static c => c.Key));
+            ObjectOperation write = TakeNextWrite(pending, expectedVersion);
             await context.ExecuteAsync(VolumeDirectory.ObjectName, write, stop);
         }
 
         _saved = current;
     }
 
+    /// <summary>Queues the updates, then the removals, whose value is null, and finally the version entry.</summary>
+    private static Queue<KeyValuePair<string, byte[]?>> OrderChanges(
+        IReadOnlyDictionary<string, byte[]?> changes,
+        ulong newVersion
+    )
+    {
+        Queue<KeyValuePair<string, byte[]?>> ordered = new(changes.OrderBy(static change => change.Value is null));
+        byte[] version = VolumeDirectory.EncodeVersion(newVersion);
+        ordered.Enqueue(new KeyValuePair<string, byte[]?>(VolumeDirectory.VersionKey, version));
+        return ordered;
+    }
+
+    /// <summary>
+    /// Dequeues one batch, and returns a write that applies it only if the directory has the expected version.
+    /// </summary>
+    private static ObjectOperation TakeNextWrite(Queue<KeyValuePair<string, byte[]?>> pending, byte[] expectedVersion)
+    {
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> updates = [];
+        List<string> removals = [];
+        int bytes = 0;
+        while (pending.Count > 0 && bytes < BatchBytes && updates.Count + removals.Count < BatchEntries)
+        {
+            (string key, byte[]? value) = pending.Dequeue();
+            bytes += key.Length + (value?.Length ?? 0);
+            if (value is null)
+            {
+                removals.Add(key);
+            }
+            else
+            {
+                updates.Add(new KeyValuePair<string, ReadOnlyMemory<byte>>(key, value));
+            }
+        }
+
+        return new ObjectOperation()
+            .Create(exclusive: false)
+            .CompareOmap(VolumeDirectory.VersionKey, ValueComparison.Equal, expectedVersion)
+            .SetOmap(updates)
+            .RemoveOmapKeys(removals);
+    }
+
     private async Task ProposeAsync(Change change, CancellationToken stop)
     {
-        if (await proposer.ProposeAsync(change, stop) is { Status: not CommandStatus.Ok } refusal)
+        ChangeResult result = await proposer.ProposeAsync(change, stop);
+        if (result.Status != CommandStatus.Ok)
         {
-            throw new IOException(refusal.Message);
+            throw new IOException(result.Message);
         }
     }
 }

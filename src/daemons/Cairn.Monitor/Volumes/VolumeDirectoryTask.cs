@@ -38,7 +38,9 @@ internal sealed class VolumeDirectoryTask(
     private readonly Lock _gate = new();
     private readonly Dictionary<long, Worker> _workers = [];
     private readonly CancellationTokenSource _stopping = new();
-    private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>A signal that is completed and replaced whenever a worker finishes a step.</summary>
+    private TaskCompletionSource _progress = CreateSignal();
     private CairnClient? _client;
 
     /// <summary>Waits for the shutdown, and then stops the tasks and the client.</summary>
@@ -46,6 +48,7 @@ internal sealed class VolumeDirectoryTask(
     {
         await Task.Delay(Timeout.InfiniteTimeSpan, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _stopping.CancelAsync();
+
         Task running;
         lock (_gate)
         {
@@ -53,7 +56,10 @@ internal sealed class VolumeDirectoryTask(
         }
 
         await running;
-        await (_client?.DisposeAsync() ?? default);
+        if (_client is not null)
+        {
+            await _client.DisposeAsync();
+        }
     }
 
     /// <summary>Starts a task for each pool whose directory must be loaded or is out of date.</summary>
@@ -62,31 +68,15 @@ internal sealed class VolumeDirectoryTask(
         MonitorState state = feed.State;
         lock (_gate)
         {
-            foreach (
-                long ended in _workers
-                    .Keys.Where(p => !state.Map!.Pools.ContainsKey(p) && _workers[p].Running.IsCompleted)
-                    .ToArray()
-            )
+            RemoveWorkersOfRemovedPools(state);
+            if (state.Map?.VolumeFences is null || _stopping.IsCancellationRequested)
             {
-                _workers.Remove(ended);
+                return;
             }
 
-            foreach (
-                Pool pool in state.Map?.VolumeFences is null || _stopping.IsCancellationRequested
-                    ? []
-                    : state.Map.Pools.Values
-            )
+            foreach (Pool pool in state.Map.Pools.Values)
             {
-                Worker? worker = _workers.GetValueOrDefault(pool.Id);
-                if (worker is not { Running.IsCompleted: false } && HasWork(state, pool.Id, worker?.Directory))
-                {
-                    _client ??= createClient();
-                    _workers[pool.Id] = worker ??= new Worker(
-                        new VolumeDirectorySynchronizer(_client, pool.Id, node, proposer, feed)
-                    );
-                    (worker.Since, worker.Error) = (time.GetTimestamp(), null);
-                    worker.Running = Task.Run(() => SynchronizeAsync(pool.Id, worker));
-                }
+                StartWorkerIfNeeded(state, pool.Id);
             }
         }
     }
@@ -95,7 +85,8 @@ internal sealed class VolumeDirectoryTask(
     public async Task WaitUntilSavedAsync(IEnumerable<long> pools, CancellationToken cancellationToken)
     {
         VolumeCatalog catalog = feed.State.Volumes;
-        long[] claimed = [.. pools.Distinct().Where(p => IsClaimed(feed.State, p))];
+        long[] claimed = [.. pools.Distinct().Where(pool => IsClaimed(feed.State, pool))];
+
         using TimeoutSource timeout = new(SaveTimeout, time, cancellationToken);
         while (!timeout.Token.IsCancellationRequested)
         {
@@ -103,12 +94,7 @@ internal sealed class VolumeDirectoryTask(
             Wake();
             lock (_gate)
             {
-                if (
-                    claimed.All(p =>
-                        _workers.GetValueOrDefault(p)?.Directory.SavedVersion
-                        >= catalog.Pools.GetValueOrDefault(p)?.Version
-                    )
-                )
+                if (claimed.All(pool => IsSaved(catalog, pool)))
                 {
                     return;
                 }
@@ -118,47 +104,118 @@ internal sealed class VolumeDirectoryTask(
         }
     }
 
+    /// <summary>Describes each pool whose worker has made no progress for a while, for the health check.</summary>
     public IReadOnlyList<string> GetProblems()
     {
         MonitorState state = feed.State;
+        List<string> problems = [];
         lock (_gate)
         {
-            return
-            [
-                .. from worker in _workers
-                let pool = state.Map!.Pools.GetValueOrDefault(worker.Key)
-                where
-                    pool is not null
-                    && !worker.Value.Running.IsCompleted
-                    && time.GetElapsedTime(worker.Value.Since) > WarningDelay
-                select (
-                    state.Volumes.Pools.GetValueOrDefault(pool.Id) is { IsLoaded: true }
-                        ? $"recent changes to the volumes of pool '{pool.Name}' would not survive the loss of all monitors"
-                        : $"the volumes of pool '{pool.Name}' cannot be opened, and no snapshot of a volume can be removed"
-                )
-                    + ": "
-                    + (
-                        worker.Value.Error
-                        ?? "the PG that stores the backup of the volume catalog is unavailable, full or "
-                            + $"paused; run 'cairn osd map {pool.Name} volumes' to identify the PG"
-                    ),
-            ];
+            foreach ((long poolId, Worker worker) in _workers)
+            {
+                Pool? pool = state.Map!.Pools.GetValueOrDefault(poolId);
+                if (pool is not null && IsStalled(worker))
+                {
+                    problems.Add(FormatProblem(state, pool, worker.Error));
+                }
+            }
+        }
+
+        return problems;
+    }
+
+    private bool IsStalled(Worker worker) =>
+        worker.IsRunning && time.GetElapsedTime(worker.LastProgressTimestamp) > WarningDelay;
+
+    private static string FormatProblem(MonitorState state, Pool pool, string? error)
+    {
+        bool isLoaded = state.Volumes.Pools.GetValueOrDefault(pool.Id) is { IsLoaded: true };
+        string consequence = isLoaded
+            ? $"recent changes to the volumes of pool '{pool.Name}' would not survive the loss of all monitors"
+            : $"the volumes of pool '{pool.Name}' cannot be opened, and no snapshot of a volume can be removed";
+        if (error is not null)
+        {
+            return $"{consequence}: {error}";
+        }
+
+        return $"{consequence}: the PG that stores the backup of the volume catalog is unavailable, full or paused; "
+            + $"run 'cairn osd map {pool.Name} volumes' to identify the PG";
+    }
+
+    /// <summary>Forgets the finished workers of pools that no longer exist. The caller holds the lock.</summary>
+    private void RemoveWorkersOfRemovedPools(MonitorState state)
+    {
+        foreach ((long pool, Worker worker) in _workers.ToArray())
+        {
+            if (!state.Map!.Pools.ContainsKey(pool) && !worker.IsRunning)
+            {
+                _workers.Remove(pool);
+            }
         }
     }
 
-    private static bool IsClaimed(MonitorState state, long pool) =>
-        state.Map!.Pools.GetValueOrDefault(pool)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
+    /// <summary>Starts a pool's worker if it is idle and has work. The caller holds the lock.</summary>
+    private void StartWorkerIfNeeded(MonitorState state, long pool)
+    {
+        Worker? worker = _workers.GetValueOrDefault(pool);
+        if (worker is { IsRunning: true } || !HasWork(state, pool, worker?.Directory))
+        {
+            return;
+        }
 
-    private bool HasWork(MonitorState state, long pool, VolumeDirectorySynchronizer? directory) =>
-        node.IsLeader
-        && !hasLostHistory()
-        && !_stopping.IsCancellationRequested
-        && state.Map!.Pools.ContainsKey(pool)
-        && (
-            state.Volumes.Pools.GetValueOrDefault(pool) is not { IsLoaded: true } catalog
-            || (IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version)
-        );
+        _client ??= createClient();
+        if (worker is null)
+        {
+            worker = new Worker(new VolumeDirectorySynchronizer(_client, pool, node, proposer, feed));
+            _workers[pool] = worker;
+        }
 
+        worker.RecordProgress(time.GetTimestamp());
+        worker.Running = Task.Run(() => SynchronizeAsync(pool, worker));
+    }
+
+    /// <summary>
+    /// Whether a pool's directory is known to be at least as new as this catalog. The caller holds the lock.
+    /// </summary>
+    private bool IsSaved(VolumeCatalog catalog, long pool)
+    {
+        ulong? savedVersion = _workers.GetValueOrDefault(pool)?.Directory.SavedVersion;
+        ulong? requiredVersion = catalog.Pools.GetValueOrDefault(pool)?.Version;
+        return savedVersion is not null && requiredVersion is not null && savedVersion >= requiredVersion;
+    }
+
+    /// <summary>
+    /// Whether the monitors have taken over a pool's volume directory, so that clients cannot write to it.
+    /// </summary>
+    private static bool IsClaimed(MonitorState state, long poolId)
+    {
+        Pool? pool = state.Map!.Pools.GetValueOrDefault(poolId);
+        return pool is not null && pool.Flags.HasFlag(PoolFlags.VolumeCatalog);
+    }
+
+    /// <summary>Whether this monitor should load or save a pool's directory now.</summary>
+    private bool HasWork(MonitorState state, long pool, VolumeDirectorySynchronizer? directory)
+    {
+        if (!node.IsLeader || hasLostHistory() || _stopping.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        if (!state.Map!.Pools.ContainsKey(pool))
+        {
+            return false;
+        }
+
+        PoolCatalog? catalog = state.Volumes.Pools.GetValueOrDefault(pool);
+        if (catalog is null || !catalog.IsLoaded)
+        {
+            return true;
+        }
+
+        return IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version;
+    }
+
+    /// <summary>Runs a pool's worker until it has no more work.</summary>
     private async Task SynchronizeAsync(long pool, Worker worker)
     {
         while (HasWork(feed.State, pool, worker.Directory))
@@ -166,10 +223,10 @@ internal sealed class VolumeDirectoryTask(
             try
             {
                 await worker.Directory.RunOnceAsync(_stopping.Token);
-                (worker.Since, worker.Error) = (time.GetTimestamp(), null);
-                Interlocked
-                    .Exchange(ref _progress, new(TaskCreationOptions.RunContinuationsAsynchronously))
-                    .SetResult();
+                worker.RecordProgress(time.GetTimestamp());
+
+                TaskCompletionSource signal = Interlocked.Exchange(ref _progress, CreateSignal());
+                signal.SetResult();
             }
             catch (Exception e)
             {
@@ -190,15 +247,26 @@ internal sealed class VolumeDirectoryTask(
         Wake();
     }
 
+    private static TaskCompletionSource CreateSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+
     private sealed class Worker(VolumeDirectorySynchronizer directory)
     {
         public VolumeDirectorySynchronizer Directory => directory;
 
         public Task Running { get; set; } = Task.CompletedTask;
 
-        /// <summary>The time at which the worker last made progress.</summary>
-        public long Since { get; set; }
+        public bool IsRunning => !Running.IsCompleted;
 
+        /// <summary>The time at which the worker was started or last finished a step.</summary>
+        public long LastProgressTimestamp { get; private set; }
+
+        /// <summary>The latest error since then, or null.</summary>
         public string? Error { get; set; }
+
+        public void RecordProgress(long timestamp)
+        {
+            LastProgressTimestamp = timestamp;
+            Error = null;
+        }
     }
 }

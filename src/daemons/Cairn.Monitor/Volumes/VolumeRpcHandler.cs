@@ -32,21 +32,24 @@ internal sealed class VolumeRpcHandler(
     public IReadOnlyList<VolumeLoadReport> GetLoads(MonitorState state) =>
         WithService(service => service.GetLoads(state, time.GetMonotonicMs()));
 
+    /// <summary>Answers a query from the current state, or proposes any other volume command.</summary>
     public async Task<CommandResult> SubmitAsync(Command envelope, Sender sender, CancellationToken cancellationToken)
     {
         VolumeCommand command = envelope.Volume;
         bool isQuery = VolumeService.IsQuery(command);
-        if (
-            (isQuery && VolumeService.NeedsReadBarrier(command))
-            || VolumeService.CheckHistory(feed.State, command) is not null
-        )
+        bool needsReadBarrier = isQuery && VolumeService.NeedsReadBarrier(command);
+
+        // If the client's map is missing from the history, this monitor may only be behind, so it confirms that it is
+        // the leader before it refuses the command.
+        if (needsReadBarrier || VolumeService.CheckHistory(feed.State, command) is not null)
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
         }
 
-        if (VolumeService.CheckHistory(feed.State, command) is { } diverged)
+        CommandResult? historyRefusal = VolumeService.CheckHistory(feed.State, command);
+        if (historyRefusal is not null)
         {
-            return diverged;
+            return historyRefusal;
         }
 
         if (isQuery)
@@ -54,12 +57,12 @@ internal sealed class VolumeRpcHandler(
             return WithService(service => service.Answer(feed.State, sender.Entity, command, time.GetMonotonicMs()));
         }
 
-        ChangeResult result = await proposer.ProposeAsync(
-            new Change { Command = envelope, Sender = sender },
-            cancellationToken
-        );
+        Change change = new() { Command = envelope, Sender = sender };
+        ChangeResult result = await proposer.ProposeAsync(change, cancellationToken);
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
-        if (result.Status == CommandStatus.Ok && command is { Open: null, Close: null, SnapshotCreate: null })
+
+        bool waitsForBackup = command is { Open: null, Close: null, SnapshotCreate: null };
+        if (result.Status == CommandStatus.Ok && waitsForBackup)
         {
             await directories.WaitUntilSavedAsync(command.Volumes.Select(static v => v.Pool), cancellationToken);
         }
