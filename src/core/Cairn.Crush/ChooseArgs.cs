@@ -28,11 +28,14 @@ public sealed record ChooseArg
     /// <summary>The ids that are hashed in place of the items' own. If this is empty, their own are used.</summary>
     public ImmutableArray<int> Ids { get; init; } = [];
 
+    /// <summary>Whether this entry replaces neither weights nor ids.</summary>
+    internal bool IsEmpty => WeightSet.IsEmpty && Ids.IsEmpty;
+
     public bool Equals(ChooseArg? other) =>
         other is not null
         && Ids.AsSpan().SequenceEqual(other.Ids.AsSpan())
         && WeightSet.Length == other.WeightSet.Length
-        && WeightSet.Zip(other.WeightSet).All(p => p.First.AsSpan().SequenceEqual(p.Second.AsSpan()));
+        && WeightSet.Zip(other.WeightSet).All(pair => pair.First.AsSpan().SequenceEqual(pair.Second.AsSpan()));
 
     public override int GetHashCode() => HashCode.Combine(WeightSet.Length, Ids.Length);
 }

@@ -45,6 +45,7 @@ public sealed record CrushBucket
         }
     }
 
+    /// <summary>Returns the index in <see cref="Items"/> of the item with this id, or -1.</summary>
     public int IndexOf(int item)
     {
         for (int i = 0; i < Items.Length; i++)

@@ -22,7 +22,9 @@ internal sealed record CrushIndex
 
     public CrushIndex(CrushMap map)
     {
-        (Devices, Buckets) = (map.Devices, map.Buckets);
+        Devices = map.Devices;
+        Buckets = map.Buckets;
+
         foreach (CrushDevice device in map.Devices.Values)
         {
             _ids[device.Name] = device.Id;
@@ -54,23 +56,36 @@ internal sealed record CrushIndex
     /// <summary>The names added since the index was built. A null id marks a removed device.</summary>
     private ImmutableDictionary<string, int?> NewIds { get; init; } = ImmutableDictionary<string, int?>.Empty;
 
+    /// <summary>The complete list of parents of each item whose parents changed since the index was built.</summary>
     private ImmutableDictionary<int, int[]> NewParents { get; init; } = ImmutableDictionary<int, int[]>.Empty;
 
     /// <summary>Whether so many differences have accumulated that the index should be rebuilt.</summary>
     public bool NeedsRebuild => NewIds.Count + NewParents.Count > MaxDifferences;
 
+    /// <summary>Whether this index describes exactly the devices and buckets of the map.</summary>
     public bool Matches(CrushMap map) => ReferenceEquals(Devices, map.Devices) && ReferenceEquals(Buckets, map.Buckets);
 
-    public int? Find(string name) =>
-        NewIds.TryGetValue(name, out int? now) ? now
-        : _ids.TryGetValue(name, out int id) ? id
-        : null;
+    /// <summary>Returns the id of the device or bucket with this name, or null.</summary>
+    public int? Find(string name)
+    {
+        if (NewIds.TryGetValue(name, out int? newId))
+        {
+            return newId;
+        }
+
+        return _ids.TryGetValue(name, out int id) ? id : null;
+    }
 
     /// <summary>Returns the buckets that hold an item, including shadow buckets, by ascending id.</summary>
-    public int[] GetParents(int id) =>
-        (!NewParents.IsEmpty && NewParents.TryGetValue(id, out int[]? parents)) || _parents.TryGetValue(id, out parents)
-            ? parents
-            : [];
+    public int[] GetParents(int id)
+    {
+        if (!NewParents.IsEmpty && NewParents.TryGetValue(id, out int[]? newParents))
+        {
+            return newParents;
+        }
+
+        return _parents.TryGetValue(id, out int[]? parents) ? parents : [];
+    }
 
     /// <summary>Applies a change to one device.</summary>
     /// <returns>Null if the change cannot be applied incrementally.</returns>
@@ -78,16 +93,23 @@ internal sealed record CrushIndex
         ImmutableSortedDictionary<int, CrushDevice> before,
         ImmutableSortedDictionary<int, CrushDevice> after,
         CrushDevice device
-    ) =>
-        ReferenceEquals(before, Devices)
-        && WithName(before.GetValueOrDefault(device.Id)?.Name, device.Name, device.Id) is { } ids
-            ? this with
-            {
-                Devices = after,
-                NewIds = ids,
-                EditedBuckets = EditedBuckets.Union(GetParents(device.Id).Where(IsRegularBucket)),
-            }
-            : null;
+    )
+    {
+        if (!ReferenceEquals(before, Devices))
+        {
+            return null;
+        }
+
+        string? oldName = before.GetValueOrDefault(device.Id)?.Name;
+        ImmutableDictionary<string, int?>? newIds = WithName(oldName, device.Name, device.Id);
+        if (newIds is null)
+        {
+            return null;
+        }
+
+        IEnumerable<int> regularParents = GetParents(device.Id).Where(IsRegularBucket);
+        return this with { Devices = after, NewIds = newIds, EditedBuckets = EditedBuckets.Union(regularParents) };
+    }
 
     /// <summary>Applies the removal of a device.</summary>
     /// <returns>Null if the change cannot be applied incrementally.</returns>
@@ -95,16 +117,25 @@ internal sealed record CrushIndex
         ImmutableSortedDictionary<int, CrushDevice> before,
         ImmutableSortedDictionary<int, CrushDevice> after,
         int id
-    ) =>
-        ReferenceEquals(before, Devices)
-        && before.TryGetValue(id, out CrushDevice? device)
-        && !GetParents(id).Any(IsRegularBucket)
-            ? this with
-            {
-                Devices = after,
-                NewIds = NewIds.SetItem(device.Name, null),
-            }
-            : null;
+    )
+    {
+        if (!ReferenceEquals(before, Devices) || !before.TryGetValue(id, out CrushDevice? device))
+        {
+            return null;
+        }
+
+        bool isStillInBucket = GetParents(id).Any(IsRegularBucket);
+        if (isStillInBucket)
+        {
+            return null;
+        }
+
+        return this with
+        {
+            Devices = after,
+            NewIds = NewIds.SetItem(device.Name, null),
+        };
+    }
 
     /// <summary>Applies buckets that are new or whose weights or items have changed.</summary>
     /// <returns>Null if the change cannot be applied incrementally.</returns>
@@ -125,7 +156,8 @@ internal sealed record CrushIndex
 
     private CrushIndex? WithBucket(CrushBucket? old, CrushBucket bucket)
     {
-        if (WithName(old?.Name, bucket.Name, bucket.Id) is not { } ids)
+        ImmutableDictionary<string, int?>? newIds = WithName(old?.Name, bucket.Name, bucket.Id);
+        if (newIds is null)
         {
             return null;
         }
@@ -145,7 +177,7 @@ internal sealed record CrushIndex
             added = added[..^1];
         }
 
-        CrushIndex next = this with { NewIds = ids, EditedBuckets = EditedBuckets.Add(bucket.Id) };
+        CrushIndex next = this with { NewIds = newIds, EditedBuckets = EditedBuckets.Add(bucket.Id) };
         foreach (CrushItem item in removed)
         {
             List<int> parents = [.. next.GetParents(item.Id)];
@@ -155,7 +187,8 @@ internal sealed record CrushIndex
 
         foreach (CrushItem item in added)
         {
-            next = next.WithParents(item.Id, next.GetParents(item.Id).Append(bucket.Id).Order());
+            IEnumerable<int> parents = next.GetParents(item.Id).Append(bucket.Id).Order();
+            next = next.WithParents(item.Id, parents);
         }
 
         return next;
@@ -167,11 +200,23 @@ internal sealed record CrushIndex
             NewParents = NewParents.SetItem(item, [.. parents]),
         };
 
-    /// <returns>The new names, or null if the item was renamed or another item has its name.</returns>
-    private ImmutableDictionary<string, int?>? WithName(string? old, string name, int id) =>
-        old == name ? NewIds
-        : old is null && Find(name) is null ? NewIds.SetItem(name, id)
-        : null;
+    /// <summary>Returns <see cref="NewIds"/> with the name of an item that was added or changed.</summary>
+    /// <returns>Null if the item was renamed or another item has its name.</returns>
+    private ImmutableDictionary<string, int?>? WithName(string? oldName, string name, int id)
+    {
+        if (oldName == name)
+        {
+            return NewIds;
+        }
 
-    private bool IsRegularBucket(int bucket) => Baseline?.ShadowIds.Contains(bucket) != true;
+        bool wasRenamed = oldName is not null;
+        if (wasRenamed || Find(name) is not null)
+        {
+            return null;
+        }
+
+        return NewIds.SetItem(name, id);
+    }
+
+    private bool IsRegularBucket(int bucket) => Baseline is null || !Baseline.ShadowIds.Contains(bucket);
 }

@@ -53,46 +53,57 @@ public sealed partial record CrushMap
 
         ValidateHierarchy();
         ValidateClasses();
+        ValidateShadowBuckets();
+
         foreach (CrushRule rule in Rules.Values)
         {
-            Require(rule.Id is >= 0 and < RuleLimit, $"rule id {rule.Id} is out of range");
-            Require(Enum.IsDefined(rule.Type), $"rule '{rule.Name}' has unknown type {(int)rule.Type}");
-            foreach (CrushStep step in rule.Steps)
-            {
-                Require(
-                    Enum.IsDefined(step.Op),
-                    $"rule '{rule.Name}' has a step with unknown operation {(int)step.Op}"
-                );
-                Require(
-                    step.Op != CrushOp.Take || step.Arg1 >= 0 || Buckets.ContainsKey(step.Arg1),
-                    $"the take step of rule '{rule.Name}' refers to bucket {step.Arg1}, which does not exist"
-                );
-            }
+            ValidateRule(rule);
         }
 
         foreach ((long set, ChooseArgs args) in ChooseArgs)
         {
-            foreach ((int id, ChooseArg arg) in args.Buckets)
+            foreach ((int bucketId, ChooseArg arg) in args.Buckets)
             {
-                Require(
-                    Buckets.TryGetValue(id, out CrushBucket? bucket),
-                    $"choose_args {set} refers to bucket {id}, which does not exist"
-                );
-                int size = bucket!.Items.Length;
-                Require(
-                    arg.WeightSet.Length <= PositionLimit,
-                    $"choose_args {set} has {arg.WeightSet.Length} positions for bucket {id} (maximum {PositionLimit})"
-                );
-                Require(
-                    arg.Ids.IsEmpty || arg.Ids.Length == size,
-                    $"choose_args {set} has {arg.Ids.Length} id(s) for bucket {id}, which has {size} item(s)"
-                );
-                Require(
-                    arg.WeightSet.All(w => w.Length == size),
-                    $"choose_args {set} has a weight set whose length does not match the size of bucket {id}"
-                );
+                ValidateChooseArg(set, bucketId, arg);
             }
         }
+    }
+
+    private void ValidateRule(CrushRule rule)
+    {
+        Require(rule.Id is >= 0 and < RuleLimit, $"rule id {rule.Id} is out of range");
+        Require(Enum.IsDefined(rule.Type), $"rule '{rule.Name}' has unknown type {(int)rule.Type}");
+
+        foreach (CrushStep step in rule.Steps)
+        {
+            Require(Enum.IsDefined(step.Op), $"rule '{rule.Name}' has a step with unknown operation {(int)step.Op}");
+
+            bool takesBucket = step.Op == CrushOp.Take && step.Arg1 < 0;
+            Require(
+                !takesBucket || Buckets.ContainsKey(step.Arg1),
+                $"the take step of rule '{rule.Name}' refers to bucket {step.Arg1}, which does not exist"
+            );
+        }
+    }
+
+    private void ValidateChooseArg(long set, int bucketId, ChooseArg arg)
+    {
+        Require(Buckets.ContainsKey(bucketId), $"choose_args {set} refers to bucket {bucketId}, which does not exist");
+
+        int size = Buckets[bucketId].Items.Length;
+        int positions = arg.WeightSet.Length;
+        Require(
+            positions <= PositionLimit,
+            $"choose_args {set} has {positions} positions for bucket {bucketId} (maximum {PositionLimit})"
+        );
+        Require(
+            arg.Ids.IsEmpty || arg.Ids.Length == size,
+            $"choose_args {set} has {arg.Ids.Length} id(s) for bucket {bucketId}, which has {size} item(s)"
+        );
+        Require(
+            arg.WeightSet.All(weights => weights.Length == size),
+            $"choose_args {set} has a weight set whose length does not match the size of bucket {bucketId}"
+        );
     }
 
     private void ValidateClasses()
@@ -101,7 +112,9 @@ public sealed partial record CrushMap
         foreach (string name in Classes.Values)
         {
             Require(name.Length > 0, "a device class has no name");
-            Require(names.Add(name), $"duplicate device class '{name}'");
+
+            bool isUnique = names.Add(name);
+            Require(isUnique, $"duplicate device class '{name}'");
         }
 
         foreach (CrushDevice device in Devices.Values)
@@ -112,11 +125,15 @@ public sealed partial record CrushMap
                 $"device '{device.Name}' has class '{device.Class}', which does not exist"
             );
         }
+    }
 
+    private void ValidateShadowBuckets()
+    {
         var shadows = new HashSet<int>();
         foreach ((ShadowKey key, int shadow) in Shadows)
         {
-            Require(shadows.Add(shadow), $"bucket {shadow} is the shadow bucket of more than one bucket or class");
+            bool isUnique = shadows.Add(shadow);
+            Require(isUnique, $"bucket {shadow} is the shadow bucket of more than one bucket or class");
             Require(
                 Classes.ContainsKey(key.Class) && Buckets.ContainsKey(key.Bucket) && Buckets.ContainsKey(shadow),
                 $"invalid shadow bucket {shadow} for bucket {key.Bucket} and class {key.Class}: the shadow bucket, "
@@ -127,8 +144,16 @@ public sealed partial record CrushMap
         // Shadow trees are created and removed with their classes, so regular buckets must not depend on them.
         foreach (CrushBucket bucket in Buckets.Values.Where(b => !shadows.Contains(b.Id)))
         {
-            CrushItem held = bucket.Items.FirstOrDefault(i => shadows.Contains(i.Id), new CrushItem(0, 0));
-            Require(held.Id == 0, $"bucket '{bucket.Name}' contains shadow bucket {held.Id}");
+            foreach (CrushItem item in bucket.Items)
+            {
+                if (shadows.Contains(item.Id))
+                {
+                    throw new CrushException(
+                        ErrorCode.CrushMapInvalid,
+                        $"bucket '{bucket.Name}' contains shadow bucket {item.Id}"
+                    );
+                }
+            }
         }
     }
 
@@ -140,14 +165,14 @@ public sealed partial record CrushMap
             bucket.Algorithm is >= BucketAlgorithm.Uniform and <= BucketAlgorithm.Straw2,
             $"bucket '{bucket.Name}' has an unknown algorithm"
         );
+
         ulong sum = 0;
         foreach (CrushItem item in bucket.Items)
         {
             sum += item.Weight;
-            Require(
-                item.Id >= 0 ? item.Id < DeviceLimit : Buckets.ContainsKey(item.Id),
-                $"bucket '{bucket.Name}' contains item {item.Id}, which does not exist"
-            );
+
+            bool isValidItem = item.Id >= 0 ? item.Id < DeviceLimit : Buckets.ContainsKey(item.Id);
+            Require(isValidItem, $"bucket '{bucket.Name}' contains item {item.Id}, which does not exist");
         }
 
         Require(sum <= uint.MaxValue, $"the total weight of bucket '{bucket.Name}' exceeds 65535.99998");
@@ -159,53 +184,68 @@ public sealed partial record CrushMap
     /// </summary>
     internal void ValidateHierarchy()
     {
-        var finished = new Dictionary<int, (int Levels, long Paths)>();
-        var open = new HashSet<int>();
-        var path = new Stack<(int Id, int Next)>();
+        // This is a depth-first search. It does not recurse, because the depth is not yet known to be safe.
+        var finished = new Dictionary<int, SubtreeSize>();
+        var onCurrentPath = new HashSet<int>();
+        var pending = new Stack<BucketVisit>();
+
         foreach (int start in Buckets.Keys)
         {
-            path.Push((start, 0));
-            while (path.TryPop(out var at))
+            pending.Push(new BucketVisit(start, NextIndex: 0));
+            while (pending.TryPop(out BucketVisit visit))
             {
-                if (at.Next == 0 && (finished.ContainsKey(at.Id) || !open.Add(at.Id)))
+                bool isEntering = visit.NextIndex == 0;
+                if (isEntering && finished.ContainsKey(visit.BucketId))
                 {
-                    Require(finished.ContainsKey(at.Id), $"bucket '{Buckets[at.Id].Name}' contains itself");
                     continue;
                 }
 
-                CrushBucket bucket = Buckets[at.Id];
-                int next = at.Next;
-                while (next < bucket.Items.Length && bucket.Items[next].Id >= 0)
+                CrushBucket bucket = Buckets[visit.BucketId];
+                if (isEntering && onCurrentPath.Contains(visit.BucketId))
                 {
-                    next++;
+                    throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket '{bucket.Name}' contains itself");
                 }
 
-                if (next < bucket.Items.Length)
+                onCurrentPath.Add(visit.BucketId);
+
+                int childIndex = FindChildBucket(bucket, visit.NextIndex);
+                if (childIndex >= 0)
                 {
-                    path.Push((at.Id, next + 1));
-                    path.Push((bucket.Items[next].Id, 0));
+                    pending.Push(new BucketVisit(visit.BucketId, NextIndex: childIndex + 1));
+                    pending.Push(new BucketVisit(bucket.Items[childIndex].Id, NextIndex: 0));
+                    continue;
                 }
-                else
-                {
-                    open.Remove(at.Id);
-                    finished.Add(at.Id, MeasureSubtree(bucket, finished));
-                }
+
+                onCurrentPath.Remove(visit.BucketId);
+                finished.Add(visit.BucketId, MeasureSubtree(bucket, finished));
             }
         }
     }
 
-    private static (int Levels, long Paths) MeasureSubtree(
-        CrushBucket bucket,
-        Dictionary<int, (int Levels, long Paths)> below
-    )
+    /// <summary>Returns the index of the first item from <paramref name="start"/> on that is a bucket, or -1.</summary>
+    private static int FindChildBucket(CrushBucket bucket, int start)
+    {
+        for (int i = start; i < bucket.Items.Length; i++)
+        {
+            if (bucket.Items[i].Id < 0)
+            {
+                return i;
+            }
+        }
+
+        return -1;
+    }
+
+    /// <summary>Measures a bucket whose child buckets have all been measured, and enforces the limits.</summary>
+    private static SubtreeSize MeasureSubtree(CrushBucket bucket, Dictionary<int, SubtreeSize> measured)
     {
         int levels = 1;
         long paths = 1;
         foreach (CrushItem item in bucket.Items)
         {
-            (int itemLevels, long itemPaths) = item.Id < 0 ? below[item.Id] : (0, 1);
-            levels = Math.Max(levels, itemLevels + 1);
-            paths += itemPaths;
+            SubtreeSize child = item.Id < 0 ? measured[item.Id] : new SubtreeSize(Levels: 0, Paths: 1);
+            levels = Math.Max(levels, child.Levels + 1);
+            paths += child.Paths;
             Require(
                 paths <= PathLimit,
                 $"bucket '{bucket.Name}' has more than {PathLimit} paths to its descendants",
@@ -218,7 +258,7 @@ public sealed partial record CrushMap
             $"bucket '{bucket.Name}' is more than {LevelLimit} levels deep",
             ErrorCode.CrushMapTooComplex
         );
-        return (levels, paths);
+        return new SubtreeSize(levels, paths);
     }
 
     private static void Require(bool condition, string message, ErrorCode code = ErrorCode.CrushMapInvalid)
@@ -228,4 +268,7 @@ public sealed partial record CrushMap
             throw new CrushException(code, message);
         }
     }
+
+    /// <summary>The number of bucket levels in a subtree, and the number of paths that start at its root.</summary>
+    private readonly record struct SubtreeSize(int Levels, long Paths);
 }

@@ -89,10 +89,14 @@ public sealed partial record CrushMap
         return null;
     }
 
-    public bool Equals(CrushMap? other) =>
-        ReferenceEquals(this, other)
-        || (
-            other is not null
+    public bool Equals(CrushMap? other)
+    {
+        if (ReferenceEquals(this, other))
+        {
+            return true;
+        }
+
+        return other is not null
             && Tunables == other.Tunables
             && Devices.SequenceEqual(other.Devices)
             && Types.SequenceEqual(other.Types)
@@ -100,8 +104,8 @@ public sealed partial record CrushMap
             && Rules.SequenceEqual(other.Rules)
             && Classes.SequenceEqual(other.Classes)
             && Shadows.SequenceEqual(other.Shadows)
-            && ChooseArgs.SequenceEqual(other.ChooseArgs)
-        );
+            && ChooseArgs.SequenceEqual(other.ChooseArgs);
+    }
 
     public override int GetHashCode() => HashCode.Combine(Devices.Count, Buckets.Count, Rules.Count);
 }

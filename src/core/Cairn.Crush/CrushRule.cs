@@ -27,6 +27,12 @@ public sealed record CrushRule
 
     public ImmutableArray<CrushStep> Steps { get; init; } = [];
 
+    /// <summary>
+    /// Returns the <see cref="MinSize"/> and <see cref="MaxSize"/> of a rule that does not specify them.
+    /// </summary>
+    internal static (int Min, int Max) GetDefaultSizes(CrushRuleType type) =>
+        type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
+
     public bool Equals(CrushRule? other) =>
         other is not null
         && Id == other.Id

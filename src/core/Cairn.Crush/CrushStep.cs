@@ -28,4 +28,10 @@ public readonly record struct CrushStep(CrushOp Op, int Arg1 = 0, int Arg2 = 0)
 {
     public bool IsChoose =>
         Op is CrushOp.ChooseFirstN or CrushOp.ChooseIndep or CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
+
+    /// <summary>Whether this is a choose step whose result has no gaps, unlike that of an indep step.</summary>
+    internal bool IsFirstN => Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
+
+    /// <summary>Whether this is a choose step that continues from each chosen bucket down to a device.</summary>
+    internal bool IsChooseLeaf => Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
 }

@@ -18,12 +18,17 @@ public sealed class CrushTree
     internal CrushTree(CrushMap map, CrushIndex? previousIndex)
     {
         _map = map;
-        Index =
-            previousIndex?.Matches(map) != true ? new CrushIndex(map)
-            : previousIndex.NeedsRebuild
-                ? new CrushIndex(map) { Baseline = previousIndex.Baseline, EditedBuckets = previousIndex.EditedBuckets }
-            : previousIndex;
-        _shadows = Index.Baseline is { } basis && basis.IsValidFor(map) ? basis.ShadowIds : [.. map.Shadows.Values];
+        Index = ReuseOrBuildIndex(map, previousIndex);
+
+        ShadowTreeBaseline? baseline = Index.Baseline;
+        if (baseline is not null && baseline.IsValidFor(map))
+        {
+            _shadows = baseline.ShadowIds;
+        }
+        else
+        {
+            _shadows = [.. map.Shadows.Values];
+        }
     }
 
     internal CrushIndex Index { get; }
@@ -41,22 +46,36 @@ public sealed class CrushTree
     /// </summary>
     public int? FindItem(string name) => Index.Find(name);
 
-    public CrushBucket? FindBucket(string name) => FindItem(name) is int id && id < 0 ? _map.Buckets[id] : null;
+    public CrushBucket? FindBucket(string name)
+    {
+        int? id = FindItem(name);
+        if (id is null or >= 0)
+        {
+            return null;
+        }
+
+        return _map.Buckets[id.Value];
+    }
 
     /// <summary>Returns the name of a device or bucket. An unnamed device is reported as <c>osd.N</c>.</summary>
-    public string GetName(int id) =>
-        id < 0
-            ? _map.Buckets.TryGetValue(id, out CrushBucket? bucket)
-                ? bucket.Name
-                : $"bucket{-1 - id}"
-            : _map.Devices.TryGetValue(id, out CrushDevice? device)
-                ? device.Name
-                : $"osd.{id}";
+    public string GetName(int id)
+    {
+        if (id < 0)
+        {
+            return _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Name : $"bucket{-1 - id}";
+        }
 
-    public int GetTypeId(int id) => id < 0 && _map.Buckets.TryGetValue(id, out CrushBucket? bucket) ? bucket.Type : 0;
+        return _map.Devices.TryGetValue(id, out CrushDevice? device) ? device.Name : $"osd.{id}";
+    }
 
-    public string GetTypeName(int id) =>
-        _map.Types.TryGetValue(GetTypeId(id), out string? name) ? name : $"type{GetTypeId(id)}";
+    /// <summary>Returns the type of a bucket, or the device type (0) for any other id.</summary>
+    public int GetTypeId(int id) => FindBucketById(id)?.Type ?? 0;
+
+    public string GetTypeName(int id)
+    {
+        int type = GetTypeId(id);
+        return _map.Types.TryGetValue(type, out string? name) ? name : $"type{type}";
+    }
 
     /// <summary>Returns the regular buckets that contain the item. A linked item has more than one.</summary>
     public ImmutableArray<int> GetParents(int id) => [.. FindRegularParents(id)];
@@ -67,12 +86,15 @@ public sealed class CrushTree
     /// </summary>
     public int? FindAncestorOfType(int id, int type)
     {
-        for (int? at = id; at is int current; at = FindFirstParent(current))
+        int? current = id;
+        while (current is not null)
         {
-            if (GetTypeId(current) == type)
+            if (GetTypeId(current.Value) == type)
             {
                 return current;
             }
+
+            current = FindFirstParent(current.Value);
         }
 
         return null;
@@ -84,9 +106,11 @@ public sealed class CrushTree
     public ImmutableArray<CrushLocation> GetLocation(int id)
     {
         var location = ImmutableArray.CreateBuilder<CrushLocation>();
-        for (int? at = FindFirstParent(id); at is int current; at = FindFirstParent(current))
+        int? ancestor = FindFirstParent(id);
+        while (ancestor is not null)
         {
-            location.Add(new CrushLocation(GetTypeName(current), GetName(current)));
+            location.Add(new CrushLocation(GetTypeName(ancestor.Value), GetName(ancestor.Value)));
+            ancestor = FindFirstParent(ancestor.Value);
         }
 
         return location.ToImmutable();
@@ -98,46 +122,67 @@ public sealed class CrushTree
     /// </summary>
     public uint? GetWeight(int id)
     {
-        if (FindFirstParent(id) is int parent)
+        int? parentId = FindFirstParent(id);
+        if (parentId is null)
         {
-            CrushBucket bucket = _map.Buckets[parent];
-            return bucket.Items[bucket.IndexOf(id)].Weight;
+            return FindBucketById(id)?.Weight;
         }
 
-        return id < 0 && _map.Buckets.TryGetValue(id, out CrushBucket? root) ? root.Weight : null;
+        CrushBucket parent = _map.Buckets[parentId.Value];
+        return parent.Items[parent.IndexOf(id)].Weight;
     }
 
     /// <summary>Whether <paramref name="id"/> is <paramref name="root"/> or below it.</summary>
-    public bool IsInSubtree(int root, int id) =>
-        root == id
-        || (
-            root < 0
-            && _map.Buckets.TryGetValue(root, out CrushBucket? bucket)
-            && bucket.Items.Any(i => IsInSubtree(i.Id, id))
-        );
+    public bool IsInSubtree(int root, int id)
+    {
+        if (root == id)
+        {
+            return true;
+        }
+
+        CrushBucket? bucket = FindBucketById(root);
+        return bucket is not null && bucket.Items.Any(item => IsInSubtree(item.Id, id));
+    }
 
     /// <summary>Returns the distinct devices below an item, in ascending order.</summary>
     public ImmutableSortedSet<int> GetDevicesUnder(int id)
     {
         var devices = ImmutableSortedSet.CreateBuilder<int>();
-        Collect(id);
+        CollectDevices(id, devices);
         return devices.ToImmutable();
+    }
 
-        void Collect(int at)
+    private void CollectDevices(int id, ImmutableSortedSet<int>.Builder devices)
+    {
+        if (id >= 0)
         {
-            if (at >= 0)
+            devices.Add(id);
+        }
+        else if (_map.Buckets.TryGetValue(id, out CrushBucket? bucket))
+        {
+            foreach (CrushItem item in bucket.Items)
             {
-                devices.Add(at);
-            }
-            else if (_map.Buckets.TryGetValue(at, out CrushBucket? bucket))
-            {
-                foreach (CrushItem item in bucket.Items)
-                {
-                    Collect(item.Id);
-                }
+                CollectDevices(item.Id, devices);
             }
         }
     }
+
+    private static CrushIndex ReuseOrBuildIndex(CrushMap map, CrushIndex? previous)
+    {
+        if (previous is null || !previous.Matches(map))
+        {
+            return new CrushIndex(map);
+        }
+
+        if (previous.NeedsRebuild)
+        {
+            return new CrushIndex(map) { Baseline = previous.Baseline, EditedBuckets = previous.EditedBuckets };
+        }
+
+        return previous;
+    }
+
+    private CrushBucket? FindBucketById(int id) => id < 0 ? _map.Buckets.GetValueOrDefault(id) : null;
 
     private int[] FindRegularParents(int id) => Array.FindAll(Index.GetParents(id), p => !IsShadow(p));
 

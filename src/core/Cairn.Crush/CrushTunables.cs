@@ -5,17 +5,33 @@ namespace Cairn.Crush;
 /// </summary>
 public sealed record CrushTunables
 {
+    /// <summary>How many times a collision is retried in the same bucket before the descent starts over.</summary>
     public int ChooseLocalTries { get; init; }
 
+    /// <summary>
+    /// If this is not 0, a bucket in which the choice keeps failing is searched exhaustively before the descent starts
+    /// over.
+    /// </summary>
     public int ChooseLocalFallbackTries { get; init; }
 
     /// <summary>How many times a full descent is retried. The mapper makes one more attempt than this.</summary>
     public int ChooseTotalTries { get; init; } = 50;
 
+    /// <summary>
+    /// If this is not 0, <c>chooseleaf firstn</c> descends only once from a chosen bucket to a device.
+    /// </summary>
     public int ChooseLeafDescendOnce { get; init; } = 1;
 
+    /// <summary>
+    /// If this is not 0, the device that <c>chooseleaf firstn</c> picks in a bucket depends on the attempt that chose
+    /// the bucket.
+    /// </summary>
     public int ChooseLeafVaryR { get; init; } = 1;
 
+    /// <summary>
+    /// If this is not 0, the device that <c>chooseleaf firstn</c> picks in a bucket does not depend on the bucket's
+    /// position in the result.
+    /// </summary>
     public int ChooseLeafStable { get; init; } = 1;
 
     /// <summary>
@@ -31,22 +47,46 @@ public sealed record CrushTunables
     /// The algorithms that Ceph allows in new maps: uniform, list, straw and straw2. The legacy set, 22, excludes
     /// straw2.
     /// </summary>
-    public const int ModernAlgorithms = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
+    public const int ModernAlgorithms = LegacyAlgorithms | (1 << (int)BucketAlgorithm.Straw2);
 
-    public const int LegacyAlgorithms = (1 << 1) | (1 << 2) | (1 << 4);
+    public const int LegacyAlgorithms =
+        (1 << (int)BucketAlgorithm.Uniform) | (1 << (int)BucketAlgorithm.List) | (1 << (int)BucketAlgorithm.Straw);
 
     /// <summary>The tunables that apply when a map's text specifies none.</summary>
-    public static CrushTunables Legacy { get; } = CreateProfile(2, 5, 19, 0, 0, 0, 0, LegacyAlgorithms);
+    public static CrushTunables Legacy { get; } =
+        new()
+        {
+            ChooseLocalTries = 2,
+            ChooseLocalFallbackTries = 5,
+            ChooseTotalTries = 19,
+            ChooseLeafDescendOnce = 0,
+            ChooseLeafVaryR = 0,
+            ChooseLeafStable = 0,
+            StrawCalcVersion = 0,
+            AllowedBucketAlgorithms = LegacyAlgorithms,
+        };
 
     public static CrushTunables Argonaut => Legacy;
 
-    public static CrushTunables Bobtail { get; } = CreateProfile(0, 0, 50, 1, 0, 0, 0, LegacyAlgorithms);
+    public static CrushTunables Bobtail { get; } =
+        Legacy with
+        {
+            ChooseLocalTries = 0,
+            ChooseLocalFallbackTries = 0,
+            ChooseTotalTries = 50,
+            ChooseLeafDescendOnce = 1,
+        };
 
-    public static CrushTunables Firefly { get; } = CreateProfile(0, 0, 50, 1, 1, 0, 0, LegacyAlgorithms);
+    public static CrushTunables Firefly { get; } = Bobtail with { ChooseLeafVaryR = 1 };
 
-    public static CrushTunables Hammer { get; } = CreateProfile(0, 0, 50, 1, 1, 0, 1, ModernAlgorithms);
+    public static CrushTunables Hammer { get; } =
+        Firefly with
+        {
+            StrawCalcVersion = 1,
+            AllowedBucketAlgorithms = ModernAlgorithms,
+        };
 
-    public static CrushTunables Jewel { get; } = CreateProfile(0, 0, 50, 1, 1, 1, 1, ModernAlgorithms);
+    public static CrushTunables Jewel { get; } = Hammer with { ChooseLeafStable = 1 };
 
     /// <summary>The tunables of a new map.</summary>
     public static CrushTunables Optimal => Jewel;
@@ -61,27 +101,5 @@ public sealed record CrushTunables
             "hammer" => Hammer,
             "jewel" or "optimal" or "default" => Jewel,
             _ => null,
-        };
-
-    private static CrushTunables CreateProfile(
-        int localTries,
-        int fallback,
-        int total,
-        int once,
-        int varyR,
-        int stable,
-        int straw,
-        int algorithms
-    ) =>
-        new()
-        {
-            ChooseLocalTries = localTries,
-            ChooseLocalFallbackTries = fallback,
-            ChooseTotalTries = total,
-            ChooseLeafDescendOnce = once,
-            ChooseLeafVaryR = varyR,
-            ChooseLeafStable = stable,
-            StrawCalcVersion = straw,
-            AllowedBucketAlgorithms = algorithms,
         };
 }

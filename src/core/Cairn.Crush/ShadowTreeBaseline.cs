@@ -12,7 +12,7 @@ internal sealed class ShadowTreeBaseline(CrushMap map)
 
     public HashSet<int> ShadowIds { get; } = [.. map.Shadows.Values];
 
-    /// <summary>Whether only devices and buckets can have changed since.</summary>
+    /// <summary>Whether a later map still has the same classes and shadow bucket ids, and no weight sets.</summary>
     public bool IsValidFor(CrushMap later) =>
         ReferenceEquals(_classes, later.Classes)
         && ReferenceEquals(_shadows, later.Shadows)

@@ -14,6 +14,8 @@ public static class CrushBinary
 {
     internal const uint Magic = 0x00010000;
 
+    private const int InitialBucketSlots = 8;
+
     /// <summary>
     /// Checks whether the data starts with the magic number of a binary map. A map in text form never does.
     /// </summary>
@@ -33,8 +35,14 @@ public static class CrushBinary
     /// </summary>
     internal static int GetBucketSlotCount(CrushMap map)
     {
-        long slots = map.Buckets.IsEmpty ? 0 : 8;
-        while (slots < -(long)map.Buckets.Keys.FirstOrDefault())
+        if (map.Buckets.IsEmpty)
+        {
+            return 0;
+        }
+
+        long lowestId = map.Buckets.Keys.First();
+        long slots = InitialBucketSlots;
+        while (slots < -lowestId)
         {
             slots *= 2;
         }

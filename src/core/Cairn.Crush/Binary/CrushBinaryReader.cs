@@ -16,7 +16,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 
     // The format stores straw lengths although they follow from the weights. They are checked once the tunables are
     // known.
-    private readonly List<(int Bucket, uint[] Weights, uint[] Lengths)> _straws = [];
+    private readonly List<StoredStraws> _straws = [];
 
     public CrushMap Read()
     {
@@ -25,59 +25,91 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             throw new CrushException(ErrorCode.CrushMapInvalid, "not a compiled CRUSH map: bad magic number");
         }
 
-        int slots = ReadCount(sizeof(uint), "buckets");
+        int bucketSlots = ReadCount(sizeof(uint), "buckets");
         int ruleSlots = ReadCount(sizeof(uint), "rules");
-        ReadInt32(); // The number of devices, which can be derived from their ids.
-        var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
-        for (int slot = 0; slot < slots; slot++)
-        {
-            if (ReadBucket(-1 - slot) is { } bucket)
-            {
-                buckets.Add(bucket.Id, bucket);
-            }
-        }
+        ReadInt32(); // The number of devices is skipped, because it can be derived from their ids.
 
-        var rules = ImmutableSortedDictionary.CreateBuilder<int, CrushRule>();
-        for (int id = 0; id < ruleSlots; id++)
-        {
-            if (ReadUInt32() != 0)
-            {
-                rules.Add(id, ReadRule(id));
-            }
-        }
-
+        List<CrushBucket> buckets = ReadBuckets(bucketSlots);
+        List<CrushRule> rules = ReadRules(ruleSlots);
         ImmutableSortedDictionary<int, string> types = ReadNames("type");
-        ImmutableSortedDictionary<int, string> names = ReadNames("item");
+        ImmutableSortedDictionary<int, string> itemNames = ReadNames("item");
         ImmutableSortedDictionary<int, string> ruleNames = ReadNames("rule");
+
+        // Later Ceph releases appended the remaining sections, so the input may end before any of them.
         CrushTunables tunables = ReadTunables();
         ImmutableSortedDictionary<int, int> deviceClasses = ReadIdMap("device");
-        ImmutableSortedDictionary<int, string> classes = AtEnd
-            ? ImmutableSortedDictionary<int, string>.Empty
-            : ReadNames("class");
+        ImmutableSortedDictionary<int, string> classes = ReadClassNames();
         ImmutableSortedDictionary<ShadowKey, int> shadows = ReadShadowBuckets();
+        ImmutableSortedDictionary<int, CrushDevice> devices = CreateDevices(itemNames, deviceClasses, classes);
+        ImmutableSortedDictionary<long, ChooseArgs> chooseArgs = ReadChooseArgs();
+
         CrushMap map = new()
         {
             Tunables = tunables,
             Types = types.ContainsKey(0) ? types : types.Add(0, "osd"),
-            Devices = ReadDevices(names, deviceClasses, classes),
-            Buckets = buckets.Values.ToImmutableSortedDictionary(
-                b => b.Id,
-                b => b with { Name = names.GetValueOrDefault(b.Id, $"bucket{-1 - b.Id}") }
-            ),
-            Rules = rules.Values.ToImmutableSortedDictionary(
-                r => r.Id,
-                r => r with { Name = ruleNames.GetValueOrDefault(r.Id, $"rule{r.Id}") }
-            ),
+            Devices = devices,
+            Buckets = NameBuckets(buckets, itemNames),
+            Rules = NameRules(rules, ruleNames),
             Classes = classes,
             Shadows = shadows,
-            ChooseArgs = ReadChooseArgs(),
+            ChooseArgs = chooseArgs,
         };
+
         ValidateStrawLengths(tunables);
         map.Validate();
         return map;
     }
 
-    private CrushBucket? ReadBucket(int slot)
+    private static ImmutableSortedDictionary<int, CrushBucket> NameBuckets(
+        List<CrushBucket> buckets,
+        ImmutableSortedDictionary<int, string> names
+    )
+    {
+        var named = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
+        foreach (CrushBucket bucket in buckets)
+        {
+            string name = names.GetValueOrDefault(bucket.Id, $"bucket{-1 - bucket.Id}");
+            named.Add(bucket.Id, bucket with { Name = name });
+        }
+
+        return named.ToImmutable();
+    }
+
+    private static ImmutableSortedDictionary<int, CrushRule> NameRules(
+        List<CrushRule> rules,
+        ImmutableSortedDictionary<int, string> names
+    )
+    {
+        var named = ImmutableSortedDictionary.CreateBuilder<int, CrushRule>();
+        foreach (CrushRule rule in rules)
+        {
+            string name = names.GetValueOrDefault(rule.Id, $"rule{rule.Id}");
+            named.Add(rule.Id, rule with { Name = name });
+        }
+
+        return named.ToImmutable();
+    }
+
+    /// <summary>
+    /// Reads the table of buckets. They have no names yet, because the names come later in the input.
+    /// </summary>
+    private List<CrushBucket> ReadBuckets(int slots)
+    {
+        List<CrushBucket> buckets = [];
+        for (int slot = 0; slot < slots; slot++)
+        {
+            CrushBucket? bucket = ReadBucket(expectedId: -1 - slot);
+            if (bucket is not null)
+            {
+                buckets.Add(bucket);
+            }
+        }
+
+        return buckets;
+    }
+
+    /// <summary>Reads one slot of the table of buckets. Returns null if the slot is empty.</summary>
+    private CrushBucket? ReadBucket(int expectedId)
     {
         uint algorithm = ReadUInt32();
         if (algorithm == 0)
@@ -86,25 +118,22 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         }
 
         int id = ReadInt32();
-        ushort type = (ushort)(ReadByte() | (ReadByte() << 8));
-        byte sameAlgorithm = ReadByte();
+        ushort type = ReadUInt16();
+        byte repeatedAlgorithm = ReadByte();
         byte hash = ReadByte();
-        ReadUInt32(); // The bucket's weight, which is the sum of its items' weights.
-        if (id != slot || algorithm != sameAlgorithm)
+        ReadUInt32(); // The bucket's weight is skipped, because it is the sum of its items' weights.
+
+        if (id != expectedId || algorithm != repeatedAlgorithm)
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"corrupt bucket header: expected id {slot} and algorithm {algorithm}, found id {id} and algorithm {sameAlgorithm}"
+                $"corrupt bucket header: expected id {expectedId} and algorithm {algorithm}, "
+                    + $"found id {id} and algorithm {repeatedAlgorithm}"
             );
         }
 
         int size = ReadCount(sizeof(int), "items");
-        var ids = new int[size];
-        for (int i = 0; i < size; i++)
-        {
-            ids[i] = ReadInt32();
-        }
-
+        int[] ids = ReadInt32Array(size);
         uint[] weights = ReadWeights(id, (BucketAlgorithm)algorithm, size);
         return new CrushBucket
         {
@@ -122,23 +151,16 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         switch (algorithm)
         {
             case BucketAlgorithm.Uniform:
-                uint each = ReadUInt32();
-                return [.. Enumerable.Repeat(each, size)];
+                uint commonWeight = ReadUInt32();
+                return [.. Enumerable.Repeat(commonWeight, size)];
             case BucketAlgorithm.List:
-                (uint[] weights, uint[] sums) = ReadPairs(size);
-                return sums.AsSpan().SequenceEqual(CrushBinaryWriter.ComputeCumulativeWeights(weights))
-                    ? weights
-                    : throw new CrushException(
-                        ErrorCode.CrushMapInvalid,
-                        $"the cumulative weights of list bucket {id} do not match its item weights"
-                    );
+                return ReadListWeights(id, size);
             case BucketAlgorithm.Tree:
-                uint[] nodes = ReadUInt32Array(ReadByte());
-                return GetTreeWeights(id, nodes, size);
+                return ReadTreeWeights(id, size);
             case BucketAlgorithm.Straw:
-                (uint[] ofItems, uint[] lengths) = ReadPairs(size);
-                _straws.Add((id, ofItems, lengths));
-                return ofItems;
+                (uint[] weights, uint[] lengths) = ReadPairs(size);
+                _straws.Add(new StoredStraws(id, weights, lengths));
+                return weights;
             case BucketAlgorithm.Straw2:
                 return ReadUInt32Array(size);
             default:
@@ -149,8 +171,26 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         }
     }
 
-    private static uint[] GetTreeWeights(int id, uint[] nodes, int size)
+    private uint[] ReadListWeights(int id, int size)
     {
+        (uint[] weights, uint[] sums) = ReadPairs(size);
+
+        uint[] expectedSums = CrushBinaryWriter.ComputeCumulativeWeights(weights);
+        if (!sums.AsSpan().SequenceEqual(expectedSums))
+        {
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"the cumulative weights of list bucket {id} do not match its item weights"
+            );
+        }
+
+        return weights;
+    }
+
+    private uint[] ReadTreeWeights(int id, int size)
+    {
+        byte nodeCount = ReadByte();
+        uint[] nodes = ReadUInt32Array(nodeCount);
         if (size > 0 && TreeBucketLayout.GetLeaf(size - 1) >= nodes.Length)
         {
             throw new CrushException(
@@ -159,15 +199,23 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             );
         }
 
-        uint[] weights = [.. Enumerable.Range(0, size).Select(i => nodes[TreeBucketLayout.GetLeaf(i)])];
-        return nodes
-            .AsSpan()
-            .SequenceEqual(TreeBucketLayout.ComputeWeights([.. weights.Select(w => new CrushItem(0, w))]))
-            ? weights
-            : throw new CrushException(
+        var weights = new uint[size];
+        for (int i = 0; i < size; i++)
+        {
+            weights[i] = nodes[TreeBucketLayout.GetLeaf(i)];
+        }
+
+        CrushItem[] items = [.. weights.Select(weight => new CrushItem(0, weight))];
+        uint[] expectedNodes = TreeBucketLayout.ComputeWeights(items);
+        if (!nodes.AsSpan().SequenceEqual(expectedNodes))
+        {
+            throw new CrushException(
                 ErrorCode.CrushMapInvalid,
                 $"the node weights of tree bucket {id} do not match its item weights"
             );
+        }
+
+        return weights;
     }
 
     /// <summary>
@@ -176,28 +224,52 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     /// </summary>
     private readonly void ValidateStrawLengths(CrushTunables tunables)
     {
-        foreach ((int bucket, uint[] weights, uint[] lengths) in _straws)
+        int version = tunables.StrawCalcVersion;
+        foreach (StoredStraws straws in _straws)
         {
-            if (!lengths.AsSpan().SequenceEqual(StrawLengthCalculator.Compute(tunables.StrawCalcVersion, weights)))
+            uint[] expectedLengths = StrawLengthCalculator.Compute(version, straws.Weights);
+            if (!straws.Lengths.AsSpan().SequenceEqual(expectedLengths))
             {
                 throw new CrushException(
                     ErrorCode.CrushMapInvalid,
-                    $"the straw lengths of bucket {bucket} do not match straw_calc_version {tunables.StrawCalcVersion}; "
+                    $"the straw lengths of bucket {straws.BucketId} do not match straw_calc_version {version}; "
                         + "recalculate them with 'ceph osd crush reweight-all'"
                 );
             }
         }
     }
 
+    /// <summary>Reads the table of rules. They have no names yet, because the names come later in the input.</summary>
+    private List<CrushRule> ReadRules(int slots)
+    {
+        List<CrushRule> rules = [];
+        for (int id = 0; id < slots; id++)
+        {
+            bool isPresent = ReadUInt32() != 0;
+            if (isPresent)
+            {
+                rules.Add(ReadRule(id));
+            }
+        }
+
+        return rules;
+    }
+
     private CrushRule ReadRule(int id)
     {
-        int length = ReadCount(3 * sizeof(int), "steps");
-        ReadByte(); // The ruleset, which equals the rule id since Ceph 12.
-        (byte type, byte minSize, byte maxSize) = (ReadByte(), ReadByte(), ReadByte());
-        var steps = ImmutableArray.CreateBuilder<CrushStep>(length);
-        for (int i = 0; i < length; i++)
+        int stepCount = ReadCount(3 * sizeof(int), "steps");
+        ReadByte(); // The ruleset is skipped, because it equals the rule id since Ceph 12.
+        byte type = ReadByte();
+        byte minSize = ReadByte();
+        byte maxSize = ReadByte();
+
+        var steps = ImmutableArray.CreateBuilder<CrushStep>(stepCount);
+        for (int i = 0; i < stepCount; i++)
         {
-            steps.Add(new CrushStep((CrushOp)ReadInt32(), ReadInt32(), ReadInt32()));
+            var op = (CrushOp)ReadInt32();
+            int arg1 = ReadInt32();
+            int arg2 = ReadInt32();
+            steps.Add(new CrushStep(op, arg1, arg2));
         }
 
         return new CrushRule
@@ -211,26 +283,60 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         };
     }
 
+    /// <summary>Reads the tunables. If the input ends early, the remaining ones keep their legacy values.</summary>
     private CrushTunables ReadTunables()
     {
         CrushTunables tunables = CrushTunables.Legacy;
-        tunables = AtEnd
-            ? tunables
-            : tunables with
+        if (!AtEnd)
+        {
+            tunables = tunables with
             {
                 ChooseLocalTries = ReadInt32(),
                 ChooseLocalFallbackTries = ReadInt32(),
                 ChooseTotalTries = ReadInt32(),
             };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafDescendOnce = ReadInt32() };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafVaryR = ReadByte() };
-        tunables = AtEnd ? tunables : tunables with { StrawCalcVersion = ReadByte() };
-        tunables = AtEnd ? tunables : tunables with { AllowedBucketAlgorithms = ReadInt32() };
-        tunables = AtEnd ? tunables : tunables with { ChooseLeafStable = ReadByte() };
+        }
+
+        if (!AtEnd)
+        {
+            tunables = tunables with { ChooseLeafDescendOnce = ReadInt32() };
+        }
+
+        if (!AtEnd)
+        {
+            tunables = tunables with { ChooseLeafVaryR = ReadByte() };
+        }
+
+        if (!AtEnd)
+        {
+            tunables = tunables with { StrawCalcVersion = ReadByte() };
+        }
+
+        if (!AtEnd)
+        {
+            tunables = tunables with { AllowedBucketAlgorithms = ReadInt32() };
+        }
+
+        if (!AtEnd)
+        {
+            tunables = tunables with { ChooseLeafStable = ReadByte() };
+        }
+
         return tunables;
     }
 
-    private static ImmutableSortedDictionary<int, CrushDevice> ReadDevices(
+    private ImmutableSortedDictionary<int, string> ReadClassNames()
+    {
+        if (AtEnd)
+        {
+            return ImmutableSortedDictionary<int, string>.Empty;
+        }
+
+        return ReadNames("class");
+    }
+
+    /// <summary>Creates a device for each item name whose id is not negative.</summary>
+    private static ImmutableSortedDictionary<int, CrushDevice> CreateDevices(
         ImmutableSortedDictionary<int, string> names,
         ImmutableSortedDictionary<int, int> deviceClasses,
         ImmutableSortedDictionary<int, string> classes
@@ -239,13 +345,16 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         var devices = ImmutableSortedDictionary.CreateBuilder<int, CrushDevice>();
         foreach ((int id, string name) in names.Where(n => n.Key >= 0))
         {
-            string? deviceClass = !deviceClasses.TryGetValue(id, out int number)
-                ? null
-                : classes.GetValueOrDefault(number)
+            string? deviceClass = null;
+            if (deviceClasses.TryGetValue(id, out int classId))
+            {
+                deviceClass = classes.GetValueOrDefault(classId)
                     ?? throw new CrushException(
                         ErrorCode.CrushMapInvalid,
-                        $"device {id} refers to device class id {number}, which is not defined"
+                        $"device {id} refers to device class id {classId}, which is not defined"
                     );
+            }
+
             devices.Add(id, new CrushDevice(id, name, deviceClass));
         }
 
@@ -255,11 +364,12 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private ImmutableSortedDictionary<ShadowKey, int> ReadShadowBuckets()
     {
         var shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
-        int count = AtEnd ? 0 : ReadCount(2 * sizeof(int), "shadow trees");
+        int count = ReadOptionalCount(2 * sizeof(int), "shadow trees");
         for (int i = 0; i < count; i++)
         {
             int bucket = ReadInt32();
-            foreach ((int deviceClass, int shadow) in ReadIdMap("shadow"))
+            ImmutableSortedDictionary<int, int> shadowsByClass = ReadIdMap("shadow");
+            foreach ((int deviceClass, int shadow) in shadowsByClass)
             {
                 shadows[new ShadowKey(bucket, deviceClass)] = shadow;
             }
@@ -271,31 +381,47 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private ImmutableSortedDictionary<long, ChooseArgs> ReadChooseArgs()
     {
         var sets = ImmutableSortedDictionary.CreateBuilder<long, ChooseArgs>();
-        int count = AtEnd ? 0 : ReadCount(sizeof(long) + sizeof(int), "weight sets");
+        int count = ReadOptionalCount(sizeof(long) + sizeof(int), "weight sets");
         for (int i = 0; i < count; i++)
         {
-            long id = BinaryPrimitives.ReadInt64LittleEndian(ReadBytes(sizeof(long)));
-            var buckets = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
-            for (int left = ReadCount(3 * sizeof(int), "weight set buckets"); left > 0; left--)
-            {
-                int bucket = -1 - ReadInt32();
-                var positions = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
-                for (int position = ReadCount(sizeof(int), "positions"); position > 0; position--)
-                {
-                    positions.Add([.. ReadUInt32Array(ReadCount(sizeof(uint), "weights"))]);
-                }
-
-                ImmutableArray<int> ids = [.. ReadUInt32Array(ReadCount(sizeof(int), "ids")).Select(item => (int)item)];
-                if (positions.Count > 0 || !ids.IsEmpty)
-                {
-                    buckets[bucket] = new ChooseArg { WeightSet = positions.ToImmutable(), Ids = ids };
-                }
-            }
-
-            sets[id] = new ChooseArgs(buckets.ToImmutable());
+            long id = ReadInt64();
+            sets[id] = ReadWeightSet();
         }
 
         return sets.ToImmutable();
+    }
+
+    private ChooseArgs ReadWeightSet()
+    {
+        var buckets = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
+        int count = ReadCount(3 * sizeof(int), "weight set buckets");
+        for (int i = 0; i < count; i++)
+        {
+            int slot = ReadInt32();
+            ChooseArg arg = ReadChooseArg();
+            if (!arg.IsEmpty)
+            {
+                buckets[-1 - slot] = arg;
+            }
+        }
+
+        return new ChooseArgs(buckets.ToImmutable());
+    }
+
+    private ChooseArg ReadChooseArg()
+    {
+        var weightSet = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
+        int positionCount = ReadCount(sizeof(int), "positions");
+        for (int position = 0; position < positionCount; position++)
+        {
+            int weightCount = ReadCount(sizeof(uint), "weights");
+            uint[] weights = ReadUInt32Array(weightCount);
+            weightSet.Add([.. weights]);
+        }
+
+        int idCount = ReadCount(sizeof(int), "ids");
+        int[] ids = ReadInt32Array(idCount);
+        return new ChooseArg { WeightSet = weightSet.ToImmutable(), Ids = [.. ids] };
     }
 
     private ImmutableSortedDictionary<int, string> ReadNames(string what)
@@ -305,7 +431,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         for (int i = 0; i < count; i++)
         {
             int id = ReadInt32();
-            names[id] = Encoding.UTF8.GetString(ReadBytes(ReadCount(1, $"bytes of a {what} name")));
+            int length = ReadCount(sizeof(byte), $"bytes of a {what} name");
+            names[id] = Encoding.UTF8.GetString(ReadBytes(length));
         }
 
         return names.ToImmutable();
@@ -313,21 +440,42 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 
     private ImmutableSortedDictionary<int, int> ReadIdMap(string what)
     {
-        var numbers = ImmutableSortedDictionary.CreateBuilder<int, int>();
-        int count = AtEnd ? 0 : ReadCount(2 * sizeof(int), $"{what} classes");
+        var idMap = ImmutableSortedDictionary.CreateBuilder<int, int>();
+        int count = ReadOptionalCount(2 * sizeof(int), $"{what} classes");
         for (int i = 0; i < count; i++)
         {
             int id = ReadInt32();
-            numbers[id] = ReadInt32();
+            idMap[id] = ReadInt32();
         }
 
-        return numbers.ToImmutable();
+        return idMap.ToImmutable();
     }
 
+    /// <summary>Reads two arrays of equal length whose elements alternate in the input.</summary>
     private (uint[] First, uint[] Second) ReadPairs(int count)
     {
-        uint[] both = ReadUInt32Array(2 * (long)count);
-        return ([.. both.Where((_, i) => i % 2 == 0)], [.. both.Where((_, i) => i % 2 == 1)]);
+        uint[] interleaved = ReadUInt32Array(2 * (long)count);
+
+        var first = new uint[count];
+        var second = new uint[count];
+        for (int i = 0; i < count; i++)
+        {
+            first[i] = interleaved[2 * i];
+            second[i] = interleaved[(2 * i) + 1];
+        }
+
+        return (first, second);
+    }
+
+    private int[] ReadInt32Array(int count)
+    {
+        var values = new int[count];
+        for (int i = 0; i < count; i++)
+        {
+            values[i] = ReadInt32();
+        }
+
+        return values;
     }
 
     private uint[] ReadUInt32Array(long count)
@@ -348,17 +496,27 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private int ReadCount(int bytesEach, string what)
     {
         uint count = ReadUInt32();
-        return (long)count * bytesEach <= _bytes.Length - _offset
-            ? (int)count
-            : throw new CrushException(
+        if ((long)count * bytesEach > _bytes.Length - _offset)
+        {
+            throw new CrushException(
                 ErrorCode.CrushMapInvalid,
                 $"the compiled map is truncated: expected {count} {what}"
             );
+        }
+
+        return (int)count;
     }
+
+    /// <summary>Like <see cref="ReadCount"/>, but returns 0 at the end of the input.</summary>
+    private int ReadOptionalCount(int bytesEach, string what) => AtEnd ? 0 : ReadCount(bytesEach, what);
 
     private readonly bool AtEnd => _offset == _bytes.Length;
 
     private byte ReadByte() => ReadBytes(1)[0];
+
+    private ushort ReadUInt16() => BinaryPrimitives.ReadUInt16LittleEndian(ReadBytes(sizeof(ushort)));
+
+    private long ReadInt64() => BinaryPrimitives.ReadInt64LittleEndian(ReadBytes(sizeof(long)));
 
     private int ReadInt32() => BinaryPrimitives.ReadInt32LittleEndian(ReadBytes(sizeof(int)));
 
@@ -378,4 +536,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         _offset += (int)count;
         return taken;
     }
+
+    /// <summary>The item weights and straw lengths of a straw bucket, as they appear in the input.</summary>
+    private readonly record struct StoredStraws(int BucketId, uint[] Weights, uint[] Lengths);
 }

@@ -12,67 +12,82 @@ internal sealed class CrushBinaryWriter(CrushMap map)
     // The format has an entry for each id down to the lowest. This limits that table to 16 MiB.
     private const int MaxSlots = 1 << 22;
 
+    // These values start a slot in the table of buckets or rules. A bucket that exists starts with its algorithm.
+    private const uint EmptySlot = 0;
+    private const uint RulePresent = 1;
+
     private readonly ArrayBufferWriter<byte> _bytes = new();
 
     public byte[] Write()
     {
-        int slots = CrushBinary.GetBucketSlotCount(map);
-        int rules = map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1;
-        if (slots > MaxSlots)
+        int bucketSlots = CrushBinary.GetBucketSlotCount(map);
+        int ruleSlots = map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1;
+        if (bucketSlots > MaxSlots)
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"bucket id {map.Buckets.Keys.First()} is too low for the compiled format: the bucket table would have {slots} entries"
+                $"bucket id {map.Buckets.Keys.First()} is too low for the compiled format: "
+                    + $"the bucket table would have {bucketSlots} entries"
             );
         }
 
         WriteUInt32(CrushBinary.Magic);
-        WriteInt32(slots);
-        WriteInt32(rules);
+        WriteInt32(bucketSlots);
+        WriteInt32(ruleSlots);
         WriteInt32(map.Mapper.MaxDevices);
-        for (int slot = 0; slot < slots; slot++)
+
+        for (int slot = 0; slot < bucketSlots; slot++)
         {
             WriteBucket(map.Buckets.GetValueOrDefault(-1 - slot));
         }
 
-        for (int id = 0; id < rules; id++)
+        for (int id = 0; id < ruleSlots; id++)
         {
             WriteRule(map.Rules.GetValueOrDefault(id));
         }
 
+        var bucketNames = map.Buckets.Values.Select(bucket => KeyValuePair.Create(bucket.Id, bucket.Name));
+        var deviceNames = map.Devices.Values.Select(device => KeyValuePair.Create(device.Id, device.Name));
+        var ruleNames = map.Rules.Values.Select(rule => KeyValuePair.Create(rule.Id, rule.Name));
         WriteNames(map.Types);
-        WriteNames(
-            map.Buckets.Values.Select(b => KeyValuePair.Create(b.Id, b.Name))
-                .Concat(map.Devices.Values.Select(d => KeyValuePair.Create(d.Id, d.Name)))
-                .ToList()
-        );
-        WriteNames(map.Rules.Values.Select(r => KeyValuePair.Create(r.Id, r.Name)).ToList());
+        WriteNames([.. bucketNames, .. deviceNames]);
+        WriteNames([.. ruleNames]);
+
         WriteTunables(map.Tunables);
-        WriteClasses();
+        WriteItemClasses();
+        WriteNames(map.Classes);
+        WriteShadowBuckets();
         WriteChooseArgs();
         return _bytes.WrittenSpan.ToArray();
     }
 
     private void WriteBucket(CrushBucket? bucket)
     {
-        WriteUInt32(bucket is null ? 0 : (uint)bucket.Algorithm);
         if (bucket is null)
         {
+            WriteUInt32(EmptySlot);
             return;
         }
 
+        WriteUInt32((uint)bucket.Algorithm);
         WriteInt32(bucket.Id);
         WriteUInt16((ushort)bucket.Type);
         WriteByte((byte)bucket.Algorithm);
         WriteByte(bucket.Hash);
         WriteUInt32(bucket.Weight);
+
         WriteInt32(bucket.Items.Length);
         foreach (CrushItem item in bucket.Items)
         {
             WriteInt32(item.Id);
         }
 
-        uint[] weights = [.. bucket.Items.Select(i => i.Weight)];
+        WriteWeights(bucket);
+    }
+
+    private void WriteWeights(CrushBucket bucket)
+    {
+        uint[] weights = [.. bucket.Items.Select(item => item.Weight)];
         switch (bucket.Algorithm)
         {
             case BucketAlgorithm.Uniform:
@@ -82,17 +97,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
                 WritePairs(weights, ComputeCumulativeWeights(weights));
                 break;
             case BucketAlgorithm.Tree:
-                uint[] nodes = TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan());
-                if (nodes.Length > byte.MaxValue)
-                {
-                    throw new CrushException(
-                        ErrorCode.CrushMapTooComplex,
-                        $"tree bucket '{bucket.Name}' has {bucket.Items.Length} items, but Ceph's compiled format allows at most 64"
-                    );
-                }
-
-                WriteByte((byte)nodes.Length);
-                WriteUInt32Array(nodes);
+                WriteTreeWeights(bucket);
                 break;
             case BucketAlgorithm.Straw:
                 WritePairs(weights, StrawLengthCalculator.Compute(map.Tunables.StrawCalcVersion, weights));
@@ -103,13 +108,31 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         }
     }
 
+    private void WriteTreeWeights(CrushBucket bucket)
+    {
+        uint[] nodes = TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan());
+        if (nodes.Length > byte.MaxValue)
+        {
+            throw new CrushException(
+                ErrorCode.CrushMapTooComplex,
+                $"tree bucket '{bucket.Name}' has {bucket.Items.Length} items, "
+                    + "but Ceph's compiled format allows at most 64"
+            );
+        }
+
+        WriteByte((byte)nodes.Length);
+        WriteUInt32Array(nodes);
+    }
+
+    /// <summary>Returns, for each item of a list bucket, the sum of its weight and all weights before it.</summary>
     internal static uint[] ComputeCumulativeWeights(uint[] weights)
     {
         var sums = new uint[weights.Length];
         uint sum = 0;
         for (int i = 0; i < weights.Length; i++)
         {
-            sums[i] = sum += weights[i];
+            sum += weights[i];
+            sums[i] = sum;
         }
 
         return sums;
@@ -117,17 +140,19 @@ internal sealed class CrushBinaryWriter(CrushMap map)
 
     private void WriteRule(CrushRule? rule)
     {
-        WriteUInt32(rule is null ? 0u : 1u);
         if (rule is null)
         {
+            WriteUInt32(EmptySlot);
             return;
         }
 
+        WriteUInt32(RulePresent);
         WriteInt32(rule.Steps.Length);
         WriteByte((byte)rule.Id);
         WriteByte((byte)rule.Type);
         WriteByte((byte)rule.MinSize);
         WriteByte((byte)rule.MaxSize);
+
         foreach (CrushStep step in rule.Steps)
         {
             WriteUInt32((uint)step.Op);
@@ -148,30 +173,43 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteByte((byte)tunables.ChooseLeafStable);
     }
 
-    private void WriteClasses()
+    /// <summary>Writes the class id of each shadow bucket and of each device that has a class.</summary>
+    private void WriteItemClasses()
     {
-        Dictionary<string, int> ids = map.Classes.ToDictionary(c => c.Value, c => c.Key);
-        var classOf = new SortedDictionary<int, int>(map.Shadows.ToDictionary(s => s.Value, s => s.Key.Class));
-        foreach (CrushDevice device in map.Devices.Values.Where(d => d.Class is not null))
+        Dictionary<string, int> classIds = map.Classes.ToDictionary(entry => entry.Value, entry => entry.Key);
+
+        var classOfItem = new SortedDictionary<int, int>();
+        foreach ((ShadowKey key, int shadow) in map.Shadows)
         {
-            classOf.Add(device.Id, ids[device.Class!]);
+            classOfItem.Add(shadow, key.Class);
         }
 
-        WriteInt32(classOf.Count);
-        foreach ((int item, int deviceClass) in classOf)
+        foreach (CrushDevice device in map.Devices.Values)
+        {
+            if (device.Class is not null)
+            {
+                classOfItem.Add(device.Id, classIds[device.Class]);
+            }
+        }
+
+        WriteInt32(classOfItem.Count);
+        foreach ((int item, int classId) in classOfItem)
         {
             WriteInt32(item);
-            WriteInt32(deviceClass);
+            WriteInt32(classId);
         }
+    }
 
-        WriteNames(map.Classes);
-        IGrouping<int, KeyValuePair<ShadowKey, int>>[] buckets = [.. map.Shadows.GroupBy(s => s.Key.Bucket)];
-        WriteInt32(buckets.Length);
-        foreach (IGrouping<int, KeyValuePair<ShadowKey, int>> bucket in buckets)
+    private void WriteShadowBuckets()
+    {
+        var shadowsByBucket = map.Shadows.GroupBy(entry => entry.Key.Bucket).ToList();
+
+        WriteInt32(shadowsByBucket.Count);
+        foreach (IGrouping<int, KeyValuePair<ShadowKey, int>> shadows in shadowsByBucket)
         {
-            WriteInt32(bucket.Key);
-            WriteInt32(bucket.Count());
-            foreach ((ShadowKey key, int shadow) in bucket)
+            WriteInt32(shadows.Key);
+            WriteInt32(shadows.Count());
+            foreach ((ShadowKey key, int shadow) in shadows)
             {
                 WriteInt32(key.Class);
                 WriteInt32(shadow);
@@ -184,29 +222,32 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteInt32(map.ChooseArgs.Count);
         foreach ((long id, ChooseArgs args) in map.ChooseArgs)
         {
-            WriteUInt32((uint)id);
-            WriteUInt32((uint)(id >> 32));
-            KeyValuePair<int, ChooseArg>[] set =
-            [
-                .. args.Buckets.Where(b => !b.Value.WeightSet.IsEmpty || !b.Value.Ids.IsEmpty).Reverse(),
-            ];
-            WriteInt32(set.Length);
-            foreach ((int bucket, ChooseArg arg) in set)
+            WriteInt64(id);
+
+            // The format lists the buckets by ascending slot, which is by descending id.
+            var entries = args.Buckets.Where(entry => !entry.Value.IsEmpty).Reverse().ToList();
+            WriteInt32(entries.Count);
+            foreach ((int bucket, ChooseArg arg) in entries)
             {
                 WriteInt32(-1 - bucket);
-                WriteInt32(arg.WeightSet.Length);
-                foreach (ImmutableArray<uint> weights in arg.WeightSet)
-                {
-                    WriteInt32(weights.Length);
-                    WriteUInt32Array([.. weights]);
-                }
-
-                WriteInt32(arg.Ids.Length);
-                foreach (int item in arg.Ids)
-                {
-                    WriteInt32(item);
-                }
+                WriteChooseArg(arg);
             }
+        }
+    }
+
+    private void WriteChooseArg(ChooseArg arg)
+    {
+        WriteInt32(arg.WeightSet.Length);
+        foreach (ImmutableArray<uint> weights in arg.WeightSet)
+        {
+            WriteInt32(weights.Length);
+            WriteUInt32Array([.. weights]);
+        }
+
+        WriteInt32(arg.Ids.Length);
+        foreach (int item in arg.Ids)
+        {
+            WriteInt32(item);
         }
     }
 
@@ -242,6 +283,12 @@ internal sealed class CrushBinaryWriter(CrushMap map)
     private void WriteByte(byte value) => _bytes.Write([value]);
 
     private void WriteUInt16(ushort value) => _bytes.Write([(byte)value, (byte)(value >> 8)]);
+
+    private void WriteInt64(long value)
+    {
+        BinaryPrimitives.WriteInt64LittleEndian(_bytes.GetSpan(sizeof(long)), value);
+        _bytes.Advance(sizeof(long));
+    }
 
     private void WriteInt32(int value) => WriteUInt32((uint)value);
 

@@ -16,9 +16,10 @@ public sealed partial class CrushEditor
             return false;
         }
 
-        if (_draft.Tree.GetWeight(osd) is uint currentWeight)
+        uint? currentWeight = _draft.Tree.GetWeight(osd);
+        if (currentWeight is not null)
         {
-            weight = currentWeight;
+            weight = currentWeight.Value;
             Unlink(osd);
         }
 
@@ -51,16 +52,26 @@ public sealed partial class CrushEditor
             return;
         }
 
-        ValidateLocation(id, location, moving: true); // Validate before unlinking it.
+        // The location is validated first, so that an invalid one does not leave the item unlinked. The item may
+        // already be in the existing bucket: a host that moves into a new rack below its current root is unlinked from
+        // that root before it is added.
+        ValidateLocation(id, location);
         Unlink(id);
-        AddItem(id, id < 0 ? _draft.Buckets[id].Weight : weight, name, location);
+
+        if (id < 0)
+        {
+            weight = _draft.Buckets[id].Weight;
+        }
+
+        AddItem(id, weight, name, location);
     }
 
     /// <summary>Links a bucket under an additional parent, like <c>osd crush link</c>.</summary>
     public void Link(string name, IReadOnlyList<CrushLocation> location)
     {
         int id = _draft.GetItemId(name);
-        AddItem(id, _draft.Tree.GetWeight(id) ?? 0, name, location);
+        uint weight = _draft.Tree.GetWeight(id) ?? 0;
+        AddItem(id, weight, name, location);
     }
 
     /// <summary>
@@ -71,24 +82,34 @@ public sealed partial class CrushEditor
     /// </exception>
     private void AddItem(int item, uint weight, string name, IReadOnlyList<CrushLocation> location)
     {
-        ValidateLocation(item, location);
+        CrushBucket? existingBucket = ValidateLocation(item, location);
+        if (existingBucket is not null && existingBucket.IndexOf(item) >= 0)
+        {
+            throw new CrushException(
+                ErrorCode.CrushLocationInvalid,
+                $"'{_draft.Tree.GetName(item)}' is already in '{existingBucket.Name}'"
+            );
+        }
+
         if (item >= 0 && !_draft.Devices.ContainsKey(item))
         {
             RequireUnusedName(name);
             _draft.AddOrUpdate(new CrushDevice(item, name));
         }
 
-        int at = item;
-        foreach ((int type, string parentName) in SortByLevel(location))
+        int child = item;
+        foreach (LocationLevel level in SortByLevel(location))
         {
-            int? parent = _draft.Tree.FindItem(parentName);
-            int id = parent ?? CreateBucket(parentName, type, BucketAlgorithm.Straw2);
-            AppendToBucket(id, at);
-            at = id;
-            if (parent is not null)
+            int? existingParent = _draft.Tree.FindItem(level.Name);
+            if (existingParent is not null)
             {
+                AppendToBucket(existingParent.Value, child);
                 break;
             }
+
+            int newParent = CreateBucket(level.Name, level.Type, BucketAlgorithm.Straw2);
+            AppendToBucket(newParent, child);
+            child = newParent;
         }
 
         SetWeightAtLocation(location, item, weight);
@@ -98,15 +119,15 @@ public sealed partial class CrushEditor
     /// <summary>Whether the lowest level of the location contains the item.</summary>
     private bool IsAtLocation(int item, IReadOnlyList<CrushLocation> location)
     {
-        foreach ((int type, string name) in SortByLevel(location))
+        List<LocationLevel> levels = SortByLevel(location);
+        if (levels.Count == 0)
         {
-            return _draft.Tree.FindItem(name) is int id
-                && id < 0
-                && _draft.Buckets[id].Type == type
-                && _draft.Buckets[id].IndexOf(item) >= 0;
+            return false;
         }
 
-        return false;
+        LocationLevel lowest = levels[0];
+        CrushBucket? bucket = _draft.Tree.FindBucket(lowest.Name);
+        return bucket is not null && bucket.Type == lowest.Type && bucket.IndexOf(item) >= 0;
     }
 
     /// <summary>Removes a device or an empty bucket from the map, like <c>osd crush rm</c>.</summary>
@@ -152,9 +173,9 @@ public sealed partial class CrushEditor
     /// </summary>
     public void SwapBuckets(string source, string target)
     {
-        int a = _draft.GetBucketId(source);
-        int b = _draft.GetBucketId(target);
-        if (_draft.Tree.IsInSubtree(a, b) || _draft.Tree.IsInSubtree(b, a))
+        int sourceId = _draft.GetBucketId(source);
+        int targetId = _draft.GetBucketId(target);
+        if (_draft.Tree.IsInSubtree(sourceId, targetId) || _draft.Tree.IsInSubtree(targetId, sourceId))
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
@@ -162,31 +183,32 @@ public sealed partial class CrushEditor
             );
         }
 
-        ImmutableArray<CrushItem> ofA = _draft.Buckets[a].Items;
-        ImmutableArray<CrushItem> ofB = _draft.Buckets[b].Items;
-        Clear(a);
-        Clear(b);
-        Fill(a, ofB);
-        Fill(b, ofA);
-        _draft.AddOrUpdate(_draft.Buckets[a] with { Name = target });
-        _draft.AddOrUpdate(_draft.Buckets[b] with { Name = source });
+        ImmutableArray<CrushItem> sourceItems = _draft.Buckets[sourceId].Items;
+        ImmutableArray<CrushItem> targetItems = _draft.Buckets[targetId].Items;
+        ClearBucket(sourceId);
+        ClearBucket(targetId);
+        FillBucket(sourceId, targetItems);
+        FillBucket(targetId, sourceItems);
+
+        _draft.AddOrUpdate(_draft.Buckets[sourceId] with { Name = target });
+        _draft.AddOrUpdate(_draft.Buckets[targetId] with { Name = source });
         _draft.RebuildShadowTrees();
+    }
 
-        void Clear(int id)
+    private void ClearBucket(int id)
+    {
+        foreach (CrushItem item in _draft.Buckets[id].Items)
         {
-            foreach (CrushItem item in _draft.Buckets[id].Items)
-            {
-                RemoveFromBucket(id, item.Id);
-            }
+            RemoveFromBucket(id, item.Id);
         }
+    }
 
-        void Fill(int id, ImmutableArray<CrushItem> items)
+    private void FillBucket(int id, ImmutableArray<CrushItem> items)
+    {
+        foreach (CrushItem item in items)
         {
-            foreach (CrushItem item in items)
-            {
-                AppendToBucket(id, item.Id);
-                SetAndPropagateWeight(id, item.Id, item.Weight);
-            }
+            AppendToBucket(id, item.Id);
+            SetAndPropagateWeight(id, item.Id, item.Weight);
         }
     }
 
@@ -207,16 +229,23 @@ public sealed partial class CrushEditor
 
         foreach (CrushRule rule in _draft.Rules.Values)
         {
-            if (
-                rule.Steps.Any(s =>
-                    s.Op == CrushOp.Take
-                    && (s.Arg1 == id || _draft.Shadows.Any(p => p.Key.Bucket == id && p.Value == s.Arg1))
-                )
-            )
+            if (rule.Steps.Any(step => TakesBucket(step, id)))
             {
                 throw new CrushException(ErrorCode.InUse, $"bucket '{name}' is in use by rule '{rule.Name}'");
             }
         }
+    }
+
+    /// <summary>Whether the step takes the bucket or one of its shadow buckets.</summary>
+    private bool TakesBucket(CrushStep step, int bucket)
+    {
+        if (step.Op != CrushOp.Take)
+        {
+            return false;
+        }
+
+        int taken = step.Arg1;
+        return taken == bucket || _draft.Shadows.Any(shadow => shadow.Key.Bucket == bucket && shadow.Value == taken);
     }
 
     private void RemoveFromMap(int id)
@@ -232,7 +261,9 @@ public sealed partial class CrushEditor
         }
     }
 
-    // Removes the item from each regular parent. The shadow trees are updated when they are rebuilt.
+    /// <summary>
+    /// Removes the item from each regular parent. The shadow trees are updated when they are rebuilt.
+    /// </summary>
     private void Unlink(int id)
     {
         foreach (int parent in _draft.Tree.GetParents(id))
@@ -241,19 +272,16 @@ public sealed partial class CrushEditor
         }
     }
 
+    /// <summary>Appends an item to a bucket. The caller sets its weight afterward.</summary>
     private void AppendToBucket(int parent, int item)
     {
         CrushBucket bucket = _draft.Buckets[parent];
-        if (bucket.Algorithm == BucketAlgorithm.Uniform && !bucket.Items.IsEmpty)
-        {
-            // A uniform bucket has one weight for all items, so the new item gets that weight.
-            _draft.AddOrUpdate(bucket with { Items = bucket.Items.Add(new CrushItem(item, bucket.Items[0].Weight)) });
-        }
-        else
-        {
-            _draft.AddOrUpdate(bucket with { Items = bucket.Items.Add(new CrushItem(item, 0)) });
-        }
 
+        // A uniform bucket has one weight for all items, so the new item gets that weight.
+        bool hasCommonWeight = bucket.Algorithm == BucketAlgorithm.Uniform && !bucket.Items.IsEmpty;
+        uint weight = hasCommonWeight ? bucket.Items[0].Weight : 0;
+
+        _draft.AddOrUpdate(bucket with { Items = bucket.Items.Add(new CrushItem(item, weight)) });
         WeightSets.AddItem(parent, item);
     }
 
@@ -265,7 +293,8 @@ public sealed partial class CrushEditor
             SetAndPropagateWeight(parent, item, 0);
         }
 
-        _draft.AddOrUpdate(_draft.Buckets[parent] with { Items = _draft.Buckets[parent].Items.RemoveAt(index) });
+        CrushBucket bucket = _draft.Buckets[parent];
+        _draft.AddOrUpdate(bucket with { Items = bucket.Items.RemoveAt(index) });
         WeightSets.RemoveItem(parent, index);
         PropagateWeight(parent);
     }
@@ -273,76 +302,86 @@ public sealed partial class CrushEditor
     /// <summary>
     /// Returns the levels of a location from the lowest type up, in the order in which Ceph processes them.
     /// </summary>
-    private IEnumerable<(int Type, string Name)> SortByLevel(IReadOnlyList<CrushLocation> location) =>
-        location
-            .Select(l => (Type: _draft.GetTypeId(l.Type), l.Name))
-            .Where(l => l.Type != 0)
-            .OrderBy(l => l.Type)
-            .ToList();
-
-    private void ValidateLocation(int item, IReadOnlyList<CrushLocation> location, bool moving = false)
+    private List<LocationLevel> SortByLevel(IReadOnlyList<CrushLocation> location)
     {
-        bool any = false;
-        HashSet<string> below = [_draft.Tree.GetName(item)];
-        foreach ((int type, string name) in SortByLevel(location))
+        List<LocationLevel> levels = [];
+        foreach (CrushLocation part in location)
         {
-            any = true;
-            // A bucket created for one level would be found again for the next, and would contain itself.
-            if (!below.Add(name))
+            int type = _draft.GetTypeId(part.Type);
+            bool isDeviceType = type == 0;
+            if (!isDeviceType)
             {
-                throw new CrushException(
-                    ErrorCode.CrushLocationInvalid,
-                    $"cannot place '{name}' under '{name}': bucket and device names must be unique"
-                );
+                levels.Add(new LocationLevel(type, part.Name));
             }
-
-            if (_draft.Tree.FindItem(name) is not int id)
-            {
-                if (!IsValidName(name))
-                {
-                    throw new CrushException(
-                        ErrorCode.InvalidName,
-                        $"invalid name '{name}': use only letters, digits, '-', '_' and '.'"
-                    );
-                }
-
-                continue;
-            }
-
-            if (id >= 0 || _draft.Buckets[id].Type != type)
-            {
-                throw new CrushException(
-                    ErrorCode.InvalidArgument,
-                    $"'{name}' has type '{_draft.Tree.GetTypeName(id)}', not '{_draft.Types[type]}'"
-                );
-            }
-
-            if (_draft.Tree.IsInSubtree(item, id))
-            {
-                throw new CrushException(
-                    ErrorCode.CrushLocationInvalid,
-                    $"cannot place '{_draft.Tree.GetName(item)}' under its own descendant '{name}'"
-                );
-            }
-
-            // A host that moves into a new rack below its current root is unlinked from that root first.
-            if (!moving && _draft.Buckets[id].IndexOf(item) >= 0)
-            {
-                throw new CrushException(
-                    ErrorCode.CrushLocationInvalid,
-                    $"'{_draft.Tree.GetName(item)}' is already in '{name}'"
-                );
-            }
-
-            break;
         }
 
-        if (!any)
+        return [.. levels.OrderBy(level => level.Type)];
+    }
+
+    /// <summary>
+    /// Checks that an item can be placed at a location. Levels above the first that exists are ignored.
+    /// </summary>
+    /// <returns>
+    /// The lowest bucket of the location that already exists, or null if all of them must be created.
+    /// </returns>
+    private CrushBucket? ValidateLocation(int item, IReadOnlyList<CrushLocation> location)
+    {
+        HashSet<string> namesBelow = [_draft.Tree.GetName(item)];
+        List<LocationLevel> levels = SortByLevel(location);
+        if (levels.Count == 0)
         {
             throw new CrushException(
                 ErrorCode.CrushLocationInvalid,
                 "the CRUSH location does not specify a bucket; expected a location such as root=default host=a"
             );
         }
+
+        foreach (LocationLevel level in levels)
+        {
+            // A bucket created for one level would be found again for the next, and would contain itself.
+            if (!namesBelow.Add(level.Name))
+            {
+                throw new CrushException(
+                    ErrorCode.CrushLocationInvalid,
+                    $"cannot place '{level.Name}' under '{level.Name}': bucket and device names must be unique"
+                );
+            }
+
+            int? existing = _draft.Tree.FindItem(level.Name);
+            if (existing is not null)
+            {
+                ValidateExistingLevel(item, level, existing.Value);
+                return _draft.Buckets[existing.Value];
+            }
+
+            RequireValidName(level.Name);
+        }
+
+        return null;
     }
+
+    /// <summary>
+    /// Checks that the existing item that a level names is a bucket of that type, and not below the item to place.
+    /// </summary>
+    private void ValidateExistingLevel(int item, LocationLevel level, int existing)
+    {
+        if (existing >= 0 || _draft.Buckets[existing].Type != level.Type)
+        {
+            throw new CrushException(
+                ErrorCode.InvalidArgument,
+                $"'{level.Name}' has type '{_draft.Tree.GetTypeName(existing)}', not '{_draft.Types[level.Type]}'"
+            );
+        }
+
+        if (_draft.Tree.IsInSubtree(item, existing))
+        {
+            throw new CrushException(
+                ErrorCode.CrushLocationInvalid,
+                $"cannot place '{_draft.Tree.GetName(item)}' under its own descendant '{level.Name}'"
+            );
+        }
+    }
+
+    /// <summary>A <see cref="CrushLocation"/> whose type has been resolved to its id.</summary>
+    private readonly record struct LocationLevel(int Type, string Name);
 }

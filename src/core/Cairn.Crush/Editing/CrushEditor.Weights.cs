@@ -49,27 +49,32 @@ public sealed partial class CrushEditor
         _draft.RebuildShadowTrees();
     }
 
+    /// <summary>Recomputes the weights of all buckets below a bucket, and returns its new weight.</summary>
     private uint RecomputeWeights(int id)
     {
         foreach (CrushItem item in _draft.Buckets[id].Items)
         {
             if (item.Id < 0)
             {
-                SetItemWeight(id, item.Id, RecomputeWeights(item.Id));
+                uint weight = RecomputeWeights(item.Id);
+                SetItemWeight(id, item.Id, weight);
             }
         }
 
         return _draft.Buckets[id].Weight;
     }
 
-    // Sets the item's weight in the lowest existing level of the location, which is where it was just added.
+    /// <summary>
+    /// Sets the item's weight in the lowest existing level of the location, which is where it was just added.
+    /// </summary>
     private void SetWeightAtLocation(IReadOnlyList<CrushLocation> location, int item, uint weight)
     {
-        foreach ((_, string name) in SortByLevel(location))
+        foreach (LocationLevel level in SortByLevel(location))
         {
-            if (_draft.Tree.FindItem(name) is int id && _draft.Buckets[id].IndexOf(item) >= 0)
+            int? bucket = _draft.Tree.FindItem(level.Name);
+            if (bucket is not null && _draft.Buckets[bucket.Value].IndexOf(item) >= 0)
             {
-                SetAndPropagateWeight(id, item, weight);
+                SetAndPropagateWeight(bucket.Value, item, weight);
                 return;
             }
         }
@@ -81,18 +86,24 @@ public sealed partial class CrushEditor
         PropagateWeight(parent);
     }
 
+    /// <summary>
+    /// Sets the weight of an item in one parent and its weight sets, but does not update the ancestors.
+    /// </summary>
     private void SetItemWeight(int parent, int item, uint weight)
     {
         CrushBucket bucket = _draft.Buckets[parent];
+
+        // A uniform bucket has one weight for all its items.
+        bool appliesToAllItems = bucket.Algorithm == BucketAlgorithm.Uniform;
+
         ulong sum = 0;
         var items = ImmutableArray.CreateBuilder<CrushItem>(bucket.Items.Length);
-        foreach (CrushItem at in bucket.Items)
+        foreach (CrushItem child in bucket.Items)
         {
-            // A uniform bucket has one weight for all its items.
-            CrushItem next =
-                at.Id == item || bucket.Algorithm == BucketAlgorithm.Uniform ? at with { Weight = weight } : at;
-            items.Add(next);
-            sum += next.Weight;
+            bool getsNewWeight = appliesToAllItems || child.Id == item;
+            uint childWeight = getsNewWeight ? weight : child.Weight;
+            items.Add(new CrushItem(child.Id, childWeight));
+            sum += childWeight;
         }
 
         if (sum > uint.MaxValue)
@@ -107,6 +118,7 @@ public sealed partial class CrushEditor
         WeightSets.SetWeight(parent, item, weight);
     }
 
+    /// <summary>Updates all ancestors of a bucket whose total weight has changed.</summary>
     private void PropagateWeight(int bucket)
     {
         foreach (int parent in _draft.Tree.GetParents(bucket))

@@ -68,15 +68,15 @@ public sealed partial class CrushEditor
     private int CreateBucket(string name, int type, BucketAlgorithm algorithm)
     {
         int id = FindFreeBucketId();
-        _draft.AddOrUpdate(
-            new CrushBucket
-            {
-                Id = id,
-                Name = name,
-                Type = type,
-                Algorithm = algorithm,
-            }
-        );
+        var bucket = new CrushBucket
+        {
+            Id = id,
+            Name = name,
+            Type = type,
+            Algorithm = algorithm,
+        };
+
+        _draft.AddOrUpdate(bucket);
         WeightSets.AddBucket(id);
 
         return id;
@@ -87,6 +87,7 @@ public sealed partial class CrushEditor
     {
         int id = _draft.GetItemId(from);
         RequireUnusedName(to);
+
         if (id >= 0)
         {
             _draft.AddOrUpdate(_draft.Devices[id] with { Name = to });
@@ -114,7 +115,7 @@ public sealed partial class CrushEditor
         return id;
     }
 
-    private void RequireUnusedName(string name)
+    private static void RequireValidName(string name)
     {
         if (!IsValidName(name))
         {
@@ -123,6 +124,11 @@ public sealed partial class CrushEditor
                 $"invalid name '{name}': use only letters, digits, '-', '_' and '.'"
             );
         }
+    }
+
+    private void RequireUnusedName(string name)
+    {
+        RequireValidName(name);
 
         if (_draft.Tree.FindItem(name) is not null)
         {

@@ -26,16 +26,15 @@ public sealed class DeviceClassEditor
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
-                $"{device.Name} already has class '{device.Class}'; run 'cairn osd crush rm-device-class {device.Name}' first"
+                $"{device.Name} already has class '{device.Class}'; "
+                    + $"run 'cairn osd crush rm-device-class {device.Name}' first"
             );
         }
 
         if (_draft.FindClass(deviceClass) is null)
         {
-            _draft.Classes = _draft.Classes.Add(
-                _draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1,
-                deviceClass
-            );
+            int classId = _draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1;
+            _draft.Classes = _draft.Classes.Add(classId, deviceClass);
         }
 
         _draft.AddOrUpdate(device with { Class = deviceClass });
@@ -54,13 +53,10 @@ public sealed class DeviceClassEditor
             return;
         }
 
-        if (
-            _draft.Devices.Values.Count(d => d.Class == device.Class) == 1
-            && _draft.FindClass(device.Class) is int id
-            && _draft.FindRuleUsingClass(id) is CrushRule rule
-        )
+        bool isLastOfClass = _draft.Devices.Values.Count(other => other.Class == device.Class) == 1;
+        if (isLastOfClass)
         {
-            throw new CrushException(ErrorCode.InUse, $"class '{device.Class}' is still used by rule '{rule.Name}'");
+            RequireUnusedByRules(device.Class);
         }
 
         _draft.AddOrUpdate(device with { Class = null });
@@ -88,17 +84,27 @@ public sealed class DeviceClassEditor
 
         foreach ((ShadowKey key, int shadow) in _draft.Shadows.Where(s => s.Key.Class == id))
         {
-            _draft.AddOrUpdate(
-                _draft.Buckets[shadow] with
-                {
-                    Name = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id),
-                }
-            );
+            string shadowName = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id);
+            _draft.AddOrUpdate(_draft.Buckets[shadow] with { Name = shadowName });
+        }
+    }
+
+    private void RequireUnusedByRules(string deviceClass)
+    {
+        int? classId = _draft.FindClass(deviceClass);
+        if (classId is null)
+        {
+            return;
+        }
+
+        CrushRule? rule = _draft.FindRuleUsingClass(classId.Value);
+        if (rule is not null)
+        {
+            throw new CrushException(ErrorCode.InUse, $"class '{deviceClass}' is still used by rule '{rule.Name}'");
         }
     }
 
     private CrushDevice RequireDevice(int osd) =>
-        _draft.Devices.TryGetValue(osd, out CrushDevice? device)
-            ? device
-            : throw new CrushException(ErrorCode.CrushItemNotFound, $"osd.{osd} is not in the CRUSH map");
+        _draft.Devices.GetValueOrDefault(osd)
+        ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"osd.{osd} is not in the CRUSH map");
 }

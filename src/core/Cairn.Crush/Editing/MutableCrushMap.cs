@@ -14,49 +14,78 @@ internal sealed class MutableCrushMap(CrushMap map)
     public CrushTunables Tunables
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Tunables;
 
     public ImmutableSortedDictionary<int, CrushDevice> Devices
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Devices;
 
     public ImmutableSortedDictionary<int, CrushBucket> Buckets
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Buckets;
 
     public ImmutableSortedDictionary<int, CrushRule> Rules
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Rules;
 
     public ImmutableSortedDictionary<int, string> Classes
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Classes;
 
     public ImmutableSortedDictionary<ShadowKey, int> Shadows
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.Shadows;
 
     public ImmutableSortedDictionary<long, ChooseArgs> ChooseArgs
     {
         get;
-        set => (field, _current) = (value, null);
+        set
+        {
+            field = value;
+            _current = null;
+        }
     } = map.ChooseArgs;
 
     public ImmutableSortedDictionary<int, string> Types { get; } = map.Types;
 
     /// <summary>Returns the map with all changes so far.</summary>
-    public CrushMap ToMap() =>
+    public CrushMap ToMap()
+    {
         _current ??= new CrushMap
         {
             Tunables = Tunables,
@@ -70,31 +99,40 @@ internal sealed class MutableCrushMap(CrushMap map)
             KnownIndex = _index,
         };
 
+        return _current;
+    }
+
     public CrushTree Tree
     {
         get
         {
-            _index = ToMap().Tree.Index; // Continue from the newest tree's index, which may have been rebuilt.
-            return ToMap().Tree;
+            CrushTree tree = ToMap().Tree;
+
+            // The tree may have rebuilt its index, so later edits continue from that index.
+            _index = tree.Index;
+            return tree;
         }
     }
 
     public void AddOrUpdate(CrushBucket bucket)
     {
         ImmutableSortedDictionary<int, CrushBucket> next = Buckets.SetItem(bucket.Id, bucket);
-        (_index, Buckets) = (_index?.Update(Buckets, next, bucket), next);
+        _index = _index?.Update(Buckets, next, bucket);
+        Buckets = next;
     }
 
     public void AddOrUpdate(CrushDevice device)
     {
         ImmutableSortedDictionary<int, CrushDevice> next = Devices.SetItem(device.Id, device);
-        (_index, Devices) = (_index?.Update(Devices, next, device), next);
+        _index = _index?.Update(Devices, next, device);
+        Devices = next;
     }
 
     public void RemoveDevice(int id)
     {
         ImmutableSortedDictionary<int, CrushDevice> next = Devices.Remove(id);
-        (_index, Devices) = (_index?.WithoutDevice(Devices, next, id), next);
+        _index = _index?.WithoutDevice(Devices, next, id);
+        Devices = next;
     }
 
     public int GetItemId(string name) =>
@@ -104,7 +142,12 @@ internal sealed class MutableCrushMap(CrushMap map)
     public int GetBucketId(string name)
     {
         int id = GetItemId(name);
-        return id < 0 ? id : throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' is a device, not a bucket");
+        if (id >= 0)
+        {
+            throw new CrushException(ErrorCode.InvalidArgument, $"'{name}' is a device, not a bucket");
+        }
+
+        return id;
     }
 
     public int GetTypeId(string type)
@@ -138,10 +181,22 @@ internal sealed class MutableCrushMap(CrushMap map)
         return null;
     }
 
-    public CrushRule? FindRuleUsingClass(int classId) =>
-        Rules.Values.FirstOrDefault(r =>
-            r.Steps.Any(s => s.Op == CrushOp.Take && Shadows.Any(p => p.Key.Class == classId && p.Value == s.Arg1))
-        );
+    /// <summary>Returns the first rule that takes a shadow bucket of the class, or null.</summary>
+    public CrushRule? FindRuleUsingClass(int classId)
+    {
+        foreach (CrushRule rule in Rules.Values)
+        {
+            if (rule.Steps.Any(step => step.Op == CrushOp.Take && IsShadowOfClass(step.Arg1, classId)))
+            {
+                return rule;
+            }
+        }
+
+        return null;
+    }
+
+    private bool IsShadowOfClass(int bucket, int classId) =>
+        Shadows.Any(shadow => shadow.Key.Class == classId && shadow.Value == bucket);
 
     public void RebuildShadowTrees()
     {
@@ -153,7 +208,8 @@ internal sealed class MutableCrushMap(CrushMap map)
         // Remove classes that have no devices and no rules, as Ceph does before it rebuilds the shadow trees.
         foreach ((int id, string name) in Classes)
         {
-            if (!Devices.Values.Any(d => d.Class == name) && FindRuleUsingClass(id) is null)
+            bool hasDevices = Devices.Values.Any(device => device.Class == name);
+            if (!hasDevices && FindRuleUsingClass(id) is null)
             {
                 Classes = Classes.Remove(id);
             }

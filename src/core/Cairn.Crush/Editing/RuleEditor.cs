@@ -5,6 +5,10 @@ namespace Cairn.Crush.Editing;
 /// <summary>Adds, renames and removes the rules of a <see cref="CrushEditor"/>'s map.</summary>
 public sealed class RuleEditor
 {
+    // These are the retry limits that Ceph writes into a new erasure rule.
+    private const int ErasureChooseLeafTries = 5;
+    private const int ErasureChooseTries = 100;
+
     private readonly MutableCrushMap _draft;
 
     internal RuleEditor(MutableCrushMap draft) => _draft = draft;
@@ -22,11 +26,9 @@ public sealed class RuleEditor
         int rootId = ResolveRoot(root, deviceClass);
         int type = _draft.GetTypeId(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseFirstN : CrushOp.ChooseLeafFirstN;
-        return Add(
-            name,
-            CrushRuleType.Replicated,
-            [new(CrushOp.Take, rootId), new(choose, 0, type), new(CrushOp.Emit)]
-        );
+
+        ImmutableArray<CrushStep> steps = [new(CrushOp.Take, rootId), new(choose, 0, type), new(CrushOp.Emit)];
+        return Add(name, CrushRuleType.Replicated, steps);
     }
 
     /// <summary>
@@ -38,17 +40,16 @@ public sealed class RuleEditor
         int rootId = ResolveRoot(root, deviceClass);
         int type = _draft.GetTypeId(failureDomain);
         CrushOp choose = type == 0 ? CrushOp.ChooseIndep : CrushOp.ChooseLeafIndep;
-        return Add(
-            name,
-            CrushRuleType.Erasure,
-            [
-                new(CrushOp.SetChooseLeafTries, 5),
-                new(CrushOp.SetChooseTries, 100),
-                new(CrushOp.Take, rootId),
-                new(choose, 0, type),
-                new(CrushOp.Emit),
-            ]
-        );
+
+        ImmutableArray<CrushStep> steps =
+        [
+            new(CrushOp.SetChooseLeafTries, ErasureChooseLeafTries),
+            new(CrushOp.SetChooseTries, ErasureChooseTries),
+            new(CrushOp.Take, rootId),
+            new(choose, 0, type),
+            new(CrushOp.Emit),
+        ];
+        return Add(name, CrushRuleType.Erasure, steps);
     }
 
     /// <summary>Adds a rule with the given steps.</summary>
@@ -56,25 +57,25 @@ public sealed class RuleEditor
     public int Add(string name, CrushRuleType type, ImmutableArray<CrushStep> steps)
     {
         RequireUnusedRuleName(name);
+
         int id = 0;
         while (_draft.Rules.ContainsKey(id))
         {
             id++;
         }
 
-        (int min, int max) = type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
-        _draft.Rules = _draft.Rules.Add(
-            id,
-            new CrushRule
-            {
-                Id = id,
-                Name = name,
-                Type = type,
-                MinSize = min,
-                MaxSize = max,
-                Steps = steps,
-            }
-        );
+        (int minSize, int maxSize) = CrushRule.GetDefaultSizes(type);
+        var rule = new CrushRule
+        {
+            Id = id,
+            Name = name,
+            Type = type,
+            MinSize = minSize,
+            MaxSize = maxSize,
+            Steps = steps,
+        };
+
+        _draft.Rules = _draft.Rules.Add(id, rule);
         return id;
     }
 
@@ -83,7 +84,8 @@ public sealed class RuleEditor
     /// </exception>
     public void Remove(string name)
     {
-        _draft.Rules = _draft.Rules.Remove(RequireRule(name).Id);
+        CrushRule rule = RequireRule(name);
+        _draft.Rules = _draft.Rules.Remove(rule.Id);
     }
 
     public void Rename(string from, string to)
@@ -113,6 +115,7 @@ public sealed class RuleEditor
         }
     }
 
+    /// <summary>Returns the bucket that a rule takes: the root, or its shadow bucket if a class is given.</summary>
     private int ResolveRoot(string root, string? deviceClass)
     {
         int id = _draft.GetBucketId(root);
@@ -123,11 +126,14 @@ public sealed class RuleEditor
 
         int classId = _draft.FindClass(deviceClass)
             ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{deviceClass}' does not exist");
-        return _draft.Shadows.TryGetValue(new ShadowKey(id, classId), out int shadow)
-            ? shadow
-            : throw new CrushException(
+        if (!_draft.Shadows.TryGetValue(new ShadowKey(id, classId), out int shadow))
+        {
+            throw new CrushException(
                 ErrorCode.CrushItemNotFound,
                 $"root '{root}' has no devices of class '{deviceClass}'"
             );
+        }
+
+        return shadow;
     }
 }

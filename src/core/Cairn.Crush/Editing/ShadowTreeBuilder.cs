@@ -17,10 +17,15 @@ internal sealed class ShadowTreeBuilder
     private readonly ImmutableSortedDictionary<int, CrushBucket>.Builder _buckets;
     private readonly ImmutableSortedDictionary<ShadowKey, int>.Builder _shadows;
     private readonly ImmutableSortedDictionary<long, ChooseArgs>.Builder _chooseArgs;
-    private readonly ImmutableSortedDictionary<ShadowKey, int> _previous;
-    private readonly HashSet<int> _reserved;
     private readonly List<CrushBucket> _created = [];
-    private int _lowest = -1;
+
+    /// <summary>
+    /// The ids that must not be allocated, because a shadow bucket that is being built keeps or has received them.
+    /// </summary>
+    private readonly HashSet<int> _reservedIds = [];
+
+    /// <summary>The id at which the search for a free bucket id continues downward.</summary>
+    private int _nextId = -1;
 
     /// <param name="map">The map.</param>
     /// <param name="stale">The buckets whose shadows must be rebuilt. Null means all.</param>
@@ -30,39 +35,23 @@ internal sealed class ShadowTreeBuilder
         {
             throw new CrushException(
                 ErrorCode.CrushMapTooComplex,
-                $"too many shadow buckets: {map.Classes.Count} device classes x {map.Buckets.Count} buckets exceeds the limit of "
-                    + $"{CrushMap.ShadowLimit}"
+                $"too many shadow buckets: {map.Classes.Count} device classes x {map.Buckets.Count} buckets "
+                    + $"exceeds the limit of {CrushMap.ShadowLimit}"
             );
         }
 
         _map = map;
-        _previous = map.Shadows;
         _buckets = map.Buckets.ToBuilder();
+        _shadows = map.Shadows.ToBuilder();
         _chooseArgs = map.ChooseArgs.ToBuilder();
-        if (stale is not null)
-        {
-            ShadowKey[] keys =
-            [
-                .. stale
-                    .SelectMany(b => map.Classes.Keys.Select(c => new ShadowKey(b, c)))
-                    .Where(_previous.ContainsKey),
-            ];
-            _reserved = [.. keys.Select(key => _previous[key])];
-            _shadows = _previous.RemoveRange(keys).ToBuilder();
-            _buckets.RemoveRange(_reserved);
-            return;
-        }
 
-        _reserved = [.. _previous.Values];
-        _shadows = ImmutableSortedDictionary.CreateBuilder<ShadowKey, int>();
-        _buckets.RemoveRange(
-            _previous.Values.Where(id =>
-                map.Buckets.TryGetValue(id, out CrushBucket? b) && b.Name.Contains('~', StringComparison.Ordinal)
-            )
-        );
-        foreach ((long set, ChooseArgs args) in map.ChooseArgs)
+        if (stale is null)
         {
-            _chooseArgs[set] = args with { Buckets = args.Buckets.RemoveRange(_previous.Values) };
+            DiscardAllShadows();
+        }
+        else
+        {
+            DiscardShadowsOf(stale);
         }
     }
 
@@ -75,31 +64,7 @@ internal sealed class ShadowTreeBuilder
     public static CrushMap Rebuild(CrushMap map)
     {
         SortedSet<int>? stale = FindStaleBuckets(map);
-        var trees = new ShadowTreeBuilder(map, stale);
-        foreach (
-            CrushBucket root in stale?.Where(b => map.Tree.GetParents(b).IsEmpty).Select(b => map.Buckets[b])
-                ?? map.Tree.Roots
-        )
-        {
-            foreach (int classId in map.Classes.Keys)
-            {
-                trees.BuildShadowBucket(root, classId);
-            }
-        }
-
-        CrushMap rebuilt = trees.ToMap();
-        bool hasSameShadows = stale is not null && rebuilt.Shadows.Count == map.Shadows.Count;
-        CrushIndex index = (stale is null ? null : map.Tree.Index.Update(map.Buckets, rebuilt.Buckets, trees._created))
-            ?? new(rebuilt);
-        ShadowTreeBaseline? baseline =
-            hasSameShadows ? map.Tree.Index.Baseline
-            : rebuilt.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(rebuilt)
-            : null;
-        return rebuilt with
-        {
-            Shadows = hasSameShadows ? map.Shadows : rebuilt.Shadows,
-            KnownIndex = index with { Baseline = baseline, EditedBuckets = [] },
-        };
+        return stale is null ? RebuildAll(map) : RebuildStale(map, stale);
     }
 
     /// <summary>
@@ -108,50 +73,137 @@ internal sealed class ShadowTreeBuilder
     /// </summary>
     public static CrushMap PopulateClasses(CrushMap map)
     {
-        var trees = new ShadowTreeBuilder(map);
+        var builder = new ShadowTreeBuilder(map);
         try
         {
-            foreach (CrushBucket root in map.Tree.Roots)
-            {
-                foreach (int classId in map.Classes.Keys)
-                {
-                    trees.BuildShadowBucket(root, classId);
-                }
-            }
+            builder.BuildTrees(map.Tree.Roots);
         }
         catch (CrushException)
         {
             // The compiler rejects a rule that takes the class that failed. Nothing else needs these trees.
         }
 
-        return trees.ToMap();
+        return builder.ToMap();
     }
+
+    private static CrushMap RebuildAll(CrushMap map)
+    {
+        var builder = new ShadowTreeBuilder(map);
+        builder.BuildTrees(map.Tree.Roots);
+        CrushMap rebuilt = builder.ToMap();
+
+        var index = new CrushIndex(rebuilt) { Baseline = CreateBaseline(rebuilt) };
+        return rebuilt with { KnownIndex = index };
+    }
+
+    private static CrushMap RebuildStale(CrushMap map, SortedSet<int> stale)
+    {
+        var builder = new ShadowTreeBuilder(map, stale);
+        IEnumerable<int> staleRoots = stale.Where(id => map.Tree.GetParents(id).IsEmpty);
+        builder.BuildTrees(staleRoots.Select(id => map.Buckets[id]));
+        CrushMap rebuilt = builder.ToMap();
+
+        CrushIndex oldIndex = map.Tree.Index;
+        CrushIndex index = oldIndex.Update(map.Buckets, rebuilt.Buckets, builder._created) ?? new CrushIndex(rebuilt);
+
+        // A baseline compares the table of shadow buckets by reference, so keeping the old table keeps it valid.
+        bool hasSameShadows = rebuilt.Shadows.Count == map.Shadows.Count;
+        ShadowTreeBaseline? baseline = hasSameShadows ? oldIndex.Baseline : CreateBaseline(rebuilt);
+        return rebuilt with
+        {
+            Shadows = hasSameShadows ? map.Shadows : rebuilt.Shadows,
+            KnownIndex = index with { Baseline = baseline, EditedBuckets = [] },
+        };
+    }
+
+    /// <summary>Returns null for a map with weight sets, whose shadow trees are always rebuilt completely.</summary>
+    private static ShadowTreeBaseline? CreateBaseline(CrushMap map) =>
+        map.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(map) : null;
 
     /// <returns>
     /// The buckets edited since the trees were last built, and their ancestors, or null if they are not known.
     /// </returns>
     private static SortedSet<int>? FindStaleBuckets(CrushMap map)
     {
-        if (
-            map.Tree.Index is not { Baseline: { } baseline } index
-            || !baseline.IsValidFor(map)
-            || index.EditedBuckets.Any(map.Tree.IsShadow)
-        )
+        CrushIndex index = map.Tree.Index;
+        if (index.Baseline is null || !index.Baseline.IsValidFor(map))
+        {
+            return null;
+        }
+
+        if (index.EditedBuckets.Any(map.Tree.IsShadow))
         {
             return null;
         }
 
         SortedSet<int> stale = [];
-        Stack<int> open = new(index.EditedBuckets);
-        while (open.TryPop(out int bucket))
+        Stack<int> pending = new(index.EditedBuckets);
+        while (pending.TryPop(out int bucket))
         {
-            foreach (int parent in stale.Add(bucket) ? map.Tree.GetParents(bucket) : [])
+            if (!stale.Add(bucket))
             {
-                open.Push(parent);
+                continue;
+            }
+
+            foreach (int parent in map.Tree.GetParents(bucket))
+            {
+                pending.Push(parent);
             }
         }
 
         return stale;
+    }
+
+    /// <summary>Removes all shadow buckets and their entries in the weight sets, and reserves their ids.</summary>
+    private void DiscardAllShadows()
+    {
+        _shadows.Clear();
+        foreach (int id in _map.Shadows.Values)
+        {
+            _reservedIds.Add(id);
+
+            // If a regular bucket has this id, it stays, and building the shadow bucket reports the conflict.
+            if (_map.Buckets.TryGetValue(id, out CrushBucket? bucket) && HasShadowName(bucket))
+            {
+                _buckets.Remove(id);
+            }
+        }
+
+        foreach ((long set, ChooseArgs args) in _map.ChooseArgs)
+        {
+            _chooseArgs[set] = args with { Buckets = args.Buckets.RemoveRange(_map.Shadows.Values) };
+        }
+    }
+
+    private static bool HasShadowName(CrushBucket bucket) => bucket.Name.Contains('~', StringComparison.Ordinal);
+
+    /// <summary>Removes the shadow buckets of the given buckets, and reserves their ids.</summary>
+    private void DiscardShadowsOf(SortedSet<int> stale)
+    {
+        foreach (int bucket in stale)
+        {
+            foreach (int classId in _map.Classes.Keys)
+            {
+                var key = new ShadowKey(bucket, classId);
+                if (_map.Shadows.TryGetValue(key, out int id))
+                {
+                    _reservedIds.Add(id);
+                    _shadows.Remove(key);
+                    _buckets.Remove(id);
+                }
+            }
+        }
+    }
+
+    private void BuildTrees(IEnumerable<CrushBucket> roots)
+    {
+        foreach (CrushBucket root in roots)
+        {
+            foreach (int classId in _map.Classes.Keys)
+            {
+                BuildShadowBucket(root, classId);
+            }
+        }
     }
 
     private CrushMap ToMap() =>
@@ -162,12 +214,16 @@ internal sealed class ShadowTreeBuilder
             ChooseArgs = _chooseArgs.ToImmutable(),
         };
 
+    /// <summary>
+    /// Returns the shadow of a bucket for one class. If it does not exist yet, it is built after its children.
+    /// </summary>
     private CrushBucket BuildShadowBucket(CrushBucket original, int classId)
     {
         var key = new ShadowKey(original.Id, classId);
-        if (_shadows.TryGetValue(key, out int done))
+        if (_shadows.TryGetValue(key, out int existingId))
         {
-            return _buckets[done]; // A bucket under several parents has one shadow.
+            // A bucket under several parents has one shadow.
+            return _buckets[existingId];
         }
 
         string className = _map.Classes[classId];
@@ -189,11 +245,7 @@ internal sealed class ShadowTreeBuilder
             }
         }
 
-        if (
-            original.Algorithm == BucketAlgorithm.Uniform
-            && items.Count > 0
-            && items.Any(i => i.Weight != items[0].Weight)
-        )
+        if (original.Algorithm == BucketAlgorithm.Uniform && items.Any(item => item.Weight != items[0].Weight))
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
@@ -202,12 +254,13 @@ internal sealed class ShadowTreeBuilder
             );
         }
 
-        int id = _previous.TryGetValue(key, out int previousId) ? previousId : AllocateId();
+        int id = _map.Shadows.TryGetValue(key, out int previousId) ? previousId : AllocateId();
         if (_buckets.ContainsKey(id))
         {
             throw new CrushException(
                 ErrorCode.CrushMapInvalid,
-                $"id {id} of the shadow bucket of '{original.Name}' for class '{className}' is already used by '{_buckets[id].Name}'"
+                $"id {id} of the shadow bucket of '{original.Name}' for class '{className}' "
+                    + $"is already used by '{_buckets[id].Name}'"
             );
         }
 
@@ -215,52 +268,60 @@ internal sealed class ShadowTreeBuilder
         _buckets[id] = shadow;
         _shadows[key] = id;
         _created.Add(shadow);
+
         BuildShadowChooseArgs(original, shadow, origins);
         return shadow;
     }
 
     private int AllocateId()
     {
-        while (_buckets.ContainsKey(_lowest) || _reserved.Contains(_lowest))
+        while (_buckets.ContainsKey(_nextId) || _reservedIds.Contains(_nextId))
         {
-            _lowest--;
+            _nextId--;
         }
 
-        _reserved.Add(_lowest);
-        return _lowest;
+        _reservedIds.Add(_nextId);
+        return _nextId;
     }
 
-    // In the shadow's weight sets, a device has its weight from the original's set, and a bucket has the sum of its
-    // shadow's set. Ids are not carried over.
+    /// <summary>
+    /// Adds a shadow bucket to each weight set that has weights for its original. A device has its weight from the
+    /// original's entry, and a child bucket has the sum of its own entry. Ids are not carried over.
+    /// </summary>
+    /// <param name="original">The regular bucket.</param>
+    /// <param name="shadow">Its new shadow bucket.</param>
+    /// <param name="origins">For each item of the shadow bucket, the index of its counterpart in the original.</param>
     private void BuildShadowChooseArgs(CrushBucket original, CrushBucket shadow, List<int> origins)
     {
         foreach (long set in _map.ChooseArgs.Keys)
         {
             ImmutableSortedDictionary<int, ChooseArg> args = _chooseArgs[set].Buckets;
-            if (!args.TryGetValue(original.Id, out ChooseArg? arg) || arg.WeightSet.IsEmpty)
+            if (!args.TryGetValue(original.Id, out ChooseArg? originalArg) || originalArg.WeightSet.IsEmpty)
             {
                 continue;
             }
 
             var weightSet = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
-            for (int position = 0; position < arg.WeightSet.Length; position++)
+            for (int position = 0; position < originalArg.WeightSet.Length; position++)
             {
+                ImmutableArray<uint> originalWeights = originalArg.WeightSet[position];
                 var weights = ImmutableArray.CreateBuilder<uint>();
                 for (int i = 0; i < shadow.Items.Length; i++)
                 {
                     int item = shadow.Items[i].Id;
-                    weights.Add(item >= 0 ? arg.WeightSet[position][origins[i]] : SumWeights(args, item, position));
+                    uint weight = item >= 0 ? originalWeights[origins[i]] : SumWeights(args, item, position);
+                    weights.Add(weight);
                 }
 
                 weightSet.Add(weights.ToImmutable());
             }
 
-            _chooseArgs[set] = new ChooseArgs(
-                args.SetItem(shadow.Id, new ChooseArg { WeightSet = weightSet.ToImmutable() })
-            );
+            var shadowArg = new ChooseArg { WeightSet = weightSet.ToImmutable() };
+            _chooseArgs[set] = new ChooseArgs(args.SetItem(shadow.Id, shadowArg));
         }
     }
 
+    /// <summary>Returns the total of a bucket's weights at one position, or 0 if the set has none for it.</summary>
     private static uint SumWeights(ImmutableSortedDictionary<int, ChooseArg> args, int bucket, int position)
     {
         uint sum = 0;

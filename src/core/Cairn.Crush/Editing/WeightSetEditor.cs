@@ -31,8 +31,8 @@ public sealed class WeightSetEditor
         }
 
         var args = _draft.Buckets.Values.ToImmutableSortedDictionary(
-            b => b.Id,
-            b => CreateFromBucketWeights(b, positions)
+            bucket => bucket.Id,
+            bucket => CreateFromBucketWeights(bucket, positions)
         );
         _draft.ChooseArgs = _draft.ChooseArgs.Add(id, new ChooseArgs(args));
         return true;
@@ -42,13 +42,13 @@ public sealed class WeightSetEditor
     /// <returns>False if the set does not exist.</returns>
     public bool Remove(long id)
     {
-        bool found = _draft.ChooseArgs.ContainsKey(id);
-        if (found)
+        if (!_draft.ChooseArgs.ContainsKey(id))
         {
-            _draft.ChooseArgs = _draft.ChooseArgs.Remove(id);
+            return false;
         }
 
-        return found;
+        _draft.ChooseArgs = _draft.ChooseArgs.Remove(id);
+        return true;
     }
 
     /// <summary>
@@ -75,8 +75,8 @@ public sealed class WeightSetEditor
             );
         }
 
-        int found = _draft.GetItemId(item);
-        if (_draft.Tree.GetParents(found).IsEmpty)
+        int itemId = _draft.GetItemId(item);
+        if (_draft.Tree.GetParents(itemId).IsEmpty)
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
@@ -84,40 +84,153 @@ public sealed class WeightSetEditor
             );
         }
 
-        SetAndPropagateWeights(id, found, weights);
+        SetAndPropagateWeights(id, itemId, weights);
         _draft.RebuildShadowTrees();
     }
 
-    private void SetAndPropagateWeights(long id, int item, IReadOnlyList<uint> weights)
+    /// <summary>Gives a new bucket an entry in each weight set that has weights.</summary>
+    internal void AddBucket(int bucket)
+    {
+        foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
+        {
+            int positions = GetPositionCount(set);
+            if (positions > 0)
+            {
+                ChooseArg arg = CreateFromBucketWeights(_draft.Buckets[bucket], positions);
+                SetChooseArg(setId, bucket, arg);
+            }
+        }
+    }
+
+    internal void RemoveBucket(int bucket)
+    {
+        foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
+        {
+            _draft.ChooseArgs = _draft.ChooseArgs.SetItem(setId, set with { Buckets = set.Buckets.Remove(bucket) });
+        }
+    }
+
+    /// <summary>Appends an item with weight 0 to the bucket's entry in each weight set.</summary>
+    internal void AddItem(int bucket, int item)
+    {
+        foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
+        {
+            if (!set.Buckets.TryGetValue(bucket, out ChooseArg? arg))
+            {
+                continue;
+            }
+
+            var updated = new ChooseArg
+            {
+                WeightSet = [.. arg.WeightSet.Select(weights => weights.Add(0u))],
+                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.Add(item),
+            };
+            SetChooseArg(setId, bucket, updated);
+        }
+    }
+
+    /// <summary>Removes the item at an index from the bucket's entry in each weight set.</summary>
+    internal void RemoveItem(int bucket, int index)
+    {
+        foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
+        {
+            if (!set.Buckets.TryGetValue(bucket, out ChooseArg? arg))
+            {
+                continue;
+            }
+
+            var updated = new ChooseArg
+            {
+                WeightSet = [.. arg.WeightSet.Select(weights => weights.RemoveAt(index))],
+                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.RemoveAt(index),
+            };
+            SetChooseArg(setId, bucket, updated);
+        }
+    }
+
+    /// <summary>
+    /// Resets an item's weights in the bucket's entry in each weight set, after its CRUSH weight was set.
+    /// </summary>
+    internal void SetWeight(int bucket, int item, uint weight)
+    {
+        int index = _draft.Buckets[bucket].IndexOf(item);
+        foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
+        {
+            if (!set.Buckets.TryGetValue(bucket, out ChooseArg? arg))
+            {
+                continue;
+            }
+
+            var weightSet = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
+            for (int position = 0; position < arg.WeightSet.Length; position++)
+            {
+                // The weight of a child bucket in a set is the total of its own entry, if it has one.
+                uint weightInSet = FindTotalWeight(set, item, position) ?? weight;
+                weightSet.Add(arg.WeightSet[position].SetItem(index, weightInSet));
+            }
+
+            SetChooseArg(setId, bucket, arg with { WeightSet = weightSet.ToImmutable() });
+        }
+    }
+
+    /// <summary>
+    /// Sets an item's weights (one per position) in all its parents, and updates its ancestors in that set.
+    /// </summary>
+    private void SetAndPropagateWeights(long setId, int item, IReadOnlyList<uint> itemWeights)
     {
         foreach (int parent in _draft.Tree.GetParents(item))
         {
             CrushBucket bucket = _draft.Buckets[parent];
-            ChooseArgs set = _draft.ChooseArgs[id];
-            ChooseArg arg = set.Buckets.GetValueOrDefault(parent) ?? new ChooseArg();
+            ChooseArg arg = _draft.ChooseArgs[setId].Buckets.GetValueOrDefault(parent) ?? new ChooseArg();
+
             // A bucket that was created after the set, or whose entry has fewer positions, starts from its effective
             // weights.
-            ImmutableArray<ImmutableArray<uint>> current = arg.WeightSet.IsEmpty
-                ? CreateFromBucketWeights(bucket, 1).WeightSet
-                : arg.WeightSet;
-            ImmutableArray<ImmutableArray<uint>> next =
-            [
-                .. weights.Select(
-                    (weight, position) =>
-                        WithWeight(current[Math.Min(position, current.Length - 1)], bucket, item, weight)
-                ),
-            ];
-            _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                id,
-                set with
-                {
-                    Buckets = set.Buckets.SetItem(parent, arg with { WeightSet = next }),
-                }
-            );
-            SetAndPropagateWeights(id, parent, [.. next.Select(position => SumChecked(bucket, position))]);
+            ChooseArg effective = arg.WeightSet.IsEmpty ? CreateFromBucketWeights(bucket, positions: 1) : arg;
+            List<ImmutableArray<uint>> weightSet = [];
+            for (int position = 0; position < itemWeights.Count; position++)
+            {
+                ImmutableArray<uint> oldWeights = GetWeights(effective, position);
+                weightSet.Add(WithWeight(oldWeights, bucket, item, itemWeights[position]));
+            }
+
+            SetChooseArg(setId, parent, arg with { WeightSet = [.. weightSet] });
+
+            uint[] totals = [.. weightSet.Select(weights => SumChecked(bucket, weights))];
+            SetAndPropagateWeights(setId, parent, totals);
         }
     }
 
+    private void SetChooseArg(long setId, int bucket, ChooseArg arg)
+    {
+        ChooseArgs set = _draft.ChooseArgs[setId];
+        ChooseArgs updated = set with { Buckets = set.Buckets.SetItem(bucket, arg) };
+        _draft.ChooseArgs = _draft.ChooseArgs.SetItem(setId, updated);
+    }
+
+    /// <summary>Creates an entry that has the bucket's own weights at each position.</summary>
+    private static ChooseArg CreateFromBucketWeights(CrushBucket bucket, int positions)
+    {
+        ImmutableArray<uint> weights = [.. bucket.Items.Select(item => item.Weight)];
+        return new ChooseArg { WeightSet = [.. Enumerable.Repeat(weights, positions)] };
+    }
+
+    /// <summary>Returns the highest number of positions that any bucket has in the set.</summary>
+    private static int GetPositionCount(ChooseArgs set)
+    {
+        int positions = 0;
+        foreach (ChooseArg arg in set.Buckets.Values)
+        {
+            positions = Math.Max(positions, arg.WeightSet.Length);
+        }
+
+        return positions;
+    }
+
+    /// <summary>Returns the weights for a position. Positions beyond the last use the last list of weights.</summary>
+    private static ImmutableArray<uint> GetWeights(ChooseArg arg, int position) =>
+        arg.WeightSet[Math.Min(position, arg.WeightSet.Length - 1)];
+
+    /// <summary>Returns a bucket's list of weights with the weight of one item replaced.</summary>
     private static ImmutableArray<uint> WithWeight(
         ImmutableArray<uint> weights,
         CrushBucket bucket,
@@ -125,116 +238,19 @@ public sealed class WeightSetEditor
         uint weight
     ) => [.. weights.Select((current, index) => bucket.Items[index].Id == item ? weight : current)];
 
-    private static uint SumChecked(CrushBucket bucket, ImmutableArray<uint> weights)
+    /// <summary>
+    /// Returns the total of a bucket's weights at one position of a set, which wraps around on overflow. Returns null
+    /// for a device, and for a bucket that has no weights in the set.
+    /// </summary>
+    private static uint? FindTotalWeight(ChooseArgs set, int item, int position)
     {
-        ulong sum = weights.Aggregate(0UL, (total, weight) => total + weight);
-        return sum <= uint.MaxValue
-            ? (uint)sum
-            : throw new CrushException(
-                ErrorCode.LimitExceeded,
-                $"the total weight of bucket '{bucket.Name}' in the weight set would exceed the maximum of 65535.99998"
-            );
-    }
-
-    private static ChooseArg CreateFromBucketWeights(CrushBucket bucket, int positions) =>
-        new() { WeightSet = [.. Enumerable.Repeat(bucket.Items.Select(i => i.Weight).ToImmutableArray(), positions)] };
-
-    private void UpdateChooseArg(int bucket, Func<ChooseArg, ChooseArg> change)
-    {
-        foreach ((long id, ChooseArgs args) in _draft.ChooseArgs)
+        if (item >= 0 || !set.Buckets.TryGetValue(item, out ChooseArg? arg) || arg.WeightSet.IsEmpty)
         {
-            if (args.Buckets.TryGetValue(bucket, out ChooseArg? arg))
-            {
-                _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                    id,
-                    args with
-                    {
-                        Buckets = args.Buckets.SetItem(bucket, change(arg)),
-                    }
-                );
-            }
+            return null;
         }
-    }
 
-    internal void AddBucket(int bucket)
-    {
-        foreach ((long id, ChooseArgs args) in _draft.ChooseArgs)
-        {
-            if (GetPositionCount(args) is > 0 and var positions)
-            {
-                _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                    id,
-                    args with
-                    {
-                        Buckets = args.Buckets.SetItem(
-                            bucket,
-                            CreateFromBucketWeights(_draft.Buckets[bucket], positions)
-                        ),
-                    }
-                );
-            }
-        }
-    }
-
-    private static int GetPositionCount(ChooseArgs set) =>
-        set.Buckets.Values.Select(static a => a.WeightSet.Length).DefaultIfEmpty(0).Max();
-
-    internal void AddItem(int bucket, int item) =>
-        UpdateChooseArg(bucket, arg =>
-            arg with
-            {
-                WeightSet = [.. arg.WeightSet.Select(weights => weights.Add(0u))],
-                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.Add(item),
-            }
-        );
-
-    internal void RemoveItem(int bucket, int index) =>
-        UpdateChooseArg(bucket, arg =>
-            arg with
-            {
-                WeightSet = [.. arg.WeightSet.Select(weights => weights.RemoveAt(index))],
-                Ids = arg.Ids.IsEmpty ? arg.Ids : arg.Ids.RemoveAt(index),
-            }
-        );
-
-    internal void SetWeight(int bucket, int item, uint weight)
-    {
-        int index = _draft.Buckets[bucket].IndexOf(item);
-        UpdateChooseArg(bucket, arg =>
-            arg with
-            {
-                // A bucket's weight in a set is the sum of its own set, if it has one.
-                WeightSet = [.. arg.WeightSet.Select((weights, position) => weights.SetItem(index, weight))],
-            }
-        );
-        foreach ((long id, ChooseArgs args) in _draft.ChooseArgs)
-        {
-            if (
-                item < 0
-                && args.Buckets.TryGetValue(bucket, out ChooseArg? arg)
-                && args.Buckets.TryGetValue(item, out ChooseArg? below)
-                && !below.WeightSet.IsEmpty
-            )
-            {
-                ImmutableArray<ImmutableArray<uint>> carried =
-                [
-                    .. arg.WeightSet.Select((weights, position) => weights.SetItem(index, SumWeights(below, position))),
-                ];
-                _draft.ChooseArgs = _draft.ChooseArgs.SetItem(
-                    id,
-                    args with
-                    {
-                        Buckets = args.Buckets.SetItem(bucket, arg with { WeightSet = carried }),
-                    }
-                );
-            }
-        }
-    }
-
-    private static uint SumWeights(ChooseArg arg, int position)
-    {
         uint sum = 0;
-        foreach (uint weight in arg.WeightSet[Math.Min(position, arg.WeightSet.Length - 1)])
+        foreach (uint weight in GetWeights(arg, position))
         {
             sum += weight;
         }
@@ -242,11 +258,22 @@ public sealed class WeightSetEditor
         return sum;
     }
 
-    internal void RemoveBucket(int bucket)
+    private static uint SumChecked(CrushBucket bucket, ImmutableArray<uint> weights)
     {
-        foreach ((long id, ChooseArgs args) in _draft.ChooseArgs)
+        ulong sum = 0;
+        foreach (uint weight in weights)
         {
-            _draft.ChooseArgs = _draft.ChooseArgs.SetItem(id, args with { Buckets = args.Buckets.Remove(bucket) });
+            sum += weight;
         }
+
+        if (sum > uint.MaxValue)
+        {
+            throw new CrushException(
+                ErrorCode.LimitExceeded,
+                $"the total weight of bucket '{bucket.Name}' in the weight set would exceed the maximum of 65535.99998"
+            );
+        }
+
+        return (uint)sum;
     }
 }

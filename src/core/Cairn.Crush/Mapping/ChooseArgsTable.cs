@@ -16,35 +16,45 @@ internal sealed record ChooseArgsTable(int[] Ids, uint[][] Weights)
 
     public uint[] GetWeights(int position) => Weights[Math.Min(position, Weights.Length - 1)];
 
-    public static ChooseArgsTable Build(
-        ChooseArgs args,
-        CrushNode[] nodes,
-        Func<int, int> findNode,
-        int[] ids,
-        uint[] weights
-    )
+    public static ChooseArgsTable Build(ChooseArgs args, in FlatBucketTable buckets)
     {
-        int positions = Math.Max(1, args.Buckets.Values.Select(a => a.WeightSet.Length).DefaultIfEmpty(0).Max());
-        int[] hashIds = [.. ids];
-        uint[][] table = [.. Enumerable.Range(0, positions).Select(_ => weights.ToArray())];
+        int positions = 1;
+        foreach (ChooseArg arg in args.Buckets.Values)
+        {
+            positions = Math.Max(positions, arg.WeightSet.Length);
+        }
+
+        // Start from copies of the hierarchy's ids and weights, and overwrite those that the set replaces.
+        int[] ids = [.. buckets.Items];
+        var weights = new uint[positions][];
+        for (int position = 0; position < positions; position++)
+        {
+            weights[position] = [.. buckets.Weights];
+        }
+
         foreach ((int bucket, ChooseArg arg) in args.Buckets)
         {
-            int index = findNode(bucket);
-            if (index < 0)
+            int nodeIndex = buckets.FindNode(bucket);
+            if (nodeIndex < 0)
             {
                 continue;
             }
 
-            CrushNode node = nodes[index];
-            arg.Ids.AsSpan().CopyTo(hashIds.AsSpan(node.Offset, node.Size));
-            for (int position = 0; position < positions && !arg.WeightSet.IsEmpty; position++)
+            CrushNode node = buckets.Nodes[nodeIndex];
+            arg.Ids.AsSpan().CopyTo(ids.AsSpan(node.Offset, node.Size));
+            if (arg.WeightSet.IsEmpty)
             {
-                arg.WeightSet[Math.Min(position, arg.WeightSet.Length - 1)]
-                    .AsSpan()
-                    .CopyTo(table[position].AsSpan(node.Offset, node.Size));
+                continue;
+            }
+
+            int lastPosition = arg.WeightSet.Length - 1;
+            for (int position = 0; position < positions; position++)
+            {
+                ReadOnlySpan<uint> replacements = arg.WeightSet[Math.Min(position, lastPosition)].AsSpan();
+                replacements.CopyTo(weights[position].AsSpan(node.Offset, node.Size));
             }
         }
 
-        return new ChooseArgsTable(hashIds, table);
+        return new ChooseArgsTable(ids, weights);
     }
 }

@@ -8,15 +8,21 @@ namespace Cairn.Crush.Mapping;
 public static class CrushHash
 {
     internal const uint Seed = 1315423911;
+
+    // These two constants are mixed in with the arguments.
     internal const uint X = 231232;
     internal const uint Y = 1232;
+
+    /// <summary>Selects the low 16 bits of a hash, which are what most of CRUSH's random draws use.</summary>
+    internal const uint DrawMask = 0xffff;
 
     public static uint Hash(uint a)
     {
         uint hash = Seed ^ a;
-        uint b = a,
-            x = X,
-            y = Y;
+        uint b = a;
+        uint x = X;
+        uint y = Y;
+
         Mix(ref b, ref x, ref hash);
         Mix(ref y, ref a, ref hash);
         return hash;
@@ -25,8 +31,9 @@ public static class CrushHash
     public static uint Hash(uint a, uint b)
     {
         uint hash = Seed ^ a ^ b;
-        uint x = X,
-            y = Y;
+        uint x = X;
+        uint y = Y;
+
         Mix(ref a, ref b, ref hash);
         Mix(ref x, ref a, ref hash);
         Mix(ref b, ref y, ref hash);
@@ -36,8 +43,9 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c)
     {
         uint hash = Seed ^ a ^ b ^ c;
-        uint x = X,
-            y = Y;
+        uint x = X;
+        uint y = Y;
+
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref x, ref hash);
         Mix(ref y, ref a, ref hash);
@@ -49,8 +57,9 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c, uint d)
     {
         uint hash = Seed ^ a ^ b ^ c ^ d;
-        uint x = X,
-            y = Y;
+        uint x = X;
+        uint y = Y;
+
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref d, ref hash);
         Mix(ref a, ref x, ref hash);
@@ -63,8 +72,9 @@ public static class CrushHash
     public static uint Hash(uint a, uint b, uint c, uint d, uint e)
     {
         uint hash = Seed ^ a ^ b ^ c ^ d ^ e;
-        uint x = X,
-            y = Y;
+        uint x = X;
+        uint y = Y;
+
         Mix(ref a, ref b, ref hash);
         Mix(ref c, ref d, ref hash);
         Mix(ref e, ref x, ref hash);

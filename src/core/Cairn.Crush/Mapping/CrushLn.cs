@@ -19,15 +19,27 @@ public static class CrushLn
     /// </summary>
     internal static ReadOnlySpan<long> NegativeTable => Negative;
 
+    /// <summary>Returns about 2^44 * log2(u + 1), for the low 16 bits of <paramref name="u"/>.</summary>
     public static long Compute(uint u)
     {
         uint x = (u & 0xffff) + 1;
-        int shift = (x & 0x18000) != 0 ? 0 : int.LeadingZeroCount((int)x) - 16;
+
+        // Shift x into the range from 2^15 to 2^16. The shift gives the integer part of the logarithm.
+        int shift = x >= 0x8000 ? 0 : int.LeadingZeroCount((int)x) - 16;
         x <<= shift;
-        uint k = x >> 8; // 128 to 256
+        long integerPart = 15L - shift;
+
+        // The high bits of x, from 128 to 256, select the coarse part of the fraction.
+        uint k = x >> 8;
+        long coarse = CoarseTable[(int)k - 128];
+
+        // What remains of x after dividing it by k selects the fine part. The reciprocal of k is rounded up.
         ulong reciprocal = ((1UL << 55) + k - 1) / k;
-        int fine = (int)((x * reciprocal) >> 48) & 0xff;
-        return ((15L - shift) << 44) + ((CoarseTable[(int)k - 128] + FineTable[fine]) >> 4);
+        int fineIndex = (int)((x * reciprocal) >> 48) & 0xff;
+        long fine = FineTable[fineIndex];
+
+        // The tables have 48 fractional bits, and the result has 44.
+        return (integerPart << 44) + ((coarse + fine) >> 4);
     }
 
     private static long[] BuildNegativeTable()

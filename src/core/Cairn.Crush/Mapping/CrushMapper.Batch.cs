@@ -5,7 +5,10 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
+    /// <summary>The plan of each rule, by rule id. It is null if only the scalar code can run the rule.</summary>
     private readonly BatchPlan?[] _plans;
+
+    /// <summary>The tables for mapping without a weight set.</summary>
     private readonly BatchTables _batchTables;
 
     /// <summary>
@@ -39,18 +42,28 @@ public sealed partial class CrushMapper
         results = results[..(inputs.Length * wanted)];
         counts = counts[..inputs.Length];
         results.Fill(CrushMap.NoItem);
-        if (
-            Straw2Kernel.IsSupported
-            && inputs.Length > 1
-            && wanted > 0
-            && (uint)rule < (uint)_plans.Length
-            && _plans[rule] is { } plan
-        )
+
+        BatchPlan? plan = (uint)rule < (uint)_plans.Length ? _plans[rule] : null;
+        bool isWorthBatching = Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0;
+        if (plan is not null && isWorthBatching)
         {
-            int[] hosts = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
-            BatchTables tables = FindChooseArgs(chooseArgs) is { } args ? args.Batch : _batchTables;
-            new BatchMapper(_buckets, plan, tables, inputs, wanted, results, counts, reweights, hosts).Execute();
-            ArrayPool<int>.Shared.Return(hosts);
+            int[] chosenBuckets = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
+            BatchTables tables = FindChooseArgs(chooseArgs)?.Batch ?? _batchTables;
+
+            var batch = new BatchMapper(
+                _buckets,
+                plan,
+                tables,
+                inputs,
+                wanted,
+                results,
+                counts,
+                reweights,
+                chosenBuckets
+            );
+            batch.Execute();
+
+            ArrayPool<int>.Shared.Return(chosenBuckets);
             return;
         }
 

@@ -2,6 +2,11 @@ namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
+    /// <summary>
+    /// Runs the steps of a rule. They pass a working set of items along: a take step starts it, a choose step replaces
+    /// each of its buckets with items below that bucket, and an emit step moves it to the result.
+    /// </summary>
+    /// <returns>The number of positions of the result that were filled.</returns>
     private int ExecuteRule(
         CrushRule rule,
         scoped ref RuleContext context,
@@ -9,121 +14,171 @@ public sealed partial class CrushMapper
         scoped Span<int> scratch
     )
     {
-        int max = result.Length;
-        Span<int> from = scratch[..max];
-        Span<int> to = scratch.Slice(max, max);
-        Span<int> leaves = scratch.Slice(2 * max, max);
-        int fromCount = 0;
-        int count = 0;
+        int size = result.Length;
+        Span<int> working = scratch[..size];
+        Span<int> chosen = scratch.Slice(size, size);
+        Span<int> leaves = scratch.Slice(2 * size, size);
+        int workingCount = 0;
+        int resultCount = 0;
+
         foreach (CrushStep step in rule.Steps)
         {
             switch (step.Op)
             {
                 case CrushOp.Take:
-                    if (_buckets.FindNode(step.Arg1) >= 0 || (step.Arg1 >= 0 && step.Arg1 < MaxDevices))
+                    if (IsKnownItem(step.Arg1))
                     {
-                        from[0] = step.Arg1;
-                        fromCount = 1;
+                        working[0] = step.Arg1;
+                        workingCount = 1;
                     }
 
                     break;
+
                 case CrushOp.ChooseFirstN:
                 case CrushOp.ChooseLeafFirstN:
                 case CrushOp.ChooseIndep:
                 case CrushOp.ChooseLeafIndep:
-                    if (fromCount > 0)
+                    if (workingCount > 0)
                     {
-                        int toCount = ExecuteChooseStep(step, ref context, from[..fromCount], to, leaves);
-                        Span<int> spent = from;
-                        from = to;
-                        to = spent;
-                        fromCount = toCount;
+                        workingCount = ExecuteChooseStep(step, ref context, working[..workingCount], chosen, leaves);
+
+                        // The chosen items become the working set, and the old buffer receives the next choice.
+                        Span<int> spare = working;
+                        working = chosen;
+                        chosen = spare;
                     }
 
                     break;
+
                 case CrushOp.Emit:
-                    for (int i = 0; i < fromCount && count < max; i++)
+                    for (int i = 0; i < workingCount && resultCount < size; i++)
                     {
-                        result[count++] = from[i];
+                        result[resultCount] = working[i];
+                        resultCount++;
                     }
 
-                    fromCount = 0;
+                    workingCount = 0;
                     break;
+
                 default:
                     context.ApplySetStep(step);
                     break;
             }
         }
 
-        return count;
+        return resultCount;
     }
 
+    private bool IsKnownItem(int item) => item >= 0 ? item < MaxDevices : _buckets.FindNode(item) >= 0;
+
+    /// <summary>Chooses items below each of the source buckets.</summary>
+    /// <param name="step">The choose step.</param>
+    /// <param name="context">The input and the settings.</param>
+    /// <param name="sources">The working set of the rule.</param>
+    /// <param name="chosen">Receives the items, or the devices below them if the step is a chooseleaf.</param>
+    /// <param name="leaves">Scratch space for those devices.</param>
+    /// <returns>The number of positions of <paramref name="chosen"/> that were filled.</returns>
     private int ExecuteChooseStep(
         CrushStep step,
         scoped ref RuleContext context,
-        scoped ReadOnlySpan<int> from,
-        scoped Span<int> to,
+        scoped ReadOnlySpan<int> sources,
+        scoped Span<int> chosen,
         scoped Span<int> leaves
     )
     {
-        bool toLeaf = step.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
-        bool firstN = step.Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
-        int count = 0;
-        foreach (int source in from)
+        // A count that is not positive is relative to the size of the result.
+        int wanted = step.Arg1 > 0 ? step.Arg1 : step.Arg1 + chosen.Length;
+        if (wanted <= 0)
         {
-            int wanted = step.Arg1 > 0 ? step.Arg1 : step.Arg1 + to.Length;
+            return 0;
+        }
+
+        var choice = new ChooseParameters
+        {
+            Wanted = wanted,
+            Type = step.Arg2,
+            Tries = context.Tries,
+            LeafTries = context.GetLeafTries(step),
+            ToLeaf = step.IsChooseLeaf,
+        };
+
+        int count = 0;
+        foreach (int source in sources)
+        {
             int node = _buckets.FindNode(source);
-            if (wanted <= 0 || node < 0)
+            if (node < 0)
             {
-                continue; // A count of -N selects nothing here, or the source is a hole or a device.
+                // The source is a hole or a device, so there is nothing below it.
+                continue;
             }
 
-            if (firstN)
+            if (step.IsFirstN)
             {
-                int leafTries =
-                    context.LeafTries > 0 ? context.LeafTries
-                    : _tunables.ChooseLeafDescendOnce != 0 ? 1
-                    : context.Tries;
-                var choice = new ChooseFirstNParameters(
-                    wanted,
-                    step.Arg2,
-                    to.Length - count,
-                    context.Tries,
-                    leafTries,
-                    toLeaf,
-                    ParentR: 0
-                );
-                count += ChooseFirstN(ref context, node, choice, to[count..], 0, leaves[count..]);
+                count += ChooseFirstN(ref context, node, choice, chosen[count..], leaves[count..]);
             }
             else
             {
-                int positions = Math.Min(wanted, to.Length - count);
-                var choice = new ChooseIndepParameters(
-                    wanted,
-                    step.Arg2,
-                    context.Tries,
-                    context.LeafTries > 0 ? context.LeafTries : 1,
-                    toLeaf,
-                    ParentR: 0
-                );
-                ChooseIndep(
-                    ref context,
-                    node,
-                    choice,
-                    to.Slice(count, positions),
-                    0,
-                    positions,
-                    leaves.Slice(count, positions)
-                );
+                int positions = Math.Min(wanted, chosen.Length - count);
+                Span<int> chosenPart = chosen.Slice(count, positions);
+                Span<int> leavesPart = leaves.Slice(count, positions);
+                ChooseIndep(ref context, node, choice, chosenPart, first: 0, end: positions, leavesPart);
                 count += positions;
             }
         }
 
-        if (toLeaf)
+        if (choice.ToLeaf)
         {
-            leaves[..count].CopyTo(to);
+            leaves[..count].CopyTo(chosen);
         }
 
         return count;
     }
+
+    /// <summary>What to choose below a bucket, and how often to try.</summary>
+    private readonly struct ChooseParameters
+    {
+        /// <summary>The number of items that the step asks for. The result may have room for fewer.</summary>
+        public required int Wanted { get; init; }
+
+        /// <summary>The bucket type to choose, or 0 for devices.</summary>
+        public required int Type { get; init; }
+
+        /// <summary>The maximum number of descents for one position.</summary>
+        public required int Tries { get; init; }
+
+        /// <summary>Whether an item is accepted only if a device is found below it.</summary>
+        public bool ToLeaf { get; init; }
+
+        /// <summary>The maximum number of descents from a chosen item to a device.</summary>
+        public int LeafTries { get; init; }
+
+        /// <summary>
+        /// In the search for a device below a chosen item, what that choice adds to each attempt number.
+        /// </summary>
+        public int ParentR { get; init; }
+    }
+
+    private enum DescentOutcome
+    {
+        /// <summary>The descent reached an item of the requested type.</summary>
+        Found,
+
+        /// <summary>The descent reached a bucket without items. Another attempt may succeed.</summary>
+        EmptyBucket,
+
+        /// <summary>
+        /// The descent reached an invalid device, or a device instead of the requested type. It is not retried.
+        /// </summary>
+        DeadEnd,
+
+        /// <summary>The mapping has exceeded <see cref="MaxWork"/>.</summary>
+        OutOfWork,
+    }
+
+    /// <summary>Where one descent ended.</summary>
+    /// <param name="Outcome">Why it ended.</param>
+    /// <param name="LastNode">The last bucket that it entered.</param>
+    /// <param name="ItemIndex">If an item was found, its index in the flat arrays.</param>
+    /// <param name="R">If an item was found, the attempt number with which it was picked.</param>
+    private readonly record struct Descent(DescentOutcome Outcome, int LastNode, int ItemIndex = -1, int R = 0);
 }

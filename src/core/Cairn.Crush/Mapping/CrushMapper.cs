@@ -8,9 +8,16 @@ namespace Cairn.Crush.Mapping;
 /// mapping does not allocate.
 /// </summary>
 /// <remarks>
+/// <para>
+/// A choose step finds each item by a <em>descent</em>: it starts at a bucket and picks one item per level until it
+/// reaches the requested type. Each pick is a hash of the input <c>x</c> and an attempt number <c>r</c>. If the item
+/// that was found is a duplicate or is out, the descent is repeated with another <c>r</c>.
+/// </para>
+/// <para>
 /// Source: Weil et al., "CRUSH: Controlled, Scalable, Decentralized Placement of Replicated Data" (2006), with
 /// everything Ceph has added since. Golden vectors generated with Ceph's own tools verify that the results are
 /// identical.
+/// </para>
 /// </remarks>
 public sealed partial class CrushMapper
 {
@@ -21,6 +28,12 @@ public sealed partial class CrushMapper
     /// </summary>
     public const int MaxWork = 1 << 24;
 
+    /// <summary>The largest result whose scratch space is allocated on the stack.</summary>
+    private const int MaxResultOnStack = 32;
+
+    /// <summary>Running a rule needs this many buffers, each as long as the result.</summary>
+    private const int ScratchBuffers = 3;
+
     private readonly FlatBucketTable _buckets;
     private readonly CrushRule?[] _rules;
     private readonly CrushTunables _tunables;
@@ -30,9 +43,14 @@ public sealed partial class CrushMapper
     {
         _tunables = map.Tunables;
         _buckets = new FlatBucketTable(map);
-        MaxDevices = map.Devices.IsEmpty ? 0 : map.Devices.Keys.Max() + 1;
-        MaxDevices = Math.Max(MaxDevices, _buckets.Items.Length == 0 ? 0 : _buckets.Items.Max() + 1);
-        _rules = new CrushRule?[map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1];
+
+        // A bucket may contain a device that the map does not declare.
+        int declaredDevices = map.Devices.IsEmpty ? 0 : map.Devices.Keys.Max() + 1;
+        int referencedDevices = _buckets.Items.Length == 0 ? 0 : _buckets.Items.Max() + 1;
+        MaxDevices = Math.Max(declaredDevices, referencedDevices);
+
+        int ruleSlots = map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1;
+        _rules = new CrushRule?[ruleSlots];
         foreach (CrushRule rule in map.Rules.Values)
         {
             _rules[rule.Id] = rule;
@@ -40,14 +58,12 @@ public sealed partial class CrushMapper
 
         foreach ((long id, ChooseArgs args) in map.ChooseArgs)
         {
-            _chooseArgs.Add(
-                id,
-                ChooseArgsTable.Build(args, _buckets.Nodes, _buckets.FindNode, _buckets.Items, _buckets.Weights)
-            );
+            _chooseArgs.Add(id, ChooseArgsTable.Build(args, _buckets));
         }
 
         _batchTables = new BatchTables(_buckets.Items, _buckets.Weights);
-        _plans = [.. _rules.Select(new BatchPlanner(_buckets, _tunables).CreatePlan)];
+        var planner = new BatchPlanner(_buckets, _tunables);
+        _plans = [.. _rules.Select(planner.CreatePlan)];
     }
 
     /// <summary>The highest device id + 1.</summary>
@@ -112,32 +128,32 @@ public sealed partial class CrushMapper
         out int work
     )
     {
-        work = 0;
-        if ((uint)rule >= (uint)_rules.Length || _rules[rule] is not { } found || result.IsEmpty)
+        CrushRule? found = (uint)rule < (uint)_rules.Length ? _rules[rule] : null;
+        if (found is null || result.IsEmpty)
         {
+            work = 0;
             return 0;
         }
 
-        const int OnStack = 32;
-        Span<int> scratch = result.Length <= OnStack ? stackalloc int[3 * OnStack] : new int[3 * result.Length];
-        var context = new RuleContext
+        Span<int> scratch =
+            result.Length <= MaxResultOnStack
+                ? stackalloc int[ScratchBuffers * MaxResultOnStack]
+                : new int[ScratchBuffers * result.Length];
+        var context = new RuleContext(_tunables)
         {
             X = x,
             Reweights = reweights,
             Args = FindChooseArgs(chooseArgs),
-            Tries = _tunables.ChooseTotalTries + 1,
-            LocalTries = _tunables.ChooseLocalTries,
-            FallbackTries = _tunables.ChooseLocalFallbackTries,
-            VaryR = _tunables.ChooseLeafVaryR,
-            Stable = _tunables.ChooseLeafStable != 0,
             TriesCounts = tries,
             RemainingWork = MaxWork,
         };
+
         int filled = ExecuteRule(found, ref context, result, scratch);
         work = MaxWork - context.RemainingWork;
         return filled;
     }
 
+    /// <summary>Returns the weight set with this id, or else the default set, or else null.</summary>
     private ChooseArgsTable? FindChooseArgs(long id)
     {
         if (_chooseArgs.Count == 0)
@@ -145,10 +161,11 @@ public sealed partial class CrushMapper
             return null;
         }
 
-        return
-            _chooseArgs.TryGetValue(id, out ChooseArgsTable? args)
-            || _chooseArgs.TryGetValue(ChooseArgs.DefaultSet, out args)
-            ? args
-            : null;
+        if (_chooseArgs.TryGetValue(id, out ChooseArgsTable? args))
+        {
+            return args;
+        }
+
+        return _chooseArgs.TryGetValue(ChooseArgs.DefaultSet, out ChooseArgsTable? defaultArgs) ? defaultArgs : null;
     }
 }

@@ -10,7 +10,9 @@ internal readonly struct FlatBucketTable
     private readonly int[] _nodeIds;
 
     /// <summary>The running sum of the weights for a list bucket, or the straw lengths for a straw bucket.</summary>
-    private readonly uint[] _extra;
+    private readonly uint[] _sumsOrStraws;
+
+    /// <summary>The node weights of all tree buckets, concatenated.</summary>
     private readonly uint[] _treeWeights;
 
     public FlatBucketTable(CrushMap map)
@@ -21,22 +23,29 @@ internal readonly struct FlatBucketTable
         Items = new int[itemCount];
         Weights = new uint[itemCount];
         Children = new int[itemCount];
-        _extra = new uint[itemCount];
+        _sumsOrStraws = new uint[itemCount];
         _treeWeights = [];
-        var trees = new List<uint>();
+
+        var treeWeights = new List<uint>();
         int index = 0;
         int offset = 0;
         foreach (CrushBucket bucket in map.Buckets.Values)
         {
-            AddNode(bucket, index++, offset, trees, map.Tunables);
+            Nodes[index] = CreateNode(bucket, offset, treeWeights);
+            StoreItems(bucket, offset, map.Tunables);
+            index++;
             offset += bucket.Items.Length;
         }
 
-        _treeWeights = [.. trees];
+        _treeWeights = [.. treeWeights];
     }
 
+    /// <summary>
+    /// The buckets. The mapper refers to a bucket by its index in this array, which is called its node.
+    /// </summary>
     public CrushNode[] Nodes { get; }
 
+    /// <summary>The ids of the items of all buckets, concatenated.</summary>
     public int[] Items { get; }
 
     /// <summary>The node of each item, or -1 if the item is a device.</summary>
@@ -45,29 +54,53 @@ internal readonly struct FlatBucketTable
     public uint[] Weights { get; }
 
     /// <summary>Returns the node of a bucket, or -1 for a device or an unknown id.</summary>
-    public int FindNode(int item) => item >= 0 ? -1 : Math.Max(-1, Array.BinarySearch(_nodeIds, item));
+    public int FindNode(int item)
+    {
+        if (item >= 0)
+        {
+            return -1;
+        }
+
+        int node = Array.BinarySearch(_nodeIds, item);
+        return node >= 0 ? node : -1;
+    }
+
+    /// <summary>Returns the bucket type of a node, or the device type (0) for the node -1.</summary>
+    public int GetNodeType(int node) => node >= 0 ? Nodes[node].Type : 0;
 
     /// <summary>
     /// Picks an item of a bucket for input x and attempt r, and returns its index in the flat arrays.
     /// </summary>
-    public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position) =>
-        node.Algorithm switch
+    public int Choose(in CrushNode node, uint x, int r, ChooseArgsTable? args, int position)
+    {
+        if (node.Hash != 0)
         {
-            _ when node.Hash != 0 => ChooseWithZeroHash(node, r, args, position),
-            BucketAlgorithm.Straw2 when args is null => ChooseStraw2(node, x, r, Items, Weights),
-            BucketAlgorithm.Straw2 => ChooseStraw2(node, x, r, args.Ids, args.GetWeights(position)),
+            return ChooseWithZeroHash(node, r, args, position);
+        }
+
+        return node.Algorithm switch
+        {
+            BucketAlgorithm.Straw2 => ChooseStraw2(node, x, r, args?.Ids ?? Items, GetStraw2Weights(args, position)),
             BucketAlgorithm.Straw => ChooseStraw(node, x, r),
             BucketAlgorithm.List => ChooseList(node, x, r),
             BucketAlgorithm.Tree => ChooseTree(node, x, r),
             BucketAlgorithm.Uniform => ChooseByPermutation(node, x, r),
             _ => node.Offset,
         };
+    }
 
+    private uint[] GetStraw2Weights(ChooseArgsTable? args, int position) => args?.GetWeights(position) ?? Weights;
+
+    /// <summary>
+    /// Picks the item with the highest draw. A draw is the logarithm of a random fraction, which is negative, divided
+    /// by the item's weight, so heavier items draw closer to zero.
+    /// </summary>
     public int ChooseStraw2(in CrushNode node, uint x, int r, int[] hashIds, uint[] hashWeights)
     {
         ReadOnlySpan<int> ids = hashIds.AsSpan(node.Offset, node.Size);
         ReadOnlySpan<uint> weights = hashWeights.AsSpan(node.Offset, node.Size);
         ReadOnlySpan<long> ln = CrushLn.NegativeTable;
+
         int best = 0;
         long highest = long.MinValue;
         for (int i = 0; i < ids.Length; i++)
@@ -75,10 +108,12 @@ internal readonly struct FlatBucketTable
             uint weight = weights[i];
             if (weight == 0)
             {
-                continue; // A zero weight never wins. If all weights are zero, the first item is chosen.
+                // A zero weight never wins. If all weights are zero, the first item is chosen.
+                continue;
             }
 
-            long draw = ln[(int)(CrushHash.Hash(x, (uint)ids[i], (uint)r) & 0xffff)] / weight;
+            uint hash = CrushHash.Hash(x, (uint)ids[i], (uint)r) & CrushHash.DrawMask;
+            long draw = ln[(int)hash] / weight;
             if (draw > highest)
             {
                 highest = draw;
@@ -89,15 +124,18 @@ internal readonly struct FlatBucketTable
         return node.Offset + best;
     }
 
+    /// <summary>Picks the item with the longest draw, which is a hash multiplied by the item's straw length.</summary>
     private int ChooseStraw(in CrushNode node, uint x, int r)
     {
         ReadOnlySpan<int> ids = Items.AsSpan(node.Offset, node.Size);
-        ReadOnlySpan<uint> straws = _extra.AsSpan(node.Offset, node.Size);
+        ReadOnlySpan<uint> straws = _sumsOrStraws.AsSpan(node.Offset, node.Size);
+
         int best = 0;
         ulong longest = 0;
         for (int i = 0; i < ids.Length; i++)
         {
-            ulong draw = (ulong)(CrushHash.Hash(x, (uint)ids[i], (uint)r) & 0xffff) * straws[i];
+            uint hash = CrushHash.Hash(x, (uint)ids[i], (uint)r) & CrushHash.DrawMask;
+            ulong draw = (ulong)hash * straws[i];
             if (draw > longest)
             {
                 longest = draw;
@@ -108,12 +146,18 @@ internal readonly struct FlatBucketTable
         return node.Offset + best;
     }
 
+    /// <summary>
+    /// Walks from the last item to the first. An item is picked with the probability of its share of the weight of all
+    /// items up to it.
+    /// </summary>
     private int ChooseList(in CrushNode node, uint x, int r)
     {
         for (int i = node.Offset + node.Size - 1; i >= node.Offset; i--)
         {
-            ulong draw = CrushHash.Hash(x, (uint)Items[i], (uint)r, (uint)node.Id) & 0xffff;
-            if ((draw * _extra[i]) >> 16 < Weights[i])
+            uint hash = CrushHash.Hash(x, (uint)Items[i], (uint)r, (uint)node.Id) & CrushHash.DrawMask;
+            uint cumulativeWeight = _sumsOrStraws[i];
+            ulong draw = ((ulong)hash * cumulativeWeight) >> 16;
+            if (draw < Weights[i])
             {
                 return i;
             }
@@ -122,21 +166,32 @@ internal readonly struct FlatBucketTable
         return node.Offset;
     }
 
+    /// <summary>
+    /// Descends from the root of the tree, and takes each branch with the probability of its share of the weight.
+    /// </summary>
     private int ChooseTree(in CrushNode node, uint x, int r)
     {
         ReadOnlySpan<uint> weights = _treeWeights.AsSpan(node.TreeOffset, node.TreeSize);
-        int at = weights.Length >> 1;
-        while (!TreeBucketLayout.IsLeaf(at))
+        int current = TreeBucketLayout.GetRoot(weights.Length);
+        while (!TreeBucketLayout.IsLeaf(current))
         {
-            ulong draw = ((ulong)CrushHash.Hash(x, (uint)at, (uint)r, (uint)node.Id) * weights[at]) >> 32;
-            int left = TreeBucketLayout.GetLeft(at);
-            int right = TreeBucketLayout.GetRight(at);
-
-            // If all weights are zero, there may be no item on the right.
-            at = draw < weights[left] || weights[right] == 0 ? left : right;
+            uint hash = CrushHash.Hash(x, (uint)current, (uint)r, (uint)node.Id);
+            ulong draw = ((ulong)hash * weights[current]) >> 32;
+            current = ChooseBranch(weights, current, draw);
         }
 
-        return node.Offset + TreeBucketLayout.GetItemIndex(at);
+        return node.Offset + TreeBucketLayout.GetItemIndex(current);
+    }
+
+    /// <summary>Returns the child of a tree node into whose weight the draw falls.</summary>
+    private static int ChooseBranch(ReadOnlySpan<uint> weights, int parent, ulong draw)
+    {
+        int left = TreeBucketLayout.GetLeft(parent);
+        int right = TreeBucketLayout.GetRight(parent);
+
+        // If all weights are zero, there may be no item on the right.
+        bool goesLeft = draw < weights[left] || weights[right] == 0;
+        return goesLeft ? left : right;
     }
 
     /// <summary>Picks item r (modulo the size) of a permutation that depends on x and the bucket.</summary>
@@ -147,21 +202,30 @@ internal readonly struct FlatBucketTable
     /// </remarks>
     public int ChooseByPermutation(in CrushNode node, uint x, int r)
     {
-        int size = node.Size;
-        int wanted = (int)((uint)r % (uint)size);
-        int at = wanted + GetSwapOffset(wanted, node.Id);
+        int wanted = (int)((uint)r % (uint)node.Size);
+        int position = GetSwapTarget(node, x, wanted);
         for (int step = wanted - 1; step >= 0; step--)
         {
-            if (step + GetSwapOffset(step, node.Id) == at)
+            if (GetSwapTarget(node, x, step) == position)
             {
-                at = step;
+                position = step;
             }
         }
 
-        return node.Offset + at;
+        return node.Offset + position;
+    }
 
-        int GetSwapOffset(int step, int bucket) =>
-            step < size - 1 ? (int)(CrushHash.Hash(x, (uint)bucket, (uint)step) % (uint)(size - step)) : 0;
+    /// <summary>Returns the position with which a step of the shuffle swaps its own position.</summary>
+    private static int GetSwapTarget(in CrushNode node, uint x, int step)
+    {
+        if (step >= node.Size - 1)
+        {
+            return step;
+        }
+
+        uint hash = CrushHash.Hash(x, (uint)node.Id, (uint)step);
+        uint candidates = (uint)(node.Size - step);
+        return step + (int)(hash % candidates);
     }
 
     /// <summary>Picks as if every hash were 0, which is what an unknown hash function gives.</summary>
@@ -170,34 +234,12 @@ internal readonly struct FlatBucketTable
         switch (node.Algorithm)
         {
             case BucketAlgorithm.Straw2:
-                // All draws are equal, so the heaviest item wins. Among equal weights the first one does.
-                ReadOnlySpan<uint> weights = (args?.GetWeights(position) ?? Weights).AsSpan(node.Offset, node.Size);
-                int best = 0;
-                long highest = long.MinValue;
-                for (int i = 0; i < weights.Length; i++)
-                {
-                    if (weights[i] > 0 && CrushLn.NegativeTable[0] / weights[i] is var draw && draw > highest)
-                    {
-                        (highest, best) = (draw, i);
-                    }
-                }
-
-                return node.Offset + best;
+                return ChooseStraw2WithZeroHash(node, GetStraw2Weights(args, position));
             case BucketAlgorithm.List:
-                int last = Weights.AsSpan(node.Offset, node.Size).LastIndexOfAnyExcept(0u);
-                return node.Offset + Math.Max(0, last);
+                int lastWithWeight = Weights.AsSpan(node.Offset, node.Size).LastIndexOfAnyExcept(0u);
+                return node.Offset + Math.Max(0, lastWithWeight);
             case BucketAlgorithm.Tree:
-                ReadOnlySpan<uint> tree = _treeWeights.AsSpan(node.TreeOffset, node.TreeSize);
-                int at = tree.Length >> 1;
-                while (!TreeBucketLayout.IsLeaf(at))
-                {
-                    at =
-                        tree[TreeBucketLayout.GetLeft(at)] > 0 || tree[TreeBucketLayout.GetRight(at)] == 0
-                            ? TreeBucketLayout.GetLeft(at)
-                            : TreeBucketLayout.GetRight(at);
-                }
-
-                return node.Offset + TreeBucketLayout.GetItemIndex(at);
+                return ChooseTreeWithZeroHash(node);
             case BucketAlgorithm.Uniform:
                 return node.Offset + (int)((uint)r % (uint)node.Size);
             default:
@@ -205,11 +247,55 @@ internal readonly struct FlatBucketTable
         }
     }
 
-    private void AddNode(CrushBucket bucket, int index, int offset, List<uint> trees, CrushTunables tunables)
+    /// <summary>All hashes are equal, so the heaviest item wins. Among equal draws the first one does.</summary>
+    private static int ChooseStraw2WithZeroHash(in CrushNode node, uint[] allWeights)
     {
-        uint[] treeWeights =
-            bucket.Algorithm == BucketAlgorithm.Tree ? TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan()) : [];
-        Nodes[index] = new CrushNode
+        ReadOnlySpan<uint> weights = allWeights.AsSpan(node.Offset, node.Size);
+
+        int best = 0;
+        long highest = long.MinValue;
+        for (int i = 0; i < weights.Length; i++)
+        {
+            if (weights[i] == 0)
+            {
+                continue;
+            }
+
+            long draw = CrushLn.NegativeTable[0] / weights[i];
+            if (draw > highest)
+            {
+                highest = draw;
+                best = i;
+            }
+        }
+
+        return node.Offset + best;
+    }
+
+    private int ChooseTreeWithZeroHash(in CrushNode node)
+    {
+        ReadOnlySpan<uint> weights = _treeWeights.AsSpan(node.TreeOffset, node.TreeSize);
+        int current = TreeBucketLayout.GetRoot(weights.Length);
+        while (!TreeBucketLayout.IsLeaf(current))
+        {
+            current = ChooseBranch(weights, current, draw: 0);
+        }
+
+        return node.Offset + TreeBucketLayout.GetItemIndex(current);
+    }
+
+    /// <summary>
+    /// Creates the node of a bucket. For a tree bucket, it also appends the weights of the tree to the list.
+    /// </summary>
+    private static CrushNode CreateNode(CrushBucket bucket, int offset, List<uint> treeWeights)
+    {
+        int treeOffset = treeWeights.Count;
+        if (bucket.Algorithm == BucketAlgorithm.Tree)
+        {
+            treeWeights.AddRange(TreeBucketLayout.ComputeWeights(bucket.Items.AsSpan()));
+        }
+
+        return new CrushNode
         {
             Id = bucket.Id,
             Offset = offset,
@@ -217,24 +303,31 @@ internal readonly struct FlatBucketTable
             Type = bucket.Type,
             Algorithm = bucket.Algorithm,
             Hash = bucket.Hash,
-            TreeOffset = trees.Count,
-            TreeSize = treeWeights.Length,
+            TreeOffset = treeOffset,
+            TreeSize = treeWeights.Count - treeOffset,
         };
-        trees.AddRange(treeWeights);
-        uint sum = 0;
+    }
+
+    /// <summary>Stores the items of a bucket in the flat arrays, starting at the offset.</summary>
+    private void StoreItems(CrushBucket bucket, int offset, CrushTunables tunables)
+    {
+        uint cumulativeWeight = 0;
         for (int i = 0; i < bucket.Items.Length; i++)
         {
-            (Items[offset + i], Weights[offset + i]) = (bucket.Items[i].Id, bucket.Items[i].Weight);
-            Children[offset + i] = FindNode(bucket.Items[i].Id);
-            sum += bucket.Items[i].Weight;
-            _extra[offset + i] = sum;
+            CrushItem item = bucket.Items[i];
+            cumulativeWeight += item.Weight;
+
+            Items[offset + i] = item.Id;
+            Weights[offset + i] = item.Weight;
+            Children[offset + i] = FindNode(item.Id);
+            _sumsOrStraws[offset + i] = cumulativeWeight;
         }
 
         if (bucket.Algorithm == BucketAlgorithm.Straw)
         {
-            StrawLengthCalculator
-                .Compute(tunables.StrawCalcVersion, Weights.AsSpan(offset, bucket.Items.Length))
-                .CopyTo(_extra.AsSpan(offset));
+            ReadOnlySpan<uint> weights = Weights.AsSpan(offset, bucket.Items.Length);
+            uint[] strawLengths = StrawLengthCalculator.Compute(tunables.StrawCalcVersion, weights);
+            strawLengths.CopyTo(_sumsOrStraws.AsSpan(offset));
         }
     }
 }

@@ -12,59 +12,66 @@ public static class StrawLengthCalculator
 {
     public static uint[] Compute(int calcVersion, ReadOnlySpan<uint> weights)
     {
-        int size = weights.Length;
-        var lengths = new uint[size];
+        var lengths = new uint[weights.Length];
         int[] order = GetAscendingOrder(weights);
-        int left = size;
+
+        int itemsLeft = weights.Length;
         double straw = 1.0;
-        double below = 0;
-        double last = 0;
-        int i = 0;
-        while (i < size)
+        double weightBelow = 0;
+        double previousWeight = 0;
+        for (int rank = 0; rank < order.Length; rank++)
         {
-            uint weight = weights[order[i]];
+            uint weight = weights[order[rank]];
             if (weight == 0)
             {
-                lengths[order[i++]] = 0;
-                left -= calcVersion >= 1 ? 1 : 0;
+                // An item without weight keeps the length 0. Version 0 still counts it among the items that are left.
+                if (calcVersion >= 1)
+                {
+                    itemsLeft--;
+                }
+
                 continue;
             }
 
-            lengths[order[i++]] = (uint)(long)(straw * 0x10000);
-            if (i == size)
+            lengths[order[rank]] = (uint)(long)(straw * CrushWeight.One);
+            if (rank == order.Length - 1)
             {
                 break;
             }
 
-            uint next = weights[order[i]];
-            if (calcVersion == 0 && next == weight)
+            uint nextWeight = weights[order[rank + 1]];
+            if (calcVersion == 0 && nextWeight == weight)
             {
                 continue;
             }
 
-            below += (weight - last) * left;
-            if (calcVersion == 0)
-            {
-                for (int j = i; j < size && weights[order[j]] == next; j++)
-                {
-                    left--;
-                }
-            }
-            else
-            {
-                left--;
-            }
+            weightBelow += (weight - previousWeight) * itemsLeft;
+            itemsLeft -= calcVersion == 0 ? CountEqualWeights(weights, order, rank + 1) : 1;
 
-            double above = unchecked((uint)left * (next - weight));
-            double share = below / (below + above);
-            straw *= Math.Pow(1.0 / share, 1.0 / left);
-            last = weight;
+            // This product has 32 bits and may wrap around. Widening it would change the lengths.
+            double weightAbove = unchecked((uint)itemsLeft * (nextWeight - weight));
+            double shareBelow = weightBelow / (weightBelow + weightAbove);
+            straw *= Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
+            previousWeight = weight;
         }
 
         return lengths;
     }
 
-    // The sort is stable: items of equal weight keep their order.
+    /// <summary>Counts the items from a rank upward that have the same weight as the item at that rank.</summary>
+    private static int CountEqualWeights(ReadOnlySpan<uint> weights, int[] order, int firstRank)
+    {
+        uint weight = weights[order[firstRank]];
+        int end = firstRank;
+        while (end < order.Length && weights[order[end]] == weight)
+        {
+            end++;
+        }
+
+        return end - firstRank;
+    }
+
+    /// <summary>Returns the indexes of the items by ascending weight. Items of equal weight keep their order.</summary>
     private static int[] GetAscendingOrder(ReadOnlySpan<uint> weights)
     {
         uint[] copy = weights.ToArray();

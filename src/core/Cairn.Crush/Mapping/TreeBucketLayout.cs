@@ -6,6 +6,8 @@ namespace Cairn.Crush.Mapping;
 /// </summary>
 internal static class TreeBucketLayout
 {
+    public static int GetRoot(int nodeCount) => nodeCount >> 1;
+
     public static int GetLeaf(int index) => (index << 1) + 1;
 
     public static int GetItemIndex(int leaf) => leaf >> 1;

@@ -12,11 +12,13 @@ internal sealed partial class CrushCompiler
     {
         foreach (BucketSyntax bucket in _syntax.Buckets)
         {
-            if (_items.ContainsKey(bucket.Name.Text) || !_bucketsByName.TryAdd(bucket.Name.Text, bucket))
+            string name = bucket.Name.Text;
+            if (_items.ContainsKey(name) || _bucketsByName.ContainsKey(name))
             {
-                throw bucket.Name.CreateError($"bucket or device '{bucket.Name.Text}' is already defined");
+                throw bucket.Name.CreateError($"bucket or device '{name}' is already defined");
             }
 
+            _bucketsByName.Add(name, bucket);
             ReserveIds(bucket);
         }
 
@@ -26,27 +28,30 @@ internal sealed partial class CrushCompiler
         }
     }
 
+    /// <summary>
+    /// Reserves the ids that the text specifies, so that they are not given to a bucket that has none.
+    /// </summary>
     private void ReserveIds(BucketSyntax bucket)
     {
-        if (bucket.Id is int id)
+        if (bucket.Id is not null)
         {
-            if (id < CrushMap.LowestBucketId)
-            {
-                throw bucket.IdToken.CreateError($"bucket id {id} is below the minimum of {CrushMap.LowestBucketId}");
-            }
-
-            _usedIds.Add(id);
+            ReserveId(bucket.Id.Value, bucket.IdToken);
         }
 
-        foreach ((Token className, int shadow) in bucket.ShadowIds)
+        foreach (ShadowIdSyntax shadow in bucket.ShadowIds)
         {
-            if (shadow < CrushMap.LowestBucketId)
-            {
-                throw className.CreateError($"bucket id {shadow} is below the minimum of {CrushMap.LowestBucketId}");
-            }
-
-            _usedIds.Add(shadow);
+            ReserveId(shadow.Id, shadow.Class);
         }
+    }
+
+    private void ReserveId(int id, Token errorPosition)
+    {
+        if (id < CrushMap.LowestBucketId)
+        {
+            throw errorPosition.CreateError($"bucket id {id} is below the minimum of {CrushMap.LowestBucketId}");
+        }
+
+        _usedIds.Add(id);
     }
 
     /// <summary>
@@ -57,49 +62,51 @@ internal sealed partial class CrushCompiler
     {
         var order = new List<BucketSyntax>(_syntax.Buckets.Count);
         var done = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
-        var open = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
-        var path = new Stack<(BucketSyntax Bucket, int Next)>();
+        var onPath = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
+        var path = new Stack<SyntaxVisit>();
+
         foreach (BucketSyntax start in _syntax.Buckets)
         {
             Enter(start, start.Name);
-            while (path.TryPop(out var at))
+            while (path.TryPop(out SyntaxVisit visit))
             {
-                if (at.Next == at.Bucket.Items.Count)
+                BucketSyntax bucket = visit.Bucket;
+                if (visit.NextIndex == bucket.Items.Count)
                 {
-                    open.Remove(at.Bucket);
-                    done.Add(at.Bucket);
-                    order.Add(at.Bucket);
+                    onPath.Remove(bucket);
+                    done.Add(bucket);
+                    order.Add(bucket);
                     continue;
                 }
 
-                path.Push((at.Bucket, at.Next + 1));
-                Token item = at.Bucket.Items[at.Next].Name;
+                path.Push(new SyntaxVisit(bucket, visit.NextIndex + 1));
+
+                Token item = bucket.Items[visit.NextIndex].Name;
                 if (_bucketsByName.TryGetValue(item.Text, out BucketSyntax? child))
                 {
                     Enter(child, item);
                 }
                 else if (!_items.ContainsKey(item.Text))
                 {
-                    throw item.CreateError($"item '{item.Text}' in bucket '{at.Bucket.Name.Text}' is not defined");
+                    throw item.CreateError($"item '{item.Text}' in bucket '{bucket.Name.Text}' is not defined");
                 }
             }
         }
 
         return order;
 
-        void Enter(BucketSyntax bucket, Token token)
+        void Enter(BucketSyntax bucket, Token reference)
         {
-            if (open.Contains(bucket))
+            if (onPath.Contains(bucket))
             {
-                throw token.CreateError(
-                    $"bucket '{bucket.Name.Text}' contains itself: {string.Join(" in ", path.Select(p => p.Bucket.Name.Text))}"
-                );
+                string ancestors = string.Join(" in ", path.Select(visit => visit.Bucket.Name.Text));
+                throw reference.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
             }
 
             if (!done.Contains(bucket))
             {
-                open.Add(bucket);
-                path.Push((bucket, 0));
+                onPath.Add(bucket);
+                path.Push(new SyntaxVisit(bucket, NextIndex: 0));
             }
         }
     }
@@ -115,7 +122,8 @@ internal sealed partial class CrushCompiler
             ?? throw syntax.Algorithm.CreateError(
                 $"unknown bucket alg '{syntax.Algorithm.Text}': expected uniform, list, tree, straw or straw2"
             );
-        ImmutableArray<CrushItem> items = AssignItemPositions(syntax, algorithm);
+        ImmutableArray<CrushItem> items = CompileItems(syntax, algorithm);
+
         int id = syntax.Id ?? AllocateId();
         if (_buckets.ContainsKey(id))
         {
@@ -124,110 +132,114 @@ internal sealed partial class CrushCompiler
 
         foreach ((Token className, int shadow) in syntax.ShadowIds)
         {
-            // Like Ceph, we create a class even if no device has it. It gets an empty tree.
-            if (!_classIds.TryGetValue(className.Text, out int classId))
-            {
-                _classIds.Add(className.Text, classId = _classIds.Count);
-            }
-
+            // As in Ceph, a class is created even if no device has it. It gets an empty tree.
+            int classId = GetOrAddClassId(className.Text);
             _shadowIds[new ShadowKey(id, classId)] = shadow;
         }
 
-        _items.Add(syntax.Name.Text, id);
-        _buckets.Add(
-            id,
-            new CrushBucket
-            {
-                Id = id,
-                Name = syntax.Name.Text,
-                Type = type,
-                Algorithm = algorithm,
-                Hash = syntax.Hash,
-                Items = items,
-            }
-        );
+        var bucket = new CrushBucket
+        {
+            Id = id,
+            Name = syntax.Name.Text,
+            Type = type,
+            Algorithm = algorithm,
+            Hash = syntax.Hash,
+            Items = items,
+        };
+        _items.Add(bucket.Name, id);
+        _buckets.Add(id, bucket);
     }
 
     /// <summary>Places the items that have a position first. The others fill the free positions in order.</summary>
-    private ImmutableArray<CrushItem> AssignItemPositions(BucketSyntax syntax, BucketAlgorithm algorithm)
+    private ImmutableArray<CrushItem> CompileItems(BucketSyntax bucket, BucketAlgorithm algorithm)
     {
-        int size = syntax.Items.Count;
-        var placed = new CrushItem?[size];
-        var open = new List<(ItemSyntax Syntax, CrushItem Item)>();
-        uint? uniform = null;
-        ulong sum = 0;
-        foreach (ItemSyntax item in syntax.Items)
+        var slots = new CrushItem?[bucket.Items.Count];
+        var unplaced = new Queue<CrushItem>();
+        uint? firstWeight = null;
+        ulong totalWeight = 0;
+
+        foreach (ItemSyntax syntax in bucket.Items)
         {
-            var next = new CrushItem(_items[item.Name.Text], GetWeight(item));
-            sum += next.Weight;
-            if (sum > uint.MaxValue)
+            var item = new CrushItem(_items[syntax.Name.Text], GetWeight(syntax));
+            totalWeight += item.Weight;
+            if (totalWeight > uint.MaxValue)
             {
-                throw item.Name.CreateError(
-                    $"the weights in bucket '{syntax.Name.Text}' overflow: their total exceeds 65535.99998"
+                throw syntax.Name.CreateError(
+                    $"the weights in bucket '{bucket.Name.Text}' overflow: their total exceeds 65535.99998"
                 );
             }
 
-            if (algorithm == BucketAlgorithm.Uniform && uniform is uint expected && expected != next.Weight)
+            firstWeight ??= item.Weight;
+            if (algorithm == BucketAlgorithm.Uniform && item.Weight != firstWeight.Value)
             {
-                throw item.Name.CreateError(
-                    $"item '{item.Name.Text}' in uniform bucket '{syntax.Name.Text}' has weight "
-                        + $"{CrushWeightFormat.FormatExact(next.Weight)} "
-                        + "but previous item(s) have weight "
-                        + $"{CrushWeightFormat.FormatExact(expected)}; uniform bucket items must all have identical weights"
+                throw syntax.Name.CreateError(
+                    $"item '{syntax.Name.Text}' in uniform bucket '{bucket.Name.Text}' "
+                        + $"has weight {CrushWeightFormat.FormatExact(item.Weight)} "
+                        + $"but previous item(s) have weight {CrushWeightFormat.FormatExact(firstWeight.Value)}; "
+                        + "uniform bucket items must all have identical weights"
                 );
             }
 
-            uniform ??= next.Weight;
-            if (item.Position is not int position)
+            if (syntax.Position is null)
             {
-                open.Add((item, next));
-            }
-            else if (position >= size)
-            {
-                throw item.Name.CreateError(
-                    $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has pos {position} >= size {size}"
-                );
-            }
-            else if (placed[position] is not null)
-            {
-                throw item.Name.CreateError(
-                    $"item '{item.Name.Text}' in bucket '{syntax.Name.Text}' has explicit pos {position}, which is occupied"
-                );
+                unplaced.Enqueue(item);
             }
             else
             {
-                placed[position] = next;
+                RequireFreeSlot(slots, syntax.Position.Value, syntax.Name, bucket);
+                slots[syntax.Position.Value] = item;
             }
         }
 
-        int at = 0;
-        foreach ((_, CrushItem item) in open)
+        var items = ImmutableArray.CreateBuilder<CrushItem>(slots.Length);
+        foreach (CrushItem? placed in slots)
         {
-            while (placed[at] is not null)
-            {
-                at++;
-            }
-
-            placed[at] = item;
+            CrushItem item = placed ?? unplaced.Dequeue();
+            items.Add(item);
         }
 
-        return [.. placed.Select(p => p!.Value)];
+        return items.MoveToImmutable();
     }
 
+    private static void RequireFreeSlot(CrushItem?[] slots, int position, Token item, BucketSyntax bucket)
+    {
+        if (position >= slots.Length)
+        {
+            throw item.CreateError(
+                $"item '{item.Text}' in bucket '{bucket.Name.Text}' has pos {position} >= size {slots.Length}"
+            );
+        }
+
+        if (slots[position] is not null)
+        {
+            throw item.CreateError(
+                $"item '{item.Text}' in bucket '{bucket.Name.Text}' has explicit pos {position}, which is occupied"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Returns the weight that the text gives an item. The default is 1.0 for a device, and a bucket's own total.
+    /// </summary>
     private uint GetWeight(ItemSyntax item)
     {
         int id = _items[item.Name.Text];
-        if (item.Weight is not { } text)
+        bool isDevice = id >= 0;
+        if (item.Weight is null)
         {
-            return id < 0 ? _buckets[id].Weight : 0x10000;
+            return isDevice ? CrushWeight.One : _buckets[id].Weight;
         }
 
-        uint weight = CrushWeightFormat.ParseWeight(text);
-        return id < 0 || weight <= _maxDeviceWeight << 16
-            ? weight
-            : throw text.CreateError(
-                $"device weight limited to {_maxDeviceWeight}, but '{item.Name.Text}' has {text.Text}"
+        Token token = item.Weight.Value;
+        uint weight = CrushWeightFormat.ParseWeight(token);
+        if (isDevice && weight > _maxDeviceWeight * CrushWeight.One)
+        {
+            throw token.CreateError(
+                $"device weight limited to {_maxDeviceWeight}, but '{item.Name.Text}' has {token.Text}"
             );
+        }
+
+        return weight;
     }
 
     private int AllocateId()
@@ -240,4 +252,9 @@ internal sealed partial class CrushCompiler
         _usedIds.Add(_nextFreeId);
         return _nextFreeId;
     }
+
+    /// <summary>
+    /// A bucket in the depth-first search, and the index of its first item that is still to be visited.
+    /// </summary>
+    private readonly record struct SyntaxVisit(BucketSyntax Bucket, int NextIndex);
 }

@@ -8,6 +8,8 @@ internal sealed partial class CrushCompiler
 {
     private readonly CrushSyntax _syntax;
     private readonly Dictionary<string, int> _types = new(StringComparer.Ordinal);
+
+    /// <summary>The ids of the devices and buckets that have been added, by name.</summary>
     private readonly Dictionary<string, int> _items = new(StringComparer.Ordinal);
     private readonly Dictionary<string, int> _classIds = new(StringComparer.Ordinal);
     private readonly SortedDictionary<int, CrushDevice> _devices = [];
@@ -29,14 +31,7 @@ internal sealed partial class CrushCompiler
         var compiler = new CrushCompiler(syntax, dialect);
         compiler.SetTunables();
         compiler.AddDevices();
-        foreach ((int id, Token name) in syntax.Types)
-        {
-            if (!compiler._types.TryAdd(name.Text, id))
-            {
-                throw name.CreateError($"type '{name.Text}' is defined twice");
-            }
-        }
-
+        compiler.AddTypes();
         compiler.AddBuckets();
         return compiler.BuildMap();
     }
@@ -46,25 +41,29 @@ internal sealed partial class CrushCompiler
         var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
         foreach ((int id, Token name) in _syntax.Types)
         {
-            types[id] = name.Text; // If an id has several names, the last one wins.
+            // If an id has several names, the last one wins.
+            types[id] = name.Text;
         }
 
         types.TryAdd(0, "osd");
+
         var map = new CrushMap
         {
             Tunables = _tunables,
             Devices = _devices.ToImmutableSortedDictionary(),
             Types = types.ToImmutable(),
             Buckets = _buckets.ToImmutableSortedDictionary(),
-            Classes = _classIds.ToImmutableSortedDictionary(c => c.Value, c => c.Key),
+            Classes = _classIds.ToImmutableSortedDictionary(entry => entry.Value, entry => entry.Key),
             Shadows = _shadowIds.ToImmutableSortedDictionary(),
         };
+
         try
         {
             map.ValidateHierarchy();
         }
         catch (CrushException e)
         {
+            // The exception has no position in the text, so it is reported at the last bucket.
             throw _syntax.Buckets[^1].Name.CreateError(e.Message, e.Code);
         }
 
@@ -91,17 +90,43 @@ internal sealed partial class CrushCompiler
                 throw name.CreateError($"item {name.Text} defined twice");
             }
 
-            if (deviceClass is { } found && !_classIds.ContainsKey(found.Text))
+            if (deviceClass is not null)
             {
-                _classIds.Add(found.Text, _classIds.Count);
+                GetOrAddClassId(deviceClass.Value.Text);
             }
 
-            string? existingClass = _devices.TryGetValue(id, out CrushDevice? existing) ? existing.Class : null;
-            // If an id is defined twice, the last name wins.
+            // If an id is defined twice, the last name wins, and so does the last class that is given.
+            string? existingClass = _devices.GetValueOrDefault(id)?.Class;
             _devices[id] = new CrushDevice(id, name.Text, deviceClass?.Text ?? existingClass);
+
             if (id >= CrushMap.DeviceLimit)
             {
                 throw name.CreateError($"device id {id} is too large");
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the id of a device class. Classes are numbered in the order in which they are first used.
+    /// </summary>
+    private int GetOrAddClassId(string name)
+    {
+        if (!_classIds.TryGetValue(name, out int id))
+        {
+            id = _classIds.Count;
+            _classIds.Add(name, id);
+        }
+
+        return id;
+    }
+
+    private void AddTypes()
+    {
+        foreach ((int id, Token name) in _syntax.Types)
+        {
+            if (!_types.TryAdd(name.Text, id))
+            {
+                throw name.CreateError($"type '{name.Text}' is defined twice");
             }
         }
     }
@@ -127,22 +152,22 @@ internal sealed partial class CrushCompiler
                 throw rule.IdToken.CreateError($"rule {rule.Id} already exists");
             }
 
-            rules.Add(
-                rule.Id,
-                new CrushRule
-                {
-                    Id = rule.Id,
-                    Name = rule.Name.Text,
-                    Type = rule.Type,
-                    MinSize = rule.MinSize,
-                    MaxSize = rule.MaxSize,
-                    Steps = [.. rule.Steps.Select(s => CompileStep(map, rule, s))],
-                }
-            );
+            rules.Add(rule.Id, CompileRule(map, rule));
         }
 
         return rules.ToImmutable();
     }
+
+    private CrushRule CompileRule(CrushMap map, RuleSyntax rule) =>
+        new()
+        {
+            Id = rule.Id,
+            Name = rule.Name.Text,
+            Type = rule.Type,
+            MinSize = rule.MinSize,
+            MaxSize = rule.MaxSize,
+            Steps = [.. rule.Steps.Select(step => CompileStep(map, rule, step))],
+        };
 
     private CrushStep CompileStep(CrushMap map, RuleSyntax rule, StepSyntax step)
     {
@@ -151,16 +176,24 @@ internal sealed partial class CrushCompiler
             return new CrushStep(CrushOp.Take, ResolveTakeItem(map, rule, step));
         }
 
-        if (!new CrushStep(step.Op).IsChoose)
+        var compiled = new CrushStep(step.Op, step.Number);
+        if (!compiled.IsChoose)
         {
-            return new CrushStep(step.Op, step.Number);
+            return compiled;
         }
 
-        return _types.TryGetValue(step.Name.Text, out int type)
-            ? new CrushStep(step.Op, step.Number, type)
-            : throw step.Name.CreateError($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
+        if (!_types.TryGetValue(step.Name.Text, out int type))
+        {
+            throw step.Name.CreateError($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
+        }
+
+        return compiled with
+        {
+            Arg2 = type,
+        };
     }
 
+    /// <summary>Returns the item that a take step names, or its shadow bucket if the step has a class.</summary>
     private int ResolveTakeItem(CrushMap map, RuleSyntax rule, StepSyntax step)
     {
         if (!_items.TryGetValue(step.Name.Text, out int item))
@@ -168,21 +201,25 @@ internal sealed partial class CrushCompiler
             throw step.Name.CreateError($"in rule '{rule.Name.Text}' item '{step.Name.Text}' not defined");
         }
 
-        if (step.Class is not { } deviceClass)
+        if (step.Class is null)
         {
             return item;
         }
 
+        Token deviceClass = step.Class.Value;
         if (!_classIds.TryGetValue(deviceClass.Text, out int classId))
         {
             throw deviceClass.CreateError($"in rule '{rule.Name.Text}' no device has class '{deviceClass.Text}'");
         }
 
-        return map.Shadows.TryGetValue(new ShadowKey(item, classId), out int shadow)
-            ? shadow
-            : throw deviceClass.CreateError(
+        if (!map.Shadows.TryGetValue(new ShadowKey(item, classId), out int shadow))
+        {
+            throw deviceClass.CreateError(
                 $"in rule '{rule.Name.Text}' item '{step.Name.Text}' has no shadow tree for class '{deviceClass.Text}'"
             );
+        }
+
+        return shadow;
     }
 
     private ImmutableSortedDictionary<long, ChooseArgs> CompileChooseArgs(CrushMap map)
@@ -195,22 +232,38 @@ internal sealed partial class CrushCompiler
                 throw set.IdToken.CreateError($"choose_args {set.IdToken.Text} is defined twice");
             }
 
-            var args = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
-            foreach (ChooseArgSyntax arg in set.Buckets)
-            {
-                // Two entries for one bucket are merged, as in Ceph.
-                args[arg.Bucket] = CompileChooseArg(map, arg, args.GetValueOrDefault(arg.Bucket) ?? new ChooseArg());
-            }
-
-            // An entry that replaces nothing is dropped. The writer omits it too.
-            args.RemoveRange([.. args.Where(a => a.Value.WeightSet.IsEmpty && a.Value.Ids.IsEmpty).Select(a => a.Key)]);
-
-            sets.Add(set.Id, new ChooseArgs(args.ToImmutable()));
+            sets.Add(set.Id, CompileWeightSet(map, set));
         }
 
         return sets.ToImmutable();
     }
 
+    private static ChooseArgs CompileWeightSet(CrushMap map, ChooseArgsSyntax set)
+    {
+        var args = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();
+        foreach (ChooseArgSyntax entry in set.Buckets)
+        {
+            // Two entries for one bucket are merged, as in Ceph.
+            ChooseArg existing = args.GetValueOrDefault(entry.Bucket) ?? new ChooseArg();
+            ChooseArg merged = CompileChooseArg(map, entry, existing);
+
+            // An entry that replaces nothing is dropped. The writer omits it too.
+            if (merged.IsEmpty)
+            {
+                args.Remove(entry.Bucket);
+            }
+            else
+            {
+                args[entry.Bucket] = merged;
+            }
+        }
+
+        return new ChooseArgs(args.ToImmutable());
+    }
+
+    /// <summary>
+    /// Compiles the entry of one bucket. Whatever it does not specify is taken from <paramref name="existing"/>.
+    /// </summary>
     private static ChooseArg CompileChooseArg(CrushMap map, ChooseArgSyntax arg, ChooseArg existing)
     {
         if (!map.Buckets.TryGetValue(arg.Bucket, out CrushBucket? bucket))
@@ -236,10 +289,11 @@ internal sealed partial class CrushCompiler
 
         return new ChooseArg
         {
-            WeightSet = arg.WeightSet is { } sets
-                ? [.. sets.Select(w => w.Select(CrushWeightFormat.ParseWeight).ToImmutableArray())]
-                : existing.WeightSet,
-            Ids = arg.Ids is { } ids ? [.. ids] : existing.Ids,
+            WeightSet = arg.WeightSet is null ? existing.WeightSet : [.. arg.WeightSet.Select(ParseWeights)],
+            Ids = arg.Ids is null ? existing.Ids : [.. arg.Ids],
         };
     }
+
+    private static ImmutableArray<uint> ParseWeights(List<Token> weights) =>
+        [.. weights.Select(CrushWeightFormat.ParseWeight)];
 }

@@ -10,47 +10,55 @@ internal static class CrushLexer
         var tokens = new List<Token>();
         int line = 1;
         int lineStart = 0;
-        int at = 0;
-        while (at < text.Length)
+        int position = 0;
+        while (position < text.Length)
         {
-            char c = text[at];
-            if (c == '\n')
+            char current = text[position];
+            if (current == '\n')
             {
+                position++;
                 line++;
-                lineStart = ++at;
+                lineStart = position;
             }
-            else if (c == '#')
+            else if (current == '#')
             {
-                while (at < text.Length && text[at] != '\n')
-                {
-                    at++;
-                }
+                position = FindEndOfLine(text, position);
             }
-            else if (char.IsWhiteSpace(c))
+            else if (char.IsWhiteSpace(current))
             {
-                at++;
+                position++;
             }
             else
             {
-                int start = at++;
-                while (
-                    !IsBracket(c)
-                    && at < text.Length
-                    && !IsBracket(text[at])
-                    && text[at] != '#'
-                    && !char.IsWhiteSpace(text[at])
-                )
-                {
-                    at++;
-                }
-
-                tokens.Add(new Token(text[start..at], line, start - lineStart + 1));
+                int end = IsBracket(current) ? position + 1 : FindEndOfWord(text, position);
+                tokens.Add(new Token(text[position..end], line, Column: position - lineStart + 1));
+                position = end;
             }
         }
 
-        tokens.Add(new Token("", line, at - lineStart + 1));
+        // An empty token marks the end of the input.
+        tokens.Add(new Token("", line, Column: position - lineStart + 1));
         return tokens;
     }
+
+    private static int FindEndOfLine(string text, int start)
+    {
+        int newline = text.IndexOf('\n', start);
+        return newline >= 0 ? newline : text.Length;
+    }
+
+    private static int FindEndOfWord(string text, int start)
+    {
+        int end = start;
+        while (end < text.Length && !EndsWord(text[end]))
+        {
+            end++;
+        }
+
+        return end;
+    }
+
+    private static bool EndsWord(char c) => IsBracket(c) || c == '#' || char.IsWhiteSpace(c);
 
     private static bool IsBracket(char c) => c is '{' or '}' or '[' or ']';
 }

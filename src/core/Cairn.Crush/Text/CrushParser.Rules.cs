@@ -5,22 +5,23 @@ internal sealed partial class CrushParser
     private RuleSyntax ParseRule()
     {
         Expect("rule");
-        Token name = Next.Text == "{" ? Next with { Text = "" } : ExpectName("a rule name");
+        Token name = ParseRuleName();
         Expect("{");
+
+        // The older keyword "ruleset" is accepted in place of "id".
         if (!TryConsume("id"))
         {
-            Expect("ruleset", "id");
+            Expect("ruleset", expected: "id");
         }
 
         Token idToken = Next;
         int id = ParseNonNegativeInteger("a rule id");
+
         Expect("type");
-        CrushRuleType type =
-            TryConsume("replicated") ? CrushRuleType.Replicated
-            : TryConsume("erasure") ? CrushRuleType.Erasure
-            : throw CreateUnexpectedTokenError("replicated or erasure");
-        (int min, int max) = ParseSizes(type);
-        var rule = new RuleSyntax(name, id, idToken, type, min, max);
+        CrushRuleType type = ParseRuleType();
+        (int minSize, int maxSize) = ParseSizes(type);
+
+        var rule = new RuleSyntax(name, id, idToken, type, minSize, maxSize);
         while (TryConsume("step"))
         {
             rule.Steps.Add(ParseStep());
@@ -31,61 +32,109 @@ internal sealed partial class CrushParser
             throw CreateUnexpectedTokenError("step");
         }
 
-        Expect("}", "step or }");
+        Expect("}", expected: "step or }");
         return rule;
     }
 
-    // Ceph releases after 16 neither write nor require the sizes.
+    /// <summary>Parses the name of a rule. For a rule without a name, it returns a token with empty text.</summary>
+    private Token ParseRuleName()
+    {
+        if (Next.Text == "{")
+        {
+            return Next with { Text = "" };
+        }
+
+        return ExpectName("a rule name");
+    }
+
+    private CrushRuleType ParseRuleType()
+    {
+        if (TryConsume("replicated"))
+        {
+            return CrushRuleType.Replicated;
+        }
+
+        if (TryConsume("erasure"))
+        {
+            return CrushRuleType.Erasure;
+        }
+
+        throw CreateUnexpectedTokenError("replicated or erasure");
+    }
+
     private (int Min, int Max) ParseSizes(CrushRuleType type)
     {
-        if (dialect != CrushTextDialect.Pacific && Next.Text is not ("min_size" or "max_size"))
+        // Ceph releases after 16 neither write nor require the sizes.
+        bool hasSizes = Next.Text is "min_size" or "max_size";
+        if (!hasSizes && dialect != CrushTextDialect.Pacific)
         {
-            return type == CrushRuleType.Replicated ? (1, 10) : (3, 20);
+            return CrushRule.GetDefaultSizes(type);
         }
 
         Expect("min_size");
         int min = ParseNonNegativeInteger("a size");
         Expect("max_size");
-        return ((byte)min, (byte)ParseNonNegativeInteger("a size")); // Ceph stores each size in one byte.
+        int max = ParseNonNegativeInteger("a size");
+
+        // Ceph stores each size in one byte.
+        return ((byte)min, (byte)max);
     }
 
     private StepSyntax ParseStep()
     {
-        Token token = Consume();
-        switch (token.Text)
+        Token keyword = Consume();
+        return keyword.Text switch
         {
-            case "noop":
-                return new StepSyntax(CrushOp.Noop, 0, default, null);
-            case "take":
-                return new StepSyntax(
-                    CrushOp.Take,
-                    0,
-                    ExpectName("an item"),
-                    TryConsume("class") ? ExpectName("a device class") : null
-                );
-            case "emit":
-                return new StepSyntax(CrushOp.Emit, 0, default, null);
-            case "choose":
-                return ParseChoose(CrushOp.ChooseFirstN, CrushOp.ChooseIndep);
-            case "chooseleaf":
-                return ParseChoose(CrushOp.ChooseLeafFirstN, CrushOp.ChooseLeafIndep);
-            default:
-                CrushOp op = CrushStepNames.FindSetStep(token.Text)
-                    ?? throw token.CreateError(
-                        $"unknown step '{token.Text}': expected take, choose, chooseleaf, emit, noop or one of {CrushStepNames.SetStepNames}"
-                    );
-                return new StepSyntax(op, ParseNonNegativeInteger("a number"), default, null);
-        }
+            "noop" => new StepSyntax(CrushOp.Noop),
+            "take" => ParseTake(),
+            "emit" => new StepSyntax(CrushOp.Emit),
+            "choose" => ParseChoose(CrushOp.ChooseFirstN, CrushOp.ChooseIndep),
+            "chooseleaf" => ParseChoose(CrushOp.ChooseLeafFirstN, CrushOp.ChooseLeafIndep),
+            _ => ParseSetStep(keyword),
+        };
+    }
+
+    private StepSyntax ParseTake()
+    {
+        Token item = ExpectName("an item");
+        Token? deviceClass = ParseOptionalClass();
+        return new StepSyntax(CrushOp.Take, Name: item, Class: deviceClass);
     }
 
     private StepSyntax ParseChoose(CrushOp firstN, CrushOp indep)
     {
-        CrushOp op =
-            TryConsume("firstn") ? firstN
-            : TryConsume("indep") ? indep
-            : throw CreateUnexpectedTokenError("firstn or indep");
+        CrushOp op;
+        if (TryConsume("firstn"))
+        {
+            op = firstN;
+        }
+        else if (TryConsume("indep"))
+        {
+            op = indep;
+        }
+        else
+        {
+            throw CreateUnexpectedTokenError("firstn or indep");
+        }
+
         int count = ParseInteger("a count (0 means the pool's size)");
         Expect("type");
-        return new StepSyntax(op, count, ExpectName("a type"), null);
+        Token type = ExpectName("a type");
+        return new StepSyntax(op, count, type);
+    }
+
+    private StepSyntax ParseSetStep(Token keyword)
+    {
+        CrushOp? op = CrushStepNames.FindSetStep(keyword.Text);
+        if (op is null)
+        {
+            throw keyword.CreateError(
+                $"unknown step '{keyword.Text}': expected take, choose, chooseleaf, emit, noop "
+                    + $"or one of {CrushStepNames.SetStepNames}"
+            );
+        }
+
+        int value = ParseNonNegativeInteger("a number");
+        return new StepSyntax(op.Value, value);
     }
 }

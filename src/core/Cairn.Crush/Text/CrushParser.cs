@@ -29,7 +29,8 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
             else if (map.Rules.Count > 0)
             {
                 throw Next.CreateError(
-                    $"expected rule, choose_args or end of input, found '{Next.Text}': buckets must be defined before rules"
+                    $"expected rule, choose_args or end of input, found '{Next.Text}': "
+                        + "buckets must be defined before rules"
                 );
             }
             else
@@ -48,20 +49,52 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private void ParseDeclaration(CrushSyntax map)
     {
-        switch (Consume().Text)
+        Token keyword = Consume();
+        switch (keyword.Text)
         {
             case "tunable":
-                map.Tunables.Add((ExpectName("a tunable name"), ParseNonNegativeInteger("a tunable value")));
+                map.Tunables.Add(ParseTunable());
                 break;
             case "device":
-                int device = ParseNonNegativeInteger("a device id");
-                Token name = ExpectName("a device name");
-                map.Devices.Add((device, name, TryConsume("class") ? ExpectName("a device class") : null));
+                map.Devices.Add(ParseDevice());
                 break;
             default:
-                map.Types.Add((ParseNonNegativeInteger("a type id"), ExpectName("a type name")));
+                map.Types.Add(ParseBucketType());
                 break;
         }
+    }
+
+    private TunableSyntax ParseTunable()
+    {
+        Token name = ExpectName("a tunable name");
+        int value = ParseNonNegativeInteger("a tunable value");
+        return new TunableSyntax(name, value);
+    }
+
+    private DeviceSyntax ParseDevice()
+    {
+        int id = ParseNonNegativeInteger("a device id");
+        Token name = ExpectName("a device name");
+        Token? deviceClass = ParseOptionalClass();
+        return new DeviceSyntax(id, name, deviceClass);
+    }
+
+    private BucketTypeSyntax ParseBucketType()
+    {
+        int id = ParseNonNegativeInteger("a type id");
+        Token name = ExpectName("a type name");
+        return new BucketTypeSyntax(id, name);
+    }
+
+    /// <summary>Parses <c>class NAME</c> and returns the name, or returns null if something else follows.</summary>
+    private Token? ParseOptionalClass()
+    {
+        if (!TryConsume("class"))
+        {
+            return null;
+        }
+
+        return ExpectName("a device class");
     }
 
     private BucketSyntax ParseBucket()
@@ -74,125 +107,205 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         }
 
         Token type = Consume();
-        var bucket = new BucketSyntax(type, ExpectName($"the name of a bucket of type '{type.Text}'"));
+        Token name = ExpectName($"the name of a bucket of type '{type.Text}'");
+        var bucket = new BucketSyntax(type, name);
+
         Expect("{");
         while (TryConsume("id"))
         {
-            Token token = Next;
-            int id = ParseNegativeInteger("a negative bucket id");
-            if (TryConsume("class"))
-            {
-                bucket.ShadowIds.Add((ExpectName("a device class"), id));
-            }
-            else
-            {
-                bucket.Id = id;
-                bucket.IdToken = token;
-            }
+            ParseBucketId(bucket);
         }
 
         Expect("alg");
         bucket.Algorithm = ExpectName("a bucket algorithm");
+
         while (TryConsume("hash"))
         {
-            bucket.Hash = TryConsume("rjenkins1") ? (byte)0 : (byte)ParseInteger("a hash number or rjenkins1");
+            bucket.Hash = ParseHash();
         }
 
         while (TryConsume("item"))
         {
-            bucket.Items.Add(
-                new ItemSyntax(
-                    ExpectName("an item name"),
-                    TryConsume("weight") ? Consume() : null,
-                    TryConsume("pos") ? ParseNonNegativeInteger("a position") : null
-                )
-            );
+            bucket.Items.Add(ParseItem());
         }
 
-        Expect("}", "item or }");
+        Expect("}", expected: "item or }");
         return bucket;
+    }
+
+    /// <summary>Parses the id of the bucket itself or, if a class follows, that of one of its shadow buckets.</summary>
+    private void ParseBucketId(BucketSyntax bucket)
+    {
+        Token idToken = Next;
+        int id = ParseNegativeInteger("a negative bucket id");
+        Token? deviceClass = ParseOptionalClass();
+
+        if (deviceClass is null)
+        {
+            bucket.Id = id;
+            bucket.IdToken = idToken;
+        }
+        else
+        {
+            bucket.ShadowIds.Add(new ShadowIdSyntax(deviceClass.Value, id));
+        }
+    }
+
+    private byte ParseHash()
+    {
+        if (TryConsume("rjenkins1"))
+        {
+            return 0;
+        }
+
+        return (byte)ParseInteger("a hash number or rjenkins1");
+    }
+
+    private ItemSyntax ParseItem()
+    {
+        Token name = ExpectName("an item name");
+
+        Token? weight = null;
+        if (TryConsume("weight"))
+        {
+            weight = Consume();
+        }
+
+        int? position = null;
+        if (TryConsume("pos"))
+        {
+            position = ParseNonNegativeInteger("a position");
+        }
+
+        return new ItemSyntax(name, weight, position);
     }
 
     private ChooseArgsSyntax ParseChooseArgs()
     {
-        Expect("choose_args", "choose_args or end of input");
-        Token id = Consume();
-        if (id.IsEnd || !id.Text.All(char.IsAsciiDigit))
-        {
-            throw id.CreateError($"expected a choose_args id, found '{id.Text}'");
-        }
+        Expect("choose_args", expected: "choose_args or end of input");
+        Token idToken = Consume();
+        var set = new ChooseArgsSyntax(ParseChooseArgsId(idToken), idToken);
 
-        // Ceph truncates the id to a signed 32-bit value; the default set -1 is written as 18446744073709551615.
-        long number = long.TryParse(id.Text, NumberStyles.None, CultureInfo.InvariantCulture, out long small)
-            ? small
-            : long.MaxValue;
-        var set = new ChooseArgsSyntax(unchecked((int)number), id);
         Expect("{");
         while (TryConsume("{"))
         {
-            Expect("bucket_id");
-            Token token = Next;
-            var arg = new ChooseArgSyntax(ParseNegativeInteger("a negative bucket id"), token);
-            ParseWeightSet(arg);
-            if (TryConsume("ids"))
-            {
-                Expect("[");
-                arg.Ids = [];
-                while (!TryConsume("]"))
-                {
-                    arg.Ids.Add(ParseInteger("an id or ]"));
-                }
-            }
-
-            Expect("}", "weight_set, ids or }");
-            set.Buckets.Add(arg);
+            set.Buckets.Add(ParseChooseArg());
         }
 
-        Expect("}", "{ or }");
+        Expect("}", expected: "{ or }");
         return set;
     }
 
-    private void ParseWeightSet(ChooseArgSyntax arg)
+    /// <summary>
+    /// Parses the id of a weight set and truncates it to a signed 32-bit value, as Ceph does. The default set, -1, is
+    /// written as 18446744073709551615, which saturates to <see cref="long.MaxValue"/> and is then truncated to -1.
+    /// </summary>
+    private static int ParseChooseArgsId(Token token)
     {
-        if (!TryConsume("weight_set"))
+        if (!IsDigits(token.Text))
         {
-            return;
+            throw token.CreateError($"expected a choose_args id, found '{token.Text}'");
         }
 
+        if (!long.TryParse(token.Text, NumberStyles.None, CultureInfo.InvariantCulture, out long id))
+        {
+            id = long.MaxValue;
+        }
+
+        return unchecked((int)id);
+    }
+
+    /// <summary>Parses the entry of one bucket in a weight set, after its opening brace.</summary>
+    private ChooseArgSyntax ParseChooseArg()
+    {
+        Expect("bucket_id");
+        Token bucketToken = Next;
+        int bucket = ParseNegativeInteger("a negative bucket id");
+        var arg = new ChooseArgSyntax(bucket, bucketToken);
+
+        if (TryConsume("weight_set"))
+        {
+            arg.WeightSet = ParseWeightSet();
+        }
+
+        if (TryConsume("ids"))
+        {
+            arg.Ids = ParseIds();
+        }
+
+        Expect("}", expected: "weight_set, ids or }");
+        return arg;
+    }
+
+    /// <summary>Parses one list of weights per position.</summary>
+    private List<List<Token>> ParseWeightSet()
+    {
         Expect("[");
-        arg.WeightSet = [];
+
+        List<List<Token>> weightSet = [];
         while (TryConsume("["))
         {
-            var weights = new List<Token>();
+            List<Token> weights = [];
             while (!TryConsume("]"))
             {
-                weights.Add(
-                    Next.IsEnd ? throw Next.CreateError("expected a weight or ], found end of input") : Consume()
-                );
+                if (Next.IsEnd)
+                {
+                    throw CreateUnexpectedTokenError("a weight or ]");
+                }
+
+                weights.Add(Consume());
             }
 
-            arg.WeightSet.Add(weights);
+            weightSet.Add(weights);
         }
 
-        Expect("]", "[ or ]");
+        Expect("]", expected: "[ or ]");
+        return weightSet;
     }
+
+    private List<int> ParseIds()
+    {
+        Expect("[");
+
+        List<int> ids = [];
+        while (!TryConsume("]"))
+        {
+            ids.Add(ParseInteger("an id or ]"));
+        }
+
+        return ids;
+    }
+
+    private static bool IsDigits(string text) => text.Length > 0 && text.All(char.IsAsciiDigit);
 
     private static bool IsName(string text) => text.Length > 0 && CrushEditor.IsValidName(text);
 
+    /// <summary>Returns the next token and moves past it. The end of the input is never passed.</summary>
     private Token Consume()
     {
-        Token token = tokens[_position];
-        _position += token.IsEnd ? 0 : 1;
+        Token token = Next;
+        if (!token.IsEnd)
+        {
+            _position++;
+        }
+
         return token;
     }
 
     private bool TryConsume(string word)
     {
-        bool found = Next.Text == word;
-        _position += found ? 1 : 0;
-        return found;
+        if (Next.Text != word)
+        {
+            return false;
+        }
+
+        _position++;
+        return true;
     }
 
+    /// <summary>
+    /// Consumes a word, or throws an error that names <paramref name="expected"/> (by default the word).
+    /// </summary>
     private void Expect(string word, string? expected = null)
     {
         if (!TryConsume(word))
@@ -201,31 +314,49 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         }
     }
 
-    private CrushTextException CreateUnexpectedTokenError(string expected) =>
-        Next.CreateError($"expected {expected}, found {(Next.IsEnd ? "end of input" : $"'{Next.Text}'")}");
+    private CrushTextException CreateUnexpectedTokenError(string expected)
+    {
+        string found = Next.IsEnd ? "end of input" : $"'{Next.Text}'";
+        return Next.CreateError($"expected {expected}, found {found}");
+    }
 
-    private Token ExpectName(string what) => IsName(Next.Text) ? Consume() : throw CreateUnexpectedTokenError(what);
+    private Token ExpectName(string what)
+    {
+        if (!IsName(Next.Text))
+        {
+            throw CreateUnexpectedTokenError(what);
+        }
+
+        return Consume();
+    }
 
     private int ParseNonNegativeInteger(string what)
     {
-        Token token = Next;
-        return token.Text.Length > 0 && token.Text.All(char.IsAsciiDigit)
-            ? ParseInteger(what)
-            : throw CreateUnexpectedTokenError(what);
+        if (!IsDigits(Next.Text))
+        {
+            throw CreateUnexpectedTokenError(what);
+        }
+
+        return ParseInteger(what);
     }
 
     private int ParseNegativeInteger(string what)
     {
         Token token = Next;
         int value = ParseInteger(what);
-        return value < 0 ? value : throw token.CreateError($"expected {what}, found '{token.Text}'");
+        if (value >= 0)
+        {
+            throw token.CreateError($"expected {what}, found '{token.Text}'");
+        }
+
+        return value;
     }
 
     private int ParseInteger(string what)
     {
         Token token = Next;
         string digits = token.Text.StartsWith('-') ? token.Text[1..] : token.Text;
-        if (digits.Length == 0 || !digits.All(char.IsAsciiDigit))
+        if (!IsDigits(digits))
         {
             throw CreateUnexpectedTokenError(what);
         }

@@ -3,11 +3,11 @@ namespace Cairn.Crush.Text;
 /// <summary>The syntax tree of a map's text, before names are resolved.</summary>
 internal sealed class CrushSyntax
 {
-    public List<(Token Name, int Value)> Tunables { get; } = [];
+    public List<TunableSyntax> Tunables { get; } = [];
 
-    public List<(int Id, Token Name, Token? Class)> Devices { get; } = [];
+    public List<DeviceSyntax> Devices { get; } = [];
 
-    public List<(int Id, Token Name)> Types { get; } = [];
+    public List<BucketTypeSyntax> Types { get; } = [];
 
     public List<BucketSyntax> Buckets { get; } = [];
 
@@ -25,7 +25,7 @@ internal sealed record BucketSyntax(Token Type, Token Name)
 
     public Token IdToken { get; set; }
 
-    public List<(Token Class, int Id)> ShadowIds { get; } = [];
+    public List<ShadowIdSyntax> ShadowIds { get; } = [];
 
     public Token Algorithm { get; set; }
 
@@ -45,7 +45,7 @@ internal sealed record RuleSyntax(Token Name, int Id, Token IdToken, CrushRuleTy
 /// <param name="Number">The count of a choose, or the value of a set.</param>
 /// <param name="Name">The item of a take, or the type of a choose.</param>
 /// <param name="Class">The class of a take.</param>
-internal sealed record StepSyntax(CrushOp Op, int Number, Token Name, Token? Class);
+internal sealed record StepSyntax(CrushOp Op, int Number = 0, Token Name = default, Token? Class = null);
 
 internal sealed record ChooseArgsSyntax(long Id, Token IdToken)
 {

@@ -32,8 +32,12 @@ public static class CrushText
     /// <exception cref="CrushTextException">
     /// The text is not valid. The message gives the line, the column and the problem.
     /// </exception>
-    public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any) =>
-        CrushCompiler.Compile(new CrushParser(CrushLexer.Tokenize(text), dialect).Parse(), dialect);
+    public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any)
+    {
+        List<Token> tokens = CrushLexer.Tokenize(text);
+        CrushSyntax syntax = new CrushParser(tokens, dialect).Parse();
+        return CrushCompiler.Compile(syntax, dialect);
+    }
 
     public static string Write(CrushMap map, CrushTextDialect dialect = CrushTextDialect.Any) =>
         new CrushTextWriter(map, dialect).Write();

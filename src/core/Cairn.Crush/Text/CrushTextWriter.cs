@@ -10,22 +10,23 @@ namespace Cairn.Crush.Text;
 internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 {
     private readonly StringBuilder _text = new();
-    private readonly HashSet<int> _written = [];
+
+    /// <summary>The buckets that have been written, or will be as soon as their children are.</summary>
+    private readonly HashSet<int> _visited = [];
 
     public string Write()
     {
         WriteLine($"# begin crush map");
         WriteTunables();
         WriteDeclarations();
-        WriteLine($"");
-        WriteLine($"# buckets");
+
+        WriteHeading("buckets");
         foreach (int id in map.Buckets.Keys.Reverse())
         {
-            WriteBucket(id);
+            WriteSubtree(id);
         }
 
-        WriteLine($"");
-        WriteLine($"# rules");
+        WriteHeading("rules");
         foreach (CrushRule rule in map.Rules.Values)
         {
             WriteRule(rule);
@@ -33,39 +34,41 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 
         if (!map.ChooseArgs.IsEmpty)
         {
-            WriteLine($"");
-            WriteLine($"# choose_args");
+            WriteHeading("choose_args");
             foreach ((long id, ChooseArgs args) in map.ChooseArgs)
             {
                 WriteChooseArgs(id, args);
             }
         }
 
-        WriteLine($"");
-        WriteLine($"# end crush map");
+        WriteHeading("end crush map");
         return _text.ToString();
     }
 
     private void WriteLine(FormattableString line) =>
         _text.Append(line.ToString(CultureInfo.InvariantCulture)).Append('\n');
 
+    private void WriteHeading(string heading)
+    {
+        WriteLine($"");
+        WriteLine($"# {heading}");
+    }
+
     private string FormatWeight(uint weight) =>
         dialect switch
         {
-            CrushTextDialect.Pacific => CrushWeightFormat.Format(weight, 3),
-            CrushTextDialect.Quincy => CrushWeightFormat.Format(weight, 5),
+            CrushTextDialect.Pacific => CrushWeightFormat.Format(weight, CrushWeightFormat.PacificDecimals),
+            CrushTextDialect.Quincy => CrushWeightFormat.Format(weight, CrushWeightFormat.QuincyDecimals),
             _ => CrushWeightFormat.FormatExact(weight),
         };
 
+    /// <summary>Writes the tunables that differ from the legacy values, which apply when the text has none.</summary>
     private void WriteTunables()
     {
-        foreach (
-            ((string name, int value), (_, int legacy)) in CrushTunableNames
-                .List(map.Tunables)
-                .Zip(CrushTunableNames.List(CrushTunables.Legacy))
-        )
+        Dictionary<string, int> legacyValues = CrushTunableNames.List(CrushTunables.Legacy).ToDictionary();
+        foreach ((string name, int value) in CrushTunableNames.List(map.Tunables))
         {
-            if (value != legacy)
+            if (value != legacyValues[name])
             {
                 WriteLine($"tunable {name} {value}");
             }
@@ -74,47 +77,55 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
 
     private void WriteDeclarations()
     {
-        WriteLine($"");
-        WriteLine($"# devices");
+        WriteHeading("devices");
         foreach (CrushDevice device in map.Devices.Values)
         {
             string suffix = device.Class is null ? "" : $" class {device.Class}";
             WriteLine($"device {device.Id} {device.Name}{suffix}");
         }
 
-        WriteLine($"");
-        WriteLine($"# types");
+        WriteHeading("types");
         foreach ((int id, string name) in map.Types)
         {
             WriteLine($"type {id} {name}");
         }
     }
 
-    // This avoids recursion, because a map may nest as deep as it has buckets.
-    private void WriteBucket(int start)
+    /// <summary>
+    /// Writes a bucket after all its descendants, and skips those that were already written. It avoids recursion,
+    /// because a map may nest as deep as it has buckets.
+    /// </summary>
+    private void WriteSubtree(int root)
     {
-        var path = new Stack<(int Id, int Next)>();
-        Enter(start);
-        while (path.TryPop(out var at))
+        var path = new Stack<BucketVisit>();
+        EnterIfUnvisited(root, path);
+
+        while (path.TryPop(out BucketVisit visit))
         {
-            ImmutableArray<CrushItem> items = map.Buckets[at.Id].Items;
-            if (at.Next < items.Length)
+            CrushBucket bucket = map.Buckets[visit.BucketId];
+            if (visit.NextIndex < bucket.Items.Length)
             {
-                path.Push((at.Id, at.Next + 1));
-                Enter(items[at.Next].Id);
+                path.Push(new BucketVisit(visit.BucketId, visit.NextIndex + 1));
+                EnterIfUnvisited(bucket.Items[visit.NextIndex].Id, path);
             }
             else
             {
-                WriteBucket(map.Buckets[at.Id]);
+                WriteBucket(bucket);
             }
         }
+    }
 
-        void Enter(int id)
+    private void EnterIfUnvisited(int id, Stack<BucketVisit> path)
+    {
+        bool isRegularBucket = id < 0 && !map.Tree.IsShadow(id);
+        if (!isRegularBucket)
         {
-            if (id < 0 && !map.Tree.IsShadow(id) && _written.Add(id))
-            {
-                path.Push((id, 0));
-            }
+            return;
+        }
+
+        if (_visited.Add(id))
+        {
+            path.Push(new BucketVisit(id, NextIndex: 0));
         }
     }
 
@@ -131,32 +142,39 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         }
 
         WriteLine($"\t# weight {FormatWeight(bucket.Weight)}");
-        string remark = bucket.Algorithm switch
-        {
-            BucketAlgorithm.Uniform => $"\t# do not change bucket size ({bucket.Items.Length}) unnecessarily",
-            BucketAlgorithm.List => "\t# add new items at the end; do not change order unnecessarily",
-            BucketAlgorithm.Tree => "\t# do not change pos for existing items unnecessarily",
-            _ => "",
-        };
-        WriteLine($"\talg {BucketAlgorithmNames.GetName(bucket.Algorithm)}{remark}");
-        WriteLine($"\thash {bucket.Hash}\t# {(bucket.Hash == 0 ? "rjenkins1" : "unknown")}");
-        bool positions = bucket.Algorithm is BucketAlgorithm.Uniform or BucketAlgorithm.Tree;
+        WriteLine($"\talg {BucketAlgorithmNames.GetName(bucket.Algorithm)}{GetAlgorithmRemark(bucket)}");
+
+        string hashName = bucket.Hash == 0 ? "rjenkins1" : "unknown";
+        WriteLine($"\thash {bucket.Hash}\t# {hashName}");
+
+        bool showsPositions = bucket.Algorithm is BucketAlgorithm.Uniform or BucketAlgorithm.Tree;
         for (int i = 0; i < bucket.Items.Length; i++)
         {
             CrushItem item = bucket.Items[i];
-            string position = positions ? $" pos {i}" : "";
+            string position = showsPositions ? $" pos {i}" : "";
             WriteLine($"\titem {map.Tree.GetName(item.Id)} weight {FormatWeight(item.Weight)}{position}");
         }
 
         WriteLine($"}}");
     }
 
+    private static string GetAlgorithmRemark(CrushBucket bucket) =>
+        bucket.Algorithm switch
+        {
+            BucketAlgorithm.Uniform => $"\t# do not change bucket size ({bucket.Items.Length}) unnecessarily",
+            BucketAlgorithm.List => "\t# add new items at the end; do not change order unnecessarily",
+            BucketAlgorithm.Tree => "\t# do not change pos for existing items unnecessarily",
+            _ => "",
+        };
+
     private void WriteRule(CrushRule rule)
     {
         string name = rule.Name.Length == 0 ? "" : $" {rule.Name}";
+        string type = rule.Type == CrushRuleType.Erasure ? "erasure" : "replicated";
+
         WriteLine($"rule{name} {{");
         WriteLine($"\tid {rule.Id}");
-        WriteLine($"\ttype {(rule.Type == CrushRuleType.Erasure ? "erasure" : "replicated")}");
+        WriteLine($"\ttype {type}");
         if (dialect != CrushTextDialect.Quincy)
         {
             WriteLine($"\tmin_size {rule.MinSize}");
@@ -171,35 +189,31 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         WriteLine($"}}");
     }
 
-    private string FormatStep(CrushStep step)
-    {
-        switch (step.Op)
+    private string FormatStep(CrushStep step) =>
+        step.Op switch
         {
-            case CrushOp.Noop:
-                return "noop";
-            case CrushOp.Emit:
-                return "emit";
-            case CrushOp.Take:
-                foreach ((ShadowKey key, int shadow) in map.Shadows)
-                {
-                    if (shadow == step.Arg1)
-                    {
-                        return $"take {map.Tree.GetName(key.Bucket)} class {map.Classes[key.Class]}";
-                    }
-                }
+            CrushOp.Noop => "noop",
+            CrushOp.Emit => "emit",
+            CrushOp.Take => FormatTake(step.Arg1),
+            CrushOp.ChooseFirstN => $"choose firstn {step.Arg1} type {GetTypeName(step.Arg2)}",
+            CrushOp.ChooseIndep => $"choose indep {step.Arg1} type {GetTypeName(step.Arg2)}",
+            CrushOp.ChooseLeafFirstN => $"chooseleaf firstn {step.Arg1} type {GetTypeName(step.Arg2)}",
+            CrushOp.ChooseLeafIndep => $"chooseleaf indep {step.Arg1} type {GetTypeName(step.Arg2)}",
+            _ => $"{CrushStepNames.GetName(step.Op)} {step.Arg1}",
+        };
 
-                return $"take {map.Tree.GetName(step.Arg1)}";
-            case CrushOp.ChooseFirstN:
-                return $"choose firstn {step.Arg1} type {GetTypeName(step.Arg2)}";
-            case CrushOp.ChooseIndep:
-                return $"choose indep {step.Arg1} type {GetTypeName(step.Arg2)}";
-            case CrushOp.ChooseLeafFirstN:
-                return $"chooseleaf firstn {step.Arg1} type {GetTypeName(step.Arg2)}";
-            case CrushOp.ChooseLeafIndep:
-                return $"chooseleaf indep {step.Arg1} type {GetTypeName(step.Arg2)}";
-            default:
-                return $"{CrushStepNames.GetName(step.Op)} {step.Arg1}";
+    /// <summary>Formats a take step. A shadow bucket is written as its regular bucket and its class.</summary>
+    private string FormatTake(int item)
+    {
+        foreach ((ShadowKey key, int shadow) in map.Shadows)
+        {
+            if (shadow == item)
+            {
+                return $"take {map.Tree.GetName(key.Bucket)} class {map.Classes[key.Class]}";
+            }
         }
+
+        return $"take {map.Tree.GetName(item)}";
     }
 
     private string GetTypeName(int type) => map.Types.TryGetValue(type, out string? name) ? name : $"type{type}";
@@ -209,32 +223,37 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         WriteLine($"choose_args {unchecked((ulong)id)} {{");
         foreach ((int bucket, ChooseArg arg) in args.Buckets.Reverse())
         {
-            if (arg.WeightSet.IsEmpty && arg.Ids.IsEmpty)
+            if (!arg.IsEmpty)
             {
-                continue;
+                WriteChooseArg(bucket, arg);
             }
-
-            WriteLine($"  {{");
-            WriteLine($"    bucket_id {bucket}");
-            if (!arg.WeightSet.IsEmpty)
-            {
-                WriteLine($"    weight_set [");
-                foreach (ImmutableArray<uint> weights in arg.WeightSet)
-                {
-                    WriteLine($"      [ {string.Join(' ', weights.Select(FormatWeight))} ]");
-                }
-
-                WriteLine($"    ]");
-            }
-
-            if (!arg.Ids.IsEmpty)
-            {
-                WriteLine($"    ids [ {string.Join(' ', arg.Ids)} ]");
-            }
-
-            WriteLine($"  }}");
         }
 
         WriteLine($"}}");
+    }
+
+    private void WriteChooseArg(int bucket, ChooseArg arg)
+    {
+        WriteLine($"  {{");
+        WriteLine($"    bucket_id {bucket}");
+
+        if (!arg.WeightSet.IsEmpty)
+        {
+            WriteLine($"    weight_set [");
+            foreach (ImmutableArray<uint> weights in arg.WeightSet)
+            {
+                string formatted = string.Join(' ', weights.Select(FormatWeight));
+                WriteLine($"      [ {formatted} ]");
+            }
+
+            WriteLine($"    ]");
+        }
+
+        if (!arg.Ids.IsEmpty)
+        {
+            WriteLine($"    ids [ {string.Join(' ', arg.Ids)} ]");
+        }
+
+        WriteLine($"  }}");
     }
 }

@@ -15,6 +15,15 @@ internal static partial class CrushWeightFormat
     /// </summary>
     public const int ExactDecimals = 7;
 
+    /// <summary>The number of decimals that Ceph 16 writes.</summary>
+    public const int PacificDecimals = 3;
+
+    /// <summary>The number of decimals that Ceph 17 and later write.</summary>
+    public const int QuincyDecimals = 5;
+
+    /// <summary>The first value that does not fit in the 32 bits of a weight.</summary>
+    private const double FixedPointLimit = 1L << 32;
+
     [GeneratedRegex(@"^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]{1,3})?$")]
     private static partial Regex FloatPattern();
 
@@ -28,15 +37,8 @@ internal static partial class CrushWeightFormat
             throw token.CreateError($"expected a weight, found '{token.Text}'");
         }
 
-        int point = token.Text.IndexOf('.', StringComparison.Ordinal);
-        bool exact =
-            point >= 0
-            && token.Text.Length - point - 1 >= ExactDecimals
-            && token.Text.AsSpan().IndexOfAny('e', 'E') < 0;
-        double fixedPoint = exact
-            ? Math.Round(double.Parse(token.Text, CultureInfo.InvariantCulture) * 0x10000)
-            : float.Parse(token.Text, CultureInfo.InvariantCulture) * (float)0x10000;
-        if (fixedPoint < 0 || fixedPoint >= 4294967296.0)
+        double fixedPoint = HasExactDecimals(token.Text) ? ParseExactly(token.Text) : ParseLikeCeph(token.Text);
+        if (fixedPoint < 0 || fixedPoint >= FixedPointLimit)
         {
             throw token.CreateError($"weight {token.Text} is out of range (0 to 65535.99998)");
         }
@@ -50,22 +52,51 @@ internal static partial class CrushWeightFormat
     /// </summary>
     public static string FormatExact(uint weight)
     {
-        for (int decimals = 3; decimals < ExactDecimals; decimals++)
+        double value = weight / (double)CrushWeight.One;
+        for (int decimals = PacificDecimals; decimals < ExactDecimals; decimals++)
         {
-            string text = (weight / 65536.0).ToString($"F{decimals}", CultureInfo.InvariantCulture);
-            if (
-                (float.Parse(text, CultureInfo.InvariantCulture) * (float)0x10000) is var read
-                && read < 4294967296f
-                && (uint)read == weight
-            )
+            string text = FormatDecimals(value, decimals);
+            float readBack = ParseLikeCeph(text);
+            if (readBack < FixedPointLimit && (uint)readBack == weight)
             {
                 return text;
             }
         }
 
-        return (weight / 65536.0).ToString($"F{ExactDecimals}", CultureInfo.InvariantCulture);
+        return FormatDecimals(value, ExactDecimals);
     }
 
-    public static string Format(uint weight, int decimals) =>
-        ((double)(weight / (float)0x10000)).ToString($"F{decimals}", CultureInfo.InvariantCulture);
+    /// <summary>Formats a weight as Ceph does, by way of a 32-bit float. That may lose precision.</summary>
+    public static string Format(uint weight, int decimals)
+    {
+        float value = weight / (float)CrushWeight.One;
+        return FormatDecimals(value, decimals);
+    }
+
+    /// <summary>Whether a number has no exponent and at least <see cref="ExactDecimals"/> decimals.</summary>
+    private static bool HasExactDecimals(string text)
+    {
+        int point = text.IndexOf('.', StringComparison.Ordinal);
+        bool hasExponent = text.AsSpan().ContainsAny('e', 'E');
+        if (point < 0 || hasExponent)
+        {
+            return false;
+        }
+
+        int decimals = text.Length - point - 1;
+        return decimals >= ExactDecimals;
+    }
+
+    /// <summary>Returns the nearest 16.16 fixed-point value. The caller checks its range.</summary>
+    private static double ParseExactly(string text) =>
+        Math.Round(double.Parse(text, CultureInfo.InvariantCulture) * CrushWeight.One);
+
+    /// <summary>
+    /// Returns the 16.16 fixed-point value in single precision. The caller checks its range and truncates it.
+    /// </summary>
+    private static float ParseLikeCeph(string text) =>
+        float.Parse(text, CultureInfo.InvariantCulture) * (float)CrushWeight.One;
+
+    private static string FormatDecimals(double value, int decimals) =>
+        value.ToString($"F{decimals}", CultureInfo.InvariantCulture);
 }

@@ -18,12 +18,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
     /// </exception>
     public static CrushMap Build(int devices, IReadOnlyList<CrushLayer> layers)
     {
-        if (
-            devices <= 0
-            || layers.Count == 0
-            || layers.Any(l => l.Size < 0)
-            || layers.DistinctBy(l => l.Type).Count() != layers.Count
-        )
+        if (devices <= 0 || !AreValid(layers))
         {
             throw new CrushException(
                 ErrorCode.InvalidArgument,
@@ -40,29 +35,50 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         }
 
         var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
-        var below = Enumerable.Range(0, devices).Select(id => new CrushItem(id, 0x10000)).ToList();
+        List<CrushItem> topItems = [.. Enumerable.Range(0, devices).Select(id => new CrushItem(id, CrushWeight.One))];
         for (int level = 0; level < layers.Count; level++)
         {
-            below = layers[level].GroupIntoBuckets(below, level + 1, buckets);
+            topItems = layers[level].GroupIntoBuckets(topItems, type: level + 1, buckets);
         }
 
         var map = new CrushMap
         {
             Types = types.ToImmutable(),
             Buckets = buckets.ToImmutable(),
-            Devices = Enumerable
-                .Range(0, devices)
-                .ToImmutableSortedDictionary(
-                    id => id,
-                    id => new CrushDevice(id, string.Create(CultureInfo.InvariantCulture, $"osd.{id}"))
-                ),
+            Devices = CreateDevices(devices),
         };
         map.Validate();
+
+        string firstRoot = map.Buckets[topItems[0].Id].Name;
         var editor = new CrushEditor(map);
-        editor.Rules.CreateReplicated("replicated_rule", map.Buckets[below[0].Id].Name, layers[0].Type);
+        editor.Rules.CreateReplicated("replicated_rule", firstRoot, failureDomain: layers[0].Type);
         return editor.ToMap();
     }
 
+    private static bool AreValid(IReadOnlyList<CrushLayer> layers)
+    {
+        if (layers.Count == 0 || layers.Any(layer => layer.Size < 0))
+        {
+            return false;
+        }
+
+        int distinctTypes = layers.DistinctBy(layer => layer.Type).Count();
+        return distinctTypes == layers.Count;
+    }
+
+    private static ImmutableSortedDictionary<int, CrushDevice> CreateDevices(int count)
+    {
+        var devices = ImmutableSortedDictionary.CreateBuilder<int, CrushDevice>();
+        for (int id = 0; id < count; id++)
+        {
+            string name = string.Create(CultureInfo.InvariantCulture, $"osd.{id}");
+            devices.Add(id, new CrushDevice(id, name));
+        }
+
+        return devices.ToImmutable();
+    }
+
+    /// <summary>Adds this layer's buckets above the items, and returns them as the items of the next layer.</summary>
     private List<CrushItem> GroupIntoBuckets(
         List<CrushItem> items,
         int type,
@@ -83,6 +99,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
                 Algorithm = Algorithm,
                 Items = [.. part],
             };
+
             buckets.Add(id, bucket);
             created.Add(new CrushItem(id, bucket.Weight));
         }

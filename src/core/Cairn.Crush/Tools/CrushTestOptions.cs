@@ -3,17 +3,24 @@ namespace Cairn.Crush.Tools;
 /// <summary>The options of <see cref="CrushTester"/>, which correspond to those of <c>crushtool --test</c>.</summary>
 public sealed record CrushTestOptions
 {
-    /// <summary>The first and last rule id. If either is missing, every rule of the map is tested.</summary>
+    /// <summary>
+    /// The first rule id. If this or <see cref="MaxRule"/> is missing, every rule of the map is tested.
+    /// </summary>
     public int? MinRule { get; init; }
 
     public int? MaxRule { get; init; }
 
-    /// <summary>The first and last input. If either is missing, the range is 0 to 1023, as in Ceph.</summary>
+    /// <summary>
+    /// The first input. If this or <see cref="MaxX"/> is missing, the range is 0 to 1023, as in Ceph.
+    /// </summary>
     public int? MinX { get; init; }
 
     public int? MaxX { get; init; }
 
-    /// <summary>The range of result sizes. If either end is missing, it is the rule's min_size to max_size.</summary>
+    /// <summary>
+    /// The smallest result size. If this or <see cref="MaxRep"/> is missing, the range is the rule's min_size to
+    /// max_size.
+    /// </summary>
     public int? MinRep { get; init; }
 
     public int? MaxRep { get; init; }

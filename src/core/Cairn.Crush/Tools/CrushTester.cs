@@ -18,9 +18,15 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     /// <summary>The table of override weights is as long as the highest device id. This limits it to 64 MiB.</summary>
     public const int DeviceLimit = 1 << 24;
 
+    private const int MaxHistogramLength = 1 << 20;
+
+    private static readonly InclusiveRange DefaultInputs = new(0, 1023);
+
     private readonly StringBuilder _line = new();
+
+    /// <summary>The histogram of tries. It is empty unless it was requested.</summary>
     private readonly long[] _tries = new long[
-        options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, 1 << 20) : 0
+        options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, MaxHistogramLength) : 0
     ];
 
     private bool ShowsUtilization => options.ShowUtilization || options.ShowUtilizationAll;
@@ -33,19 +39,20 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         uint[] weights = BuildWeights(map, options.Weights);
         if (options.ShowUtilizationAll)
         {
-            error.Write(
-                $"devices weights (hex): [{string.Join(',', weights.Select(w => w.ToString("x", CultureInfo.InvariantCulture)))}]\n"
+            IEnumerable<string> hexWeights = weights.Select(weight =>
+                weight.ToString("x", CultureInfo.InvariantCulture)
             );
+            error.Write($"devices weights (hex): [{string.Join(',', hexWeights)}]\n");
         }
 
-        bool every = options.MinRule is null or < 0 || options.MaxRule is null or < 0;
-        int last = map.Rules.IsEmpty ? -1 : map.Rules.Keys.Max();
-        last = every ? last : Math.Min(last, options.MaxRule!.Value);
-        for (int id = every ? 0 : options.MinRule!.Value; id <= last; id++)
+        int highestRule = map.Rules.IsEmpty ? -1 : map.Rules.Keys.Max();
+        InclusiveRange rules = FindRange(options.MinRule, options.MaxRule) ?? new InclusiveRange(0, highestRule);
+        int lastRule = Math.Min(rules.Last, highestRule);
+        for (int id = rules.First; id <= lastRule; id++)
         {
             if (map.Rules.TryGetValue(id, out CrushRule? rule))
             {
-                Run(rule, weights);
+                TestRule(rule, weights);
             }
             else if (ShowsStatistics)
             {
@@ -81,7 +88,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             {
                 if (item.Id >= 0)
                 {
-                    weights[item.Id] = 0x10000;
+                    weights[item.Id] = CrushWeight.One;
                 }
             }
         }
@@ -97,52 +104,91 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         return weights;
     }
 
-    private void Run(CrushRule rule, uint[] weights)
+    /// <summary>Returns the range that two options specify, or null if either is missing or negative.</summary>
+    private static InclusiveRange? FindRange(int? first, int? last)
     {
-        bool ruleSizes = options.MinRep is null or < 0 || options.MaxRep is null or < 0;
-        (int min, int max) = ruleSizes ? (rule.MinSize, rule.MaxSize) : (options.MinRep!.Value, options.MaxRep!.Value);
-        bool usualInputs = options.MinX is null or < 0 || options.MaxX is null or < 0;
-        (int first, int last) = usualInputs ? (0, 1023) : (options.MinX!.Value, options.MaxX!.Value);
+        if (first is null or < 0 || last is null or < 0)
+        {
+            return null;
+        }
+
+        return new InclusiveRange(first.Value, last.Value);
+    }
+
+    private void TestRule(CrushRule rule, uint[] weights)
+    {
+        InclusiveRange sizes = FindRange(options.MinRep, options.MaxRep)
+            ?? new InclusiveRange(rule.MinSize, rule.MaxSize);
+        InclusiveRange xs = FindRange(options.MinX, options.MaxX) ?? DefaultInputs;
         if (ShowsStatistics)
         {
-            Print($"rule {rule.Id} ({rule.Name}), x = {first}..{last}, numrep = {min}..{max}");
+            Print($"rule {rule.Id} ({rule.Name}), x = {xs.First}..{xs.Last}, numrep = {sizes.First}..{sizes.Last}");
         }
 
         // If no device has any weight, crushtool prints nothing more.
-        for (int numRep = min; numRep <= max && weights.Any(w => w > 0); numRep++)
+        if (weights.All(weight => weight == 0))
         {
-            Run(rule, numRep, first, last, weights);
+            return;
+        }
+
+        for (int numRep = sizes.First; numRep <= sizes.Last; numRep++)
+        {
+            TestResultSize(rule, numRep, xs, weights);
         }
     }
 
-    private void Run(CrushRule rule, int numRep, int first, int last, uint[] weights)
+    /// <summary>Maps all inputs with one rule and one result size.</summary>
+    private void TestResultSize(CrushRule rule, int numRep, InclusiveRange xs, uint[] weights)
     {
-        long total = (long)last - first + 1;
-        var sizes = new SortedDictionary<int, long>();
-        var stored = new long[weights.Length];
+        long total = (long)xs.Last - xs.First + 1;
+        var tally = new Tally(weights.Length);
         var inputs = new uint[Math.Clamp(total, 0, ChunkSize)];
         var results = new int[inputs.Length * numRep];
         var counts = new int[inputs.Length];
-        for (long start = first; start <= last; start += inputs.Length)
+
+        for (long start = xs.First; start <= xs.Last; start += inputs.Length)
         {
-            int count = (int)Math.Min(inputs.Length, last - start + 1);
+            int count = (int)Math.Min(inputs.Length, xs.Last - start + 1);
             for (int i = 0; i < count; i++)
             {
-                uint x = (uint)(start + i);
-                inputs[i] = options.PoolId is int pool && pool != -1 ? CrushHash.Hash(x, (uint)pool) : x;
+                inputs[i] = GetInput((uint)(start + i));
             }
 
             Map(rule, inputs.AsSpan(0, count), numRep, results, counts, weights);
+
             for (int i = 0; i < count; i++)
             {
-                RecordMapping(rule, numRep, (int)(start + i), results.AsSpan(i * numRep, counts[i]), sizes, stored);
+                ReadOnlySpan<int> result = results.AsSpan(i * numRep, counts[i]);
+                PrintMapping(rule, numRep, x: (int)(start + i), result);
+                tally.Add(result);
             }
         }
 
         if (ShowsStatistics)
         {
-            PrintTotals(rule, numRep, total, sizes, stored, weights);
+            foreach ((int size, long count) in tally.ResultsBySize)
+            {
+                Print($"rule {rule.Id} ({rule.Name}) num_rep {numRep} result size == {size}:\t{count}/{total}");
+            }
         }
+
+        if (ShowsUtilization)
+        {
+            long objects = Math.Min(numRep, GetMaxResultSize(rule)) * total;
+            PrintUtilization(objects, tally.StoredByDevice, weights);
+        }
+    }
+
+    /// <summary>Returns the CRUSH input for x, which is hashed with the pool id if the options have one.</summary>
+    private uint GetInput(uint x)
+    {
+        int? pool = options.PoolId;
+        if (pool is null or -1)
+        {
+            return x;
+        }
+
+        return CrushHash.Hash(x, (uint)pool.Value);
     }
 
     private void Map(
@@ -160,83 +206,48 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             return;
         }
 
+        // Only the scalar mapper records the histogram of tries.
         for (int i = 0; i < inputs.Length; i++)
         {
-            counts[i] = map.Mapper.Map(
-                rule.Id,
-                inputs[i],
-                results.Slice(i * numRep, numRep),
-                weights,
-                chooseArgs: 0,
-                _tries
-            );
+            Span<int> result = results.Slice(i * numRep, numRep);
+            counts[i] = map.Mapper.Map(rule.Id, inputs[i], result, weights, chooseArgs: 0, _tries);
         }
     }
 
-    private void RecordMapping(
-        CrushRule rule,
-        int numRep,
-        int x,
-        ReadOnlySpan<int> result,
-        SortedDictionary<int, long> sizes,
-        long[] stored
-    )
+    /// <summary>Prints the lines that the options request for one mapping.</summary>
+    private void PrintMapping(CrushRule rule, int numRep, int x, ReadOnlySpan<int> result)
     {
         if (options.ShowMappings)
         {
-            _line.Clear().Append(CultureInfo.InvariantCulture, $"CRUSH rule {rule.Id} x {x} ");
+            _line.Clear();
+            _line.Append(CultureInfo.InvariantCulture, $"CRUSH rule {rule.Id} x {x} ");
             PrintResultSet(result);
         }
 
-        int placed = 0;
-        foreach (int item in result)
+        if (options.ShowBadMappings && CountPlaced(result) != numRep)
         {
-            if (item != CrushMap.NoItem)
-            {
-                placed++;
-                if (item >= 0 && item < stored.Length)
-                {
-                    stored[item]++;
-                }
-            }
-        }
-
-        sizes[result.Length] = sizes.GetValueOrDefault(result.Length) + 1;
-        if (options.ShowBadMappings && placed != numRep)
-        {
-            _line
-                .Clear()
-                .Append(CultureInfo.InvariantCulture, $"bad mapping rule {rule.Id} x {x} num_rep {numRep} result ");
+            _line.Clear();
+            _line.Append(CultureInfo.InvariantCulture, $"bad mapping rule {rule.Id} x {x} num_rep {numRep} result ");
             PrintResultSet(result);
         }
     }
 
-    private void PrintTotals(
-        CrushRule rule,
-        int numRep,
-        long total,
-        SortedDictionary<int, long> sizes,
-        long[] stored,
-        uint[] weights
-    )
+    private static int CountPlaced(ReadOnlySpan<int> result) => result.Length - result.Count(CrushMap.NoItem);
+
+    /// <summary>
+    /// Prints how many of the objects each device stores, and how many it should store by its weight.
+    /// </summary>
+    private void PrintUtilization(long objects, long[] stored, uint[] weights)
     {
-        foreach ((int size, long count) in sizes)
-        {
-            Print($"rule {rule.Id} ({rule.Name}) num_rep {numRep} result size == {size}:\t{count}/{total}");
-        }
-
-        if (!ShowsUtilization)
-        {
-            return;
-        }
-
         // This uses single precision like crushtool, so that the printed digits are the same.
-        float allWeight = weights.Sum(w => (long)w);
-        float objects = (long)Math.Min(numRep, GetMaxResultSize(rule)) * total;
+        float totalWeight = weights.Sum(weight => (long)weight);
+        float totalObjects = objects;
+
         for (int device = 0; device < stored.Length; device++)
         {
-            float expected = weights[device] / allWeight * objects;
-            if (!options.ShowUtilization || (expected > 0 && stored[device] > 0))
+            float expected = weights[device] / totalWeight * totalObjects;
+            bool isInUse = expected > 0 && stored[device] > 0;
+            if (isInUse || !options.ShowUtilization)
             {
                 Print($"  device {device}:\t\t stored : {stored[device]}\t expected : {FormatFloat(expected)}");
             }
@@ -247,10 +258,16 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     private static string FormatFloat(float value)
     {
         string text = ((double)value).ToString("G6", CultureInfo.InvariantCulture);
-        int exponent = text.IndexOf('E', StringComparison.Ordinal);
-        return exponent < 0
-            ? text
-            : text[..exponent] + "e" + text[exponent + 1] + text[(exponent + 2)..].PadLeft(2, '0');
+        int marker = text.IndexOf('E', StringComparison.Ordinal);
+        if (marker < 0)
+        {
+            return text;
+        }
+
+        string mantissa = text[..marker];
+        char sign = text[marker + 1];
+        string exponent = text[(marker + 2)..].PadLeft(2, '0');
+        return $"{mantissa}e{sign}{exponent}";
     }
 
     /// <summary>
@@ -259,35 +276,73 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     /// </summary>
     private int GetMaxResultSize(CrushRule rule)
     {
-        int most = Math.Max(CrushBinary.GetBucketSlotCount(map), map.Mapper.MaxDevices);
-        CrushStep[] choices = [.. rule.Steps.Where(s => s.IsChoose)];
-        foreach (IGrouping<int, CrushStep> steps in choices.GroupBy(s => s.Arg2))
+        int maxSize = Math.Max(CrushBinary.GetBucketSlotCount(map), map.Mapper.MaxDevices);
+        IEnumerable<CrushStep> chooseSteps = rule.Steps.Where(step => step.IsChoose);
+        foreach (IGrouping<int, CrushStep> stepsOfType in chooseSteps.GroupBy(step => step.Arg2))
         {
             // The tool counts the buckets of a type once for each step that chooses the type, and takes the number
             // wanted from the last.
-            int have = map.Buckets.Values.Count(b => b.Type == steps.Key) * steps.Count();
-            int wanted = steps.Last().Arg1;
-            int can = wanted > 0 ? Math.Min(wanted, have) : have;
-            most = can > 0 ? Math.Min(most, can) : most;
+            int bucketsOfType = map.Buckets.Values.Count(bucket => bucket.Type == stepsOfType.Key);
+            int available = bucketsOfType * stepsOfType.Count();
+            int wanted = stepsOfType.Last().Arg1;
+
+            int reachable = wanted > 0 ? Math.Min(wanted, available) : available;
+            if (reachable > 0)
+            {
+                maxSize = Math.Min(maxSize, reachable);
+            }
         }
 
-        return most;
+        return maxSize;
     }
 
+    /// <summary>Appends a result to the line that was started in <see cref="_line"/>, and prints the line.</summary>
     private void PrintResultSet(ReadOnlySpan<int> set)
     {
         _line.Append('[');
         for (int i = 0; i < set.Length; i++)
         {
-            _line.Append(i > 0 ? "," : "").Append(CultureInfo.InvariantCulture, $"{set[i]}");
+            if (i > 0)
+            {
+                _line.Append(',');
+            }
+
+            _line.Append(CultureInfo.InvariantCulture, $"{set[i]}");
         }
 
-        output.Write(_line.Append("]\n"));
+        _line.Append("]\n");
+        output.Write(_line);
     }
 
     private void Print(FormattableString line)
     {
         output.Write(line.ToString(CultureInfo.InvariantCulture));
         output.Write('\n');
+    }
+
+    private readonly record struct InclusiveRange(int First, int Last);
+
+    /// <summary>The statistics of the mappings of one rule and one result size.</summary>
+    private sealed class Tally(int deviceCount)
+    {
+        /// <summary>How many results had each length, including holes.</summary>
+        public SortedDictionary<int, long> ResultsBySize { get; } = [];
+
+        /// <summary>How often each device appeared in a result.</summary>
+        public long[] StoredByDevice { get; } = new long[deviceCount];
+
+        public void Add(ReadOnlySpan<int> result)
+        {
+            foreach (int item in result)
+            {
+                bool isDevice = item >= 0 && item < StoredByDevice.Length;
+                if (isDevice)
+                {
+                    StoredByDevice[item]++;
+                }
+            }
+
+            ResultsBySize[result.Length] = ResultsBySize.GetValueOrDefault(result.Length) + 1;
+        }
     }
 }

@@ -39,41 +39,66 @@ public sealed record DataMovementEstimate(
         ReadOnlySpan<uint> inputs
     )
     {
-        var old = new int[inputs.Length * numRep];
-        var now = new int[inputs.Length * numRep];
+        var oldResults = new int[inputs.Length * numRep];
+        var newResults = new int[inputs.Length * numRep];
         var counts = new int[inputs.Length];
-        before.Mapper.MapMany(rule, inputs, numRep, old, counts, beforeWeights, chooseArgs: 0);
-        after.Mapper.MapMany(rule, inputs, numRep, now, counts, afterWeights, chooseArgs: 0);
+        before.Mapper.MapMany(rule, inputs, numRep, oldResults, counts, beforeWeights, chooseArgs: 0);
+        after.Mapper.MapMany(rule, inputs, numRep, newResults, counts, afterWeights, chooseArgs: 0);
+
         long replicas = 0;
         long moved = 0;
-        long changed = 0;
-        long touched = 0;
+        long positionsChanged = 0;
+        long inputsTouched = 0;
         for (int i = 0; i < inputs.Length; i++)
         {
-            ReadOnlySpan<int> was = old.AsSpan(i * numRep, numRep);
-            ReadOnlySpan<int> becomes = now.AsSpan(i * numRep, numRep);
-            long changedBefore = changed;
-            for (int position = 0; position < numRep; position++)
-            {
-                replicas += was[position] == CrushMap.NoItem ? 0 : 1;
-                moved += becomes[position] != CrushMap.NoItem && !was.Contains(becomes[position]) ? 1 : 0;
-                changed += was[position] != becomes[position] ? 1 : 0;
-            }
+            ReadOnlySpan<int> oldDevices = oldResults.AsSpan(i * numRep, numRep);
+            ReadOnlySpan<int> newDevices = newResults.AsSpan(i * numRep, numRep);
 
-            touched += changed > changedBefore ? 1 : 0;
+            int holes = oldDevices.Count(CrushMap.NoItem);
+            replicas += numRep - holes;
+            moved += CountMovedReplicas(oldDevices, newDevices);
+
+            int changed = CountChangedPositions(oldDevices, newDevices);
+            positionsChanged += changed;
+            if (changed > 0)
+            {
+                inputsTouched++;
+            }
         }
 
-        return new DataMovementEstimate(
-            inputs.Length,
-            replicas,
-            moved,
-            changed,
-            touched,
-            ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights)
-        );
+        double ideal = ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights);
+        return new DataMovementEstimate(inputs.Length, replicas, moved, positionsChanged, inputsTouched, ideal);
     }
 
-    // Half the sum of the changes in each device's share of the total weight.
+    private static int CountMovedReplicas(ReadOnlySpan<int> oldDevices, ReadOnlySpan<int> newDevices)
+    {
+        int moved = 0;
+        foreach (int device in newDevices)
+        {
+            if (device != CrushMap.NoItem && !oldDevices.Contains(device))
+            {
+                moved++;
+            }
+        }
+
+        return moved;
+    }
+
+    private static int CountChangedPositions(ReadOnlySpan<int> oldDevices, ReadOnlySpan<int> newDevices)
+    {
+        int changed = 0;
+        for (int position = 0; position < oldDevices.Length; position++)
+        {
+            if (oldDevices[position] != newDevices[position])
+            {
+                changed++;
+            }
+        }
+
+        return changed;
+    }
+
+    /// <summary>Returns half the sum of the changes in each device's share of the total weight.</summary>
     private static double ComputeMinimumMovedFraction(
         CrushMap before,
         ReadOnlySpan<uint> beforeWeights,
@@ -81,34 +106,44 @@ public sealed record DataMovementEstimate(
         ReadOnlySpan<uint> afterWeights
     )
     {
-        Dictionary<int, double> old = ComputeWeightFractions(before, beforeWeights);
-        Dictionary<int, double> now = ComputeWeightFractions(after, afterWeights);
+        Dictionary<int, double> oldShares = ComputeWeightFractions(before, beforeWeights);
+        Dictionary<int, double> newShares = ComputeWeightFractions(after, afterWeights);
+
         double sum = 0;
-        foreach (int device in old.Keys.Union(now.Keys).Order())
+        foreach (int device in oldShares.Keys.Union(newShares.Keys).Order())
         {
-            sum += Math.Abs(old.GetValueOrDefault(device) - now.GetValueOrDefault(device));
+            sum += Math.Abs(oldShares.GetValueOrDefault(device) - newShares.GetValueOrDefault(device));
         }
 
         return sum / 2;
     }
 
-    private static Dictionary<int, double> ComputeWeightFractions(CrushMap map, ReadOnlySpan<uint> weights)
+    /// <summary>Returns each device's share of the total weight, after its override weight is applied.</summary>
+    private static Dictionary<int, double> ComputeWeightFractions(CrushMap map, ReadOnlySpan<uint> reweights)
     {
-        var shares = new Dictionary<int, double>();
+        var weights = new Dictionary<int, double>();
         double total = 0;
         foreach (CrushBucket bucket in map.Tree.RegularBuckets)
         {
             foreach (CrushItem item in bucket.Items)
             {
-                if (item.Id >= 0 && item.Id < weights.Length)
+                if (item.Id < 0 || item.Id >= reweights.Length)
                 {
-                    double weight = item.Weight * (Math.Min(weights[item.Id], 0x10000u) / 65536.0);
-                    shares[item.Id] = shares.GetValueOrDefault(item.Id) + weight;
-                    total += weight;
+                    continue;
                 }
+
+                uint reweight = Math.Min(reweights[item.Id], CrushWeight.One);
+                double weight = item.Weight * (reweight / (double)CrushWeight.One);
+                weights[item.Id] = weights.GetValueOrDefault(item.Id) + weight;
+                total += weight;
             }
         }
 
-        return total == 0 ? [] : shares.ToDictionary(s => s.Key, s => s.Value / total);
+        if (total == 0)
+        {
+            return [];
+        }
+
+        return weights.ToDictionary(entry => entry.Key, entry => entry.Value / total);
     }
 }

@@ -11,21 +11,32 @@ internal ref struct BatchMapper
 {
     private const int Undecided = CrushMapper.Undecided;
 
+    /// <summary>The <see cref="Lane.Input"/> of a lane that has no more work.</summary>
+    private const int NoInput = -1;
+
     private readonly FlatBucketTable _buckets;
     private readonly BatchPlan _plan;
     private readonly BatchTables _tables;
     private readonly ReadOnlySpan<uint> _inputs;
+
+    /// <summary>The number of positions that the results have for each input.</summary>
     private readonly int _wanted;
-    private readonly int _numRep;
+
+    /// <summary>The number of items that the choose step asks for. It may differ from <see cref="_wanted"/>.</summary>
+    private readonly int _replicaCount;
+
+    /// <summary>The maximum number of positions that are filled for one input.</summary>
     private readonly int _capacity;
+
     private readonly Span<int> _results;
     private readonly Span<int> _counts;
     private readonly ReadOnlySpan<uint> _reweights;
 
-    // The buckets that each lane has chosen so far. The results hold the devices below them.
-    private readonly Span<int> _hosts;
+    /// <summary>The buckets that each lane has chosen so far. The results hold the devices below them.</summary>
+    private readonly Span<int> _chosenBuckets;
+
     private int _nextInput;
-    private int _active;
+    private int _activeLanes;
 
     public BatchMapper(
         FlatBucketTable buckets,
@@ -36,7 +47,7 @@ internal ref struct BatchMapper
         Span<int> results,
         Span<int> counts,
         ReadOnlySpan<uint> reweights,
-        Span<int> hosts
+        Span<int> chosenBuckets
     )
     {
         _buckets = buckets;
@@ -44,18 +55,18 @@ internal ref struct BatchMapper
         _tables = tables;
         _inputs = inputs;
         _wanted = wanted;
-        _numRep = plan.Count > 0 ? plan.Count : plan.Count + wanted;
-        _capacity = plan.FirstN ? wanted : Math.Min(_numRep, wanted);
+        _replicaCount = plan.Count > 0 ? plan.Count : plan.Count + wanted;
+        _capacity = plan.FirstN ? wanted : Math.Min(_replicaCount, wanted);
         _results = results;
         _counts = counts;
         _reweights = reweights;
-        _hosts = hosts;
+        _chosenBuckets = chosenBuckets;
     }
 
     [SkipLocalsInit]
     public void Execute()
     {
-        if (_numRep <= 0)
+        if (_replicaCount <= 0)
         {
             _counts.Clear();
             return;
@@ -68,7 +79,7 @@ internal ref struct BatchMapper
         }
 
         Straw2Batch block = default;
-        while (_active > 0)
+        while (_activeLanes > 0)
         {
             int maxSize = LoadStraw2Batch(lanes, ref block);
             if (maxSize > 0)
@@ -76,37 +87,45 @@ internal ref struct BatchMapper
                 Straw2Kernel.Run(ref block, maxSize, _tables.Ids, _tables.Reciprocals);
             }
 
-            for (int i = 0; i < lanes.Length; i++)
-            {
-                ref Lane lane = ref lanes[i];
-                if (lane.Input < 0)
-                {
-                    continue;
-                }
-
-                if (block.Size[i] == 0)
-                {
-                    HandleRejection(ref lane);
-                    continue;
-                }
-
-                int index = block.IdOffset[i] + block.Best[i];
-                if (!Straw2Kernel.HasClearWinner(block.BestDraw[i], block.SecondDraw[i]))
-                {
-                    index = _buckets.ChooseStraw2(
-                        _buckets.Nodes[lane.Node],
-                        lane.X,
-                        lane.R,
-                        _tables.Ids,
-                        _tables.Weights[Math.Min(lane.Position, _tables.Weights.Length - 1)]
-                    );
-                }
-
-                Advance(ref lane, i, index);
-            }
+            AdvanceLanes(lanes, block);
         }
     }
 
+    /// <summary>Applies the result of one round to each lane that has an input.</summary>
+    private void AdvanceLanes(scoped Span<Lane> lanes, scoped in Straw2Batch block)
+    {
+        for (int i = 0; i < lanes.Length; i++)
+        {
+            ref Lane lane = ref lanes[i];
+            if (lane.Input == NoInput)
+            {
+                continue;
+            }
+
+            if (block.Size[i] == 0)
+            {
+                HandleRejection(ref lane);
+                continue;
+            }
+
+            bool hasClearWinner = Straw2Kernel.HasClearWinner(block.BestDraw[i], block.SecondDraw[i]);
+            int itemIndex = hasClearWinner ? block.IdOffset[i] + block.Best[i] : ChooseExactly(lane);
+            Advance(ref lane, i, itemIndex);
+        }
+    }
+
+    /// <summary>
+    /// Repeats a lane's choice with integer arithmetic, and returns the item's index in the flat arrays.
+    /// </summary>
+    private readonly int ChooseExactly(in Lane lane)
+    {
+        uint[] weights = _tables.Weights[_tables.ClampPosition(lane.Position)];
+        return _buckets.ChooseStraw2(_buckets.Nodes[lane.Node], lane.X, lane.R, _tables.Ids, weights);
+    }
+
+    /// <summary>
+    /// Fills the batch with the next choice of each lane, and returns the size of the largest bucket.
+    /// </summary>
     private readonly int LoadStraw2Batch(ReadOnlySpan<Lane> lanes, ref Straw2Batch block)
     {
         int maxSize = 0;
@@ -114,13 +133,16 @@ internal ref struct BatchMapper
         {
             ref readonly Lane lane = ref lanes[i];
             ref readonly CrushNode node = ref _buckets.Nodes[lane.Node];
+
+            // For an empty bucket, the kernel reads the item before the offset and the result is ignored. The offset 1
+            // keeps that read inside the tables.
+            int offset = node.Size > 0 ? node.Offset : 1;
+            int weightTableOffset = _tables.ClampPosition(lane.Position) * _tables.Stride;
+
             block.X[i] = lane.X;
             block.R[i] = (uint)lane.R;
-
-            // An empty bucket has no item to gather, so use a dummy index. The result is ignored.
-            block.IdOffset[i] = node.Size > 0 ? node.Offset : 1;
-            block.WeightOffset[i] =
-                block.IdOffset[i] + (Math.Min(lane.Position, _tables.Weights.Length - 1) * _tables.Stride);
+            block.IdOffset[i] = offset;
+            block.WeightOffset[i] = offset + weightTableOffset;
             block.Size[i] = node.Size;
             maxSize = Math.Max(maxSize, node.Size);
         }
@@ -133,17 +155,20 @@ internal ref struct BatchMapper
         lane = default;
         if (_nextInput == _inputs.Length)
         {
-            lane.Input = -1;
+            // An idle lane still takes part in every round, so it needs a valid node.
+            lane.Input = NoInput;
             lane.Node = _plan.Start;
             return;
         }
 
-        _active++;
-        lane.Input = _nextInput++;
-        lane.X = _inputs[lane.Input];
-        lane.Count = _plan.FirstN ? 0 : _capacity;
+        _activeLanes++;
+        lane.Input = _nextInput;
+        lane.X = _inputs[_nextInput];
+        _nextInput++;
+
         if (!_plan.FirstN)
         {
+            lane.Count = _capacity;
             _results.Slice(lane.Input * _wanted, _capacity).Fill(Undecided);
         }
 
@@ -152,7 +177,7 @@ internal ref struct BatchMapper
 
     private void FinishInput(ref Lane lane)
     {
-        _active--;
+        _activeLanes--;
         if (_plan.FirstN)
         {
             _counts[lane.Input] = lane.Count;
@@ -166,21 +191,31 @@ internal ref struct BatchMapper
         StartNextInput(ref lane);
     }
 
-    // Starts a new descent from the top, for the lane's replica and number of failures.
+    /// <summary>Starts a new descent from the top, for the lane's replica and number of failures.</summary>
     private readonly void RestartDescent(ref Lane lane)
     {
         lane.InLeaf = false;
         lane.Node = _plan.Start;
-        lane.R = _plan.FirstN ? lane.Replica + lane.Failures : lane.Replica + (_numRep * lane.Failures);
-        lane.Position = _plan.FirstN ? lane.Count : 0;
+        if (_plan.FirstN)
+        {
+            lane.R = lane.Replica + lane.Failures;
+            lane.Position = lane.Count;
+        }
+        else
+        {
+            lane.R = lane.Replica + (_replicaCount * lane.Failures);
+            lane.Position = 0;
+        }
     }
 
-    private void Advance(ref Lane lane, int laneIndex, int index)
+    /// <summary>Moves a lane on from the item that it picked in this round.</summary>
+    private void Advance(ref Lane lane, int laneIndex, int itemIndex)
     {
-        int item = _buckets.Items[index];
-        int child = _buckets.Children[index];
-        int type = lane.InLeaf ? 0 : _plan.Type;
-        if (child >= 0 ? _buckets.Nodes[child].Type != type : type != 0)
+        int item = _buckets.Items[itemIndex];
+        int child = _buckets.Children[itemIndex];
+        int wantedType = lane.InLeaf ? 0 : _plan.Type;
+
+        if (_buckets.GetNodeType(child) != wantedType)
         {
             if (child >= 0)
             {
@@ -188,7 +223,8 @@ internal ref struct BatchMapper
             }
             else
             {
-                SkipReplica(ref lane); // A device above the requested level.
+                // The item is a device above the requested level.
+                SkipReplica(ref lane);
             }
 
             return;
@@ -196,19 +232,18 @@ internal ref struct BatchMapper
 
         if (lane.InLeaf)
         {
-            if (IsOut(lane.X, item) || (_plan.FirstN && GetResults(lane)[..lane.Count].Contains(item)))
-            {
-                HandleRejection(ref lane);
-            }
-            else
-            {
-                GetChosenBuckets(laneIndex)[_plan.FirstN ? lane.Count : lane.Replica] = lane.Candidate;
-                AcceptItem(ref lane, item);
-            }
-
-            return;
+            HandleLeafFound(ref lane, laneIndex, item);
         }
+        else
+        {
+            HandleItemFound(ref lane, laneIndex, item, child);
+        }
+    }
 
+    /// <summary>Handles an item of the type that the choose step asks for.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void HandleItemFound(ref Lane lane, int laneIndex, int item, int child)
+    {
         if (HasCollision(lane, laneIndex, item))
         {
             HandleRejection(ref lane);
@@ -217,7 +252,7 @@ internal ref struct BatchMapper
         {
             BeginLeafSearch(ref lane, item, child);
         }
-        else if (type == 0 && IsOut(lane.X, item))
+        else if (_plan.Type == 0 && RuleContext.IsOut(item, lane.X, _reweights))
         {
             HandleRejection(ref lane);
         }
@@ -227,23 +262,47 @@ internal ref struct BatchMapper
         }
     }
 
+    /// <summary>Handles a device below the lane's candidate bucket.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void HandleLeafFound(ref Lane lane, int laneIndex, int device)
+    {
+        if (RuleContext.IsOut(device, lane.X, _reweights))
+        {
+            HandleRejection(ref lane);
+            return;
+        }
+
+        // Only firstn rejects a device that was already found below another bucket.
+        if (_plan.FirstN && GetResults(lane)[..lane.Count].Contains(device))
+        {
+            HandleRejection(ref lane);
+            return;
+        }
+
+        GetChosenBuckets(laneIndex)[GetResultPosition(lane)] = lane.Candidate;
+        AcceptItem(ref lane, device);
+    }
+
+    /// <summary>Whether the item has already been chosen for another position of the lane's input.</summary>
     private readonly bool HasCollision(in Lane lane, int laneIndex, int item)
     {
+        ReadOnlySpan<int> chosen = _plan.ToLeaf ? GetChosenBuckets(laneIndex) : GetResults(lane);
         if (_plan.FirstN)
         {
-            return (_plan.ToLeaf ? GetChosenBuckets(laneIndex) : GetResults(lane))[..lane.Count].Contains(item);
+            return chosen[..lane.Count].Contains(item);
         }
 
+        chosen = chosen[.._capacity];
         if (!_plan.ToLeaf)
         {
-            return GetResults(lane)[.._capacity].Contains(item);
+            return chosen.Contains(item);
         }
 
-        ReadOnlySpan<int> hosts = GetChosenBuckets(laneIndex)[.._capacity];
+        // The chosen buckets are not cleared between inputs, so an entry counts only if its position has a device.
         ReadOnlySpan<int> results = GetResults(lane);
-        for (int i = 0; i < hosts.Length; i++)
+        for (int i = 0; i < chosen.Length; i++)
         {
-            if (hosts[i] == item && results[i] < Undecided)
+            if (chosen[i] == item && results[i] < Undecided)
             {
                 return true;
             }
@@ -259,37 +318,48 @@ internal ref struct BatchMapper
         lane.LeafStart = child;
         lane.LeafFailures = 0;
         lane.OuterR = lane.R;
-        lane.Position = _plan.FirstN ? lane.Count : lane.Replica;
+        lane.Position = GetResultPosition(lane);
         DescendToLeaf(ref lane);
     }
 
+    /// <summary>Starts a new descent from the lane's candidate bucket to a device.</summary>
     private readonly void DescendToLeaf(ref Lane lane)
     {
         lane.Node = lane.LeafStart;
         if (_plan.FirstN)
         {
-            int passedDown = _plan.VaryR > 0 ? lane.OuterR >> (_plan.VaryR - 1) : 0;
-            lane.R = (_plan.Stable ? 0 : lane.Count) + passedDown + lane.LeafFailures;
+            int replica = _plan.Stable ? 0 : lane.Count;
+            int parentR = _plan.VaryR > 0 ? lane.OuterR >> (_plan.VaryR - 1) : 0;
+            lane.R = replica + parentR + lane.LeafFailures;
         }
         else
         {
-            lane.R = lane.Replica + lane.OuterR + (_numRep * lane.LeafFailures);
+            lane.R = lane.Replica + lane.OuterR + (_replicaCount * lane.LeafFailures);
         }
     }
 
+    /// <summary>Handles a failed descent: it is retried if tries are left, and otherwise the lane moves on.</summary>
     private void HandleRejection(ref Lane lane)
     {
-        if (lane.InLeaf && ++lane.LeafFailures < _plan.LeafTries)
+        if (lane.InLeaf)
         {
-            DescendToLeaf(ref lane);
-            return;
+            lane.LeafFailures++;
+            if (lane.LeafFailures < _plan.LeafTries)
+            {
+                DescendToLeaf(ref lane);
+                return;
+            }
         }
 
+        // An indep step retries a position in its next round, after all other positions have had their turn.
         if (!_plan.FirstN)
         {
             MoveToNextPosition(ref lane);
+            return;
         }
-        else if (++lane.Failures < _plan.Tries)
+
+        lane.Failures++;
+        if (lane.Failures < _plan.Tries)
         {
             RestartDescent(ref lane);
         }
@@ -299,7 +369,7 @@ internal ref struct BatchMapper
         }
     }
 
-    // This replica cannot be placed in any attempt.
+    /// <summary>Gives up on the lane's current replica without retrying it.</summary>
     private void SkipReplica(ref Lane lane)
     {
         if (_plan.FirstN)
@@ -318,7 +388,8 @@ internal ref struct BatchMapper
     {
         if (_plan.FirstN)
         {
-            GetResults(lane)[lane.Count++] = item;
+            GetResults(lane)[lane.Count] = item;
+            lane.Count++;
             MoveToNextReplica(ref lane);
         }
         else
@@ -329,11 +400,12 @@ internal ref struct BatchMapper
         }
     }
 
+    /// <summary>Moves a firstn lane to its next replica, or finishes its input.</summary>
     private void MoveToNextReplica(ref Lane lane)
     {
         lane.Replica++;
         lane.Failures = 0;
-        if (lane.Replica >= _numRep || lane.Count == _capacity)
+        if (lane.Replica >= _replicaCount || lane.Count == _capacity)
         {
             FinishInput(ref lane);
         }
@@ -343,43 +415,44 @@ internal ref struct BatchMapper
         }
     }
 
-    // Moves to the next undecided position, in this round or the next.
+    /// <summary>
+    /// Moves an indep lane to its next undecided position, in this round or the next, or finishes its input.
+    /// </summary>
     private void MoveToNextPosition(ref Lane lane)
     {
-        if (lane.Count > 0)
+        bool allDecided = lane.Count <= 0;
+        if (allDecided)
         {
-            ReadOnlySpan<int> positions = GetResults(lane)[.._capacity];
-            int next = positions[(lane.Replica + 1)..].IndexOf(Undecided);
-            if (next >= 0)
-            {
-                lane.Replica += 1 + next;
-                RestartDescent(ref lane);
-                return;
-            }
-
-            if (++lane.Failures < _plan.Tries)
-            {
-                lane.Replica = positions.IndexOf(Undecided);
-                RestartDescent(ref lane);
-                return;
-            }
+            FinishInput(ref lane);
+            return;
         }
 
-        FinishInput(ref lane);
-    }
-
-    private readonly bool IsOut(uint x, int device)
-    {
-        if ((uint)device >= (uint)_reweights.Length)
+        ReadOnlySpan<int> positions = GetResults(lane)[.._capacity];
+        int following = lane.Replica + 1;
+        int distance = positions[following..].IndexOf(Undecided);
+        if (distance >= 0)
         {
-            return true;
+            lane.Replica = following + distance;
+            RestartDescent(ref lane);
+            return;
         }
 
-        uint weight = _reweights[device];
-        return weight < 0x10000 && (weight == 0 || (CrushHash.Hash(x, (uint)device) & 0xffff) >= weight);
+        // The round is over, so the next one starts at the first undecided position.
+        lane.Failures++;
+        if (lane.Failures >= _plan.Tries)
+        {
+            FinishInput(ref lane);
+            return;
+        }
+
+        lane.Replica = positions.IndexOf(Undecided);
+        RestartDescent(ref lane);
     }
+
+    /// <summary>Returns the position of the result that the lane is trying to fill.</summary>
+    private readonly int GetResultPosition(in Lane lane) => _plan.FirstN ? lane.Count : lane.Replica;
 
     private readonly Span<int> GetResults(in Lane lane) => _results.Slice(lane.Input * _wanted, _wanted);
 
-    private readonly Span<int> GetChosenBuckets(int laneIndex) => _hosts.Slice(laneIndex * _wanted, _wanted);
+    private readonly Span<int> GetChosenBuckets(int laneIndex) => _chosenBuckets.Slice(laneIndex * _wanted, _wanted);
 }

@@ -6,6 +6,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
     // This is more positions than any pool has. A rule that asks for more is left to the scalar code.
     private const int MaxCount = 1024;
 
+    /// <summary>Returns null if there is no rule, or only the scalar code can run it.</summary>
     public BatchPlan? CreatePlan(CrushRule? rule)
     {
         if (rule is null)
@@ -13,73 +14,61 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             return null;
         }
 
-        var context = new RuleContext
+        var context = new RuleContext(tunables);
+        ReadOnlySpan<CrushStep> steps = rule.Steps.AsSpan();
+        while (!steps.IsEmpty && IsSetOrNoop(steps[0]))
         {
-            Tries = tunables.ChooseTotalTries + 1,
-            LocalTries = tunables.ChooseLocalTries,
-            FallbackTries = tunables.ChooseLocalFallbackTries,
-            VaryR = tunables.ChooseLeafVaryR,
-            Stable = tunables.ChooseLeafStable != 0,
-        };
-        int at = 0;
-        for (; at < rule.Steps.Length && rule.Steps[at].Op is >= CrushOp.SetChooseTries or CrushOp.Noop; at++)
-        {
-            context.ApplySetStep(rule.Steps[at]);
+            context.ApplySetStep(steps[0]);
+            steps = steps[1..];
         }
 
-        if (
-            rule.Steps.Length != at + 3
-            || rule.Steps[at].Op != CrushOp.Take
-            || !rule.Steps[at + 1].IsChoose
-            || rule.Steps[at + 2].Op != CrushOp.Emit
-            || context.Tries <= 0
-            || context.LocalTries > 0
-            || context.FallbackTries > 0
-        )
+        bool hasLocalRetries = context.LocalTries > 0 || context.FallbackTries > 0;
+        if (!IsTakeChooseEmit(steps) || context.Tries <= 0 || hasLocalRetries)
         {
             return null;
         }
 
-        int start = buckets.FindNode(rule.Steps[at].Arg1);
+        CrushStep take = steps[0];
+        int start = buckets.FindNode(take.Arg1);
         if (start < 0 || !IsAllStraw2(start))
         {
             return null;
         }
 
-        CrushStep choose = rule.Steps[at + 1];
-        bool firstN = choose.Op is CrushOp.ChooseFirstN or CrushOp.ChooseLeafFirstN;
-        bool toLeaf = choose.Op is CrushOp.ChooseLeafFirstN or CrushOp.ChooseLeafIndep;
-        if (!firstN && toLeaf && choose.Arg2 == 0)
+        CrushStep choose = steps[1];
+        bool choosesDevices = choose.Arg2 == 0;
+        if (choose.Op == CrushOp.ChooseLeafIndep && choosesDevices)
         {
             // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code
             // implements that quirk.
             return null;
         }
 
-        int leafTries =
-            context.LeafTries > 0 ? context.LeafTries
-            : !firstN || tunables.ChooseLeafDescendOnce != 0 ? 1
-            : context.Tries;
-        if (
-            choose.Arg1 > MaxCount
-            || (long)context.Tries * (toLeaf ? leafTries : 1) > CrushMapper.MaxWork / GetLargestBucketSize(start)
-        )
+        int leafTries = context.GetLeafTries(choose);
+        long descentsPerPosition = (long)context.Tries * (choose.IsChooseLeaf ? leafTries : 1);
+        if (choose.Arg1 > MaxCount || descentsPerPosition > CrushMapper.MaxWork / GetLargestBucketSize(start))
         {
-            return null; // Only the scalar code enforces the work limit.
+            // Only the scalar code enforces the work limit.
+            return null;
         }
 
         return new BatchPlan(
-            start,
-            choose.Arg2,
-            choose.Arg1,
-            firstN,
-            toLeaf && choose.Arg2 != 0,
-            context.Tries,
-            leafTries,
-            context.VaryR,
-            context.Stable
+            Start: start,
+            Type: choose.Arg2,
+            Count: choose.Arg1,
+            FirstN: choose.IsFirstN,
+            ToLeaf: choose.IsChooseLeaf && !choosesDevices,
+            Tries: context.Tries,
+            LeafTries: leafTries,
+            VaryR: context.VaryR,
+            Stable: context.Stable
         );
     }
+
+    private static bool IsSetOrNoop(CrushStep step) => step.Op is >= CrushOp.SetChooseTries or CrushOp.Noop;
+
+    private static bool IsTakeChooseEmit(ReadOnlySpan<CrushStep> steps) =>
+        steps.Length == 3 && steps[0].Op == CrushOp.Take && steps[1].IsChoose && steps[2].Op == CrushOp.Emit;
 
     private int GetLargestBucketSize(int start)
     {
@@ -92,13 +81,13 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
         return largest;
     }
 
-    private bool IsAllStraw2(int start) =>
-        GetSubtreeNodes(start)
-            .All(at =>
-                buckets.Nodes[at].Algorithm == BucketAlgorithm.Straw2
-                && buckets.Nodes[at].Hash == 0
-                && buckets.Nodes[at].Type != 0
-            );
+    private bool IsAllStraw2(int start) => GetSubtreeNodes(start).All(node => IsPlainStraw2(buckets.Nodes[node]));
+
+    /// <summary>
+    /// Whether a bucket uses straw2 with the standard hash function, and does not have the device type.
+    /// </summary>
+    private static bool IsPlainStraw2(CrushNode node) =>
+        node.Algorithm == BucketAlgorithm.Straw2 && node.Hash == 0 && node.Type != 0;
 
     /// <summary>Returns a node and all its descendants, each once.</summary>
     private List<int> GetSubtreeNodes(int start)
@@ -110,7 +99,12 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             CrushNode node = buckets.Nodes[nodes[i]];
             foreach (int child in buckets.Children.AsSpan(node.Offset, node.Size))
             {
-                if (child >= 0 && seen.Add(child))
+                if (child < 0)
+                {
+                    continue;
+                }
+
+                if (seen.Add(child))
                 {
                     nodes.Add(child);
                 }

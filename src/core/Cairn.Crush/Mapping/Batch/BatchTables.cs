@@ -11,7 +11,9 @@ internal sealed class BatchTables
         Ids = ids.Length > 0 ? ids : [0];
         Weights = weights;
         Stride = ids.Length;
-        Reciprocals = [.. weights.SelectMany(position => position.Select(w => 1f / w))];
+
+        IEnumerable<uint> concatenated = weights.SelectMany(weightsOfPosition => weightsOfPosition);
+        Reciprocals = [.. concatenated.Select(weight => 1f / weight)];
     }
 
     public int[] Ids { get; }
@@ -23,4 +25,9 @@ internal sealed class BatchTables
 
     /// <summary>The reciprocals of the weights. A weight of 0 gives infinity, and so loses to all others.</summary>
     public float[] Reciprocals { get; }
+
+    /// <summary>
+    /// Returns the index in <see cref="Weights"/> for a position. Positions beyond the last use the last array.
+    /// </summary>
+    public int ClampPosition(int position) => Math.Min(position, Weights.Length - 1);
 }

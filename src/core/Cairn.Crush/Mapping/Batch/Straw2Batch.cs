@@ -8,17 +8,28 @@ internal struct Straw2Batch
 {
     public const int Width = 16;
 
+    /// <summary>The input.</summary>
     public LaneArray<uint> X;
+
+    /// <summary>The attempt number.</summary>
     public LaneArray<uint> R;
 
-    /// <summary>Where the bucket's items begin in the table of ids, and in that of reciprocal weights.</summary>
+    /// <summary>Where the bucket's items begin in the table of ids.</summary>
     public LaneArray<int> IdOffset;
+
+    /// <summary>Where the bucket's items begin in the table of reciprocal weights.</summary>
     public LaneArray<int> WeightOffset;
+
+    /// <summary>The number of items in the bucket.</summary>
     public LaneArray<int> Size;
 
-    /// <summary>The index of the winner in its bucket, followed by its draw and the runner-up's draw.</summary>
+    /// <summary>The index of the winner in its bucket.</summary>
     public LaneArray<int> Best;
+
+    /// <summary>The winner's draw.</summary>
     public LaneArray<float> BestDraw;
+
+    /// <summary>The runner-up's draw.</summary>
     public LaneArray<float> SecondDraw;
 
     [InlineArray(Width)]

@@ -15,6 +15,10 @@ namespace Cairn.Crush.Mapping.Batch;
 /// </remarks>
 internal static unsafe class Straw2Kernel
 {
+    // These bound the rounding error of a float draw, and the error of the exact integer division.
+    private const float RelativeError = 1e-6f;
+    private const float AbsoluteError = 2f;
+
     private static readonly float[] Distances = BuildLnTable();
 
     public static bool IsSupported => Avx2.IsSupported || CrushMapper.NativeKernel != null;
@@ -23,7 +27,8 @@ internal static unsafe class Straw2Kernel
     /// Whether the winner is certain, because its margin over the runner-up exceeds any rounding error.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static bool HasClearWinner(float best, float second) => second - best > (best * 1e-6f) + 2f;
+    public static bool HasClearWinner(float best, float second) =>
+        second - best > (best * RelativeError) + AbsoluteError;
 
     /// <param name="block">The inputs and results.</param>
     /// <param name="maxSize">The largest of the bucket sizes.</param>
@@ -31,100 +36,135 @@ internal static unsafe class Straw2Kernel
     /// <param name="reciprocals">1 / weight of each item.</param>
     public static void Run(ref Straw2Batch block, int maxSize, int[] ids, float[] reciprocals)
     {
-        fixed (Straw2Batch* b = &block)
+        fixed (Straw2Batch* batch = &block)
         fixed (int* idTable = ids)
         fixed (float* reciprocalTable = reciprocals)
         fixed (float* distances = Distances)
         {
             if (CrushMapper.NativeKernel != null)
             {
-                CrushMapper.NativeKernel(b, maxSize, idTable, reciprocalTable, distances);
+                CrushMapper.NativeKernel(batch, maxSize, idTable, reciprocalTable, distances);
             }
             else if (Vector512.IsHardwareAccelerated)
             {
-                ComputeDistances512(b, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances512(batch, maxSize, idTable, reciprocalTable, distances);
             }
             else
             {
-                ComputeDistances256(b, 0, maxSize, idTable, reciprocalTable, distances);
-                ComputeDistances256(b, Vector256<int>.Count, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances256(batch, firstLane: 0, maxSize, idTable, reciprocalTable, distances);
+                ComputeDistances256(
+                    batch,
+                    firstLane: Vector256<int>.Count,
+                    maxSize,
+                    idTable,
+                    reciprocalTable,
+                    distances
+                );
             }
         }
     }
 
-    private static void ComputeDistances512(Straw2Batch* b, int maxSize, int* ids, float* reciprocals, float* distances)
-    {
-        Vector512<uint> x = Vector512.Load((uint*)&b->X);
-        Vector512<uint> r = Vector512.Load((uint*)&b->R);
-        Vector512<int> idOffset = Vector512.Load((int*)&b->IdOffset);
-        Vector512<int> weightOffset = Vector512.Load((int*)&b->WeightOffset);
-        Vector512<int> size = Vector512.Load((int*)&b->Size);
-        Vector512<int> last = size - Vector512<int>.One;
-        Vector512<uint> seed = x ^ r ^ Vector512.Create(CrushHash.Seed);
-        Vector512<float> none = Vector512.Create(float.PositiveInfinity);
-        Vector512<float> bestDraw = none;
-        Vector512<float> secondDraw = none;
-        Vector512<int> best = Vector512<int>.Zero;
-        for (int i = 0; i < maxSize; i++)
-        {
-            Vector512<int> index = Vector512.Create(i);
-
-            // For smaller buckets, use any valid item; it is masked out below.
-            Vector512<int> clamped = Vector512.Min(index, last);
-            Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
-            Vector512<uint> u = Hash(x, id, r, seed ^ id) & Vector512.Create(0xffffu);
-            Vector512<float> draw = Gather(distances, u.AsInt32()) * Gather(reciprocals, weightOffset + clamped);
-            draw = Vector512.ConditionalSelect(Vector512.LessThan(index, size).AsSingle(), draw, none);
-            Vector512<float> wins = Vector512.LessThan(draw, bestDraw);
-            secondDraw = Vector512.MinNative(secondDraw, Vector512.ConditionalSelect(wins, bestDraw, draw));
-            bestDraw = Vector512.ConditionalSelect(wins, draw, bestDraw);
-            best = Vector512.ConditionalSelect(wins.AsInt32(), index, best);
-        }
-
-        best.Store((int*)&b->Best);
-        bestDraw.Store((float*)&b->BestDraw);
-        secondDraw.Store((float*)&b->SecondDraw);
-    }
-
-    private static void ComputeDistances256(
-        Straw2Batch* b,
-        int lane,
+    /// <summary>
+    /// Draws for each item of the buckets of all 16 lanes, and stores the two smallest draws of each lane.
+    /// </summary>
+    private static void ComputeDistances512(
+        Straw2Batch* batch,
         int maxSize,
         int* ids,
         float* reciprocals,
         float* distances
     )
     {
-        Vector256<uint> x = Vector256.Load((uint*)&b->X + lane);
-        Vector256<uint> r = Vector256.Load((uint*)&b->R + lane);
-        Vector256<int> idOffset = Vector256.Load((int*)&b->IdOffset + lane);
-        Vector256<int> weightOffset = Vector256.Load((int*)&b->WeightOffset + lane);
-        Vector256<int> size = Vector256.Load((int*)&b->Size + lane);
+        Vector512<uint> x = Vector512.Load((uint*)&batch->X);
+        Vector512<uint> r = Vector512.Load((uint*)&batch->R);
+        Vector512<int> idOffset = Vector512.Load((int*)&batch->IdOffset);
+        Vector512<int> weightOffset = Vector512.Load((int*)&batch->WeightOffset);
+        Vector512<int> size = Vector512.Load((int*)&batch->Size);
+
+        Vector512<int> last = size - Vector512<int>.One;
+        Vector512<uint> seed = x ^ r ^ Vector512.Create(CrushHash.Seed);
+
+        Vector512<float> noDraw = Vector512.Create(float.PositiveInfinity);
+        Vector512<float> bestDraw = noDraw;
+        Vector512<float> secondDraw = noDraw;
+        Vector512<int> best = Vector512<int>.Zero;
+
+        for (int i = 0; i < maxSize; i++)
+        {
+            Vector512<int> index = Vector512.Create(i);
+
+            // A lane whose bucket has fewer items repeats its last item, and that draw is discarded.
+            Vector512<int> clamped = Vector512.Min(index, last);
+            Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
+            Vector512<uint> u = Hash(x, id, r, seed ^ id) & Vector512.Create(CrushHash.DrawMask);
+
+            Vector512<float> distance = Gather(distances, u.AsInt32());
+            Vector512<float> reciprocal = Gather(reciprocals, weightOffset + clamped);
+            Vector512<float> draw = distance * reciprocal;
+            Vector512<float> isInBucket = Vector512.LessThan(index, size).AsSingle();
+            draw = Vector512.ConditionalSelect(isInBucket, draw, noDraw);
+
+            Vector512<float> wins = Vector512.LessThan(draw, bestDraw);
+            Vector512<float> loser = Vector512.ConditionalSelect(wins, bestDraw, draw);
+            secondDraw = Vector512.MinNative(secondDraw, loser);
+            bestDraw = Vector512.ConditionalSelect(wins, draw, bestDraw);
+            best = Vector512.ConditionalSelect(wins.AsInt32(), index, best);
+        }
+
+        best.Store((int*)&batch->Best);
+        bestDraw.Store((float*)&batch->BestDraw);
+        secondDraw.Store((float*)&batch->SecondDraw);
+    }
+
+    /// <summary>
+    /// Like <see cref="ComputeDistances512"/>, for the 8 lanes that begin at <paramref name="firstLane"/>.
+    /// </summary>
+    private static void ComputeDistances256(
+        Straw2Batch* batch,
+        int firstLane,
+        int maxSize,
+        int* ids,
+        float* reciprocals,
+        float* distances
+    )
+    {
+        Vector256<uint> x = Vector256.Load((uint*)&batch->X + firstLane);
+        Vector256<uint> r = Vector256.Load((uint*)&batch->R + firstLane);
+        Vector256<int> idOffset = Vector256.Load((int*)&batch->IdOffset + firstLane);
+        Vector256<int> weightOffset = Vector256.Load((int*)&batch->WeightOffset + firstLane);
+        Vector256<int> size = Vector256.Load((int*)&batch->Size + firstLane);
+
         Vector256<int> last = size - Vector256<int>.One;
         Vector256<uint> seed = x ^ r ^ Vector256.Create(CrushHash.Seed);
-        Vector256<float> none = Vector256.Create(float.PositiveInfinity);
-        Vector256<float> bestDraw = none;
-        Vector256<float> secondDraw = none;
+
+        Vector256<float> noDraw = Vector256.Create(float.PositiveInfinity);
+        Vector256<float> bestDraw = noDraw;
+        Vector256<float> secondDraw = noDraw;
         Vector256<int> best = Vector256<int>.Zero;
+
         for (int i = 0; i < maxSize; i++)
         {
             Vector256<int> index = Vector256.Create(i);
             Vector256<int> clamped = Vector256.Min(index, last);
             Vector256<uint> id = Avx2.GatherVector256(ids, idOffset + clamped, sizeof(int)).AsUInt32();
-            Vector256<uint> u = Hash(x, id, r, seed ^ id) & Vector256.Create(0xffffu);
-            Vector256<float> draw =
-                Avx2.GatherVector256(distances, u.AsInt32(), sizeof(float))
-                * Avx2.GatherVector256(reciprocals, weightOffset + clamped, sizeof(float));
-            draw = Vector256.ConditionalSelect(Vector256.LessThan(index, size).AsSingle(), draw, none);
+            Vector256<uint> u = Hash(x, id, r, seed ^ id) & Vector256.Create(CrushHash.DrawMask);
+
+            Vector256<float> distance = Avx2.GatherVector256(distances, u.AsInt32(), sizeof(float));
+            Vector256<float> reciprocal = Avx2.GatherVector256(reciprocals, weightOffset + clamped, sizeof(float));
+            Vector256<float> draw = distance * reciprocal;
+            Vector256<float> isInBucket = Vector256.LessThan(index, size).AsSingle();
+            draw = Vector256.ConditionalSelect(isInBucket, draw, noDraw);
+
             Vector256<float> wins = Vector256.LessThan(draw, bestDraw);
-            secondDraw = Vector256.MinNative(secondDraw, Vector256.ConditionalSelect(wins, bestDraw, draw));
+            Vector256<float> loser = Vector256.ConditionalSelect(wins, bestDraw, draw);
+            secondDraw = Vector256.MinNative(secondDraw, loser);
             bestDraw = Vector256.ConditionalSelect(wins, draw, bestDraw);
             best = Vector256.ConditionalSelect(wins.AsInt32(), index, best);
         }
 
-        best.Store((int*)&b->Best + lane);
-        bestDraw.Store((float*)&b->BestDraw + lane);
-        secondDraw.Store((float*)&b->SecondDraw + lane);
+        best.Store((int*)&batch->Best + firstLane);
+        bestDraw.Store((float*)&batch->BestDraw + firstLane);
+        secondDraw.Store((float*)&batch->SecondDraw + firstLane);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -141,7 +181,10 @@ internal static unsafe class Straw2Kernel
             Avx2.GatherVector256(table, index.GetUpper(), sizeof(float))
         );
 
-    // CrushHash.Hash(a, b, c), lane by lane.
+    /// <summary>
+    /// Computes <see cref="CrushHash.Hash(uint, uint, uint)"/> in each lane. The caller passes the seed XOR a, b and c
+    /// as <paramref name="hash"/>.
+    /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector512<uint> Hash(Vector512<uint> a, Vector512<uint> b, Vector512<uint> c, Vector512<uint> hash)
     {
@@ -196,7 +239,7 @@ internal static unsafe class Straw2Kernel
         c = (c - a - b) ^ (b >>> 15);
     }
 
-    // How far each 16-bit draw is from the best one: 2^48 - ln(u).
+    /// <summary>Computes how far each 16-bit hash u is from the best possible draw, which is 2^48 - ln(u).</summary>
     private static float[] BuildLnTable()
     {
         ReadOnlySpan<long> negative = CrushLn.NegativeTable;

@@ -1,0 +1,4 @@
+namespace Cairn.Crush.Text;
+
+/// <summary>A <c>tunable NAME VALUE</c> declaration.</summary>
+internal readonly record struct TunableSyntax(Token Name, int Value);
