@@ -10,6 +10,12 @@ namespace Cairn.Simulation.History;
 /// <param name="linesMax">The number of lines to retain, or 0 for none.</param>
 public sealed class EventTrace(int linesMax)
 {
+    /// <summary>
+    /// How messages about open volumes name the real process. Simulated clients share it, and it differs between runs.
+    /// </summary>
+    private static readonly string RealProcess =
+        $"{File.ReadAllText("/proc/self/comm").Trim()}[{Environment.ProcessId}]";
+
     private readonly Queue<string> _lines = new();
 
     /// <summary>A checksum that is equal for two runs only if they were identical.</summary>
@@ -24,6 +30,7 @@ public sealed class EventTrace(int linesMax)
 
     public void Add(long atUs, string text)
     {
+        text = text.Replace(RealProcess, "application", StringComparison.Ordinal);
         Checksum = Crc32C.Append(Checksum, System.Runtime.InteropServices.MemoryMarshal.AsBytes(text.AsSpan()));
         Checksum = Crc32C.Append(Checksum, BitConverter.GetBytes(atUs));
         if (linesMax == 0)
