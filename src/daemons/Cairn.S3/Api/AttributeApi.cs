@@ -6,22 +6,22 @@ namespace Cairn.S3.Api;
 /// <summary>The operations on the ACL, the tags and the object lock of an existing version.</summary>
 internal static class AttributeApi
 {
+    private const int MaxDocumentBytes = 16 << 10;
+    private const int MaxListedParts = 1000;
+
     public static async Task GetAclAsync(S3Call call)
     {
         ObjectRecord version = await GetAsync(call, "GetObjectAcl", AccessControlList.ReadAcl);
         string owner = call.Config.GetOwner(version);
-        await WriteAclAsync(
-            call,
-            owner,
-            call.Config.Ownership == BucketConfig.OwnerEnforced
-                ? AccessControlList.CreatePrivate(owner)
-                : version.Grants
-        );
+        bool areAclsDisabled = call.Config.Ownership == BucketConfig.OwnerEnforced;
+        IList<Pair> grants = areAclsDisabled ? AccessControlList.CreatePrivate(owner) : version.Grants;
+        await WriteAclAsync(call, owner, grants);
     }
 
     public static async Task PutAclAsync(S3Call call)
     {
-        string owner = (await call.GetObjectAsync("PutObjectAcl", AccessControlList.WriteAcl)).Owner;
+        ObjectRecord original = await call.GetObjectAsync("PutObjectAcl", AccessControlList.WriteAcl);
+        string owner = original.Owner;
         List<Pair> grants = await ReadAclAsync(call, owner);
         await ModifyAsync(call, "PutObjectAcl", AccessControlList.WriteAcl, version =>
         {
@@ -31,18 +31,17 @@ internal static class AttributeApi
         });
     }
 
-    public static async Task WriteAclAsync(S3Call call, string owner, IList<Pair> grants) =>
-        await call.WriteAsync(
-            AccessControlList.ToXml(
-                owner,
-                grants,
-                await call.DescribeUsersAsync([
-                    owner,
-                    .. grants.Where(static grant => !grant.IsGroup()).Select(static grant => grant.Name),
-                ])
-            )
-        );
+    /// <summary>Responds with the ACL of an object or a bucket.</summary>
+    public static async Task WriteAclAsync(S3Call call, string owner, IList<Pair> grants)
+    {
+        IEnumerable<string> grantees = grants
+            .Where(static grant => !grant.IsGroup())
+            .Select(static grant => grant.Name);
+        Func<string, XElement[]> describe = await call.DescribeUsersAsync([owner, .. grantees]);
+        await call.WriteAsync(AccessControlList.ToXml(owner, grants, describe));
+    }
 
+    /// <summary>Reads the new ACL of an object or a bucket from the headers or from the body.</summary>
     public static async Task<List<Pair>> ReadAclAsync(S3Call call, string owner)
     {
         Require(
@@ -50,24 +49,27 @@ internal static class AttributeApi
             AccessControlListNotSupported,
             "The bucket does not allow ACLs."
         );
+
         List<Pair>? grants = AccessControlList.FromHeaders(call.Request, owner, call.Config.Record.Owner);
         byte[] document = await call.ReadDocumentAsync();
-        Require(
-            grants is null == document.Length > 0,
-            MalformedACLError,
-            "The ACL must be either in the headers or in the body."
-        );
-        return await call.ResolveGrantsAsync(
-            grants ?? AccessControlList.FromXml(ParseXml(document, "AccessControlPolicy"), owner)
-        );
+        bool isInHeaders = grants is not null;
+        bool isInBody = document.Length > 0;
+        Require(isInHeaders != isInBody, MalformedACLError, "The ACL must be either in the headers or in the body.");
+
+        grants ??= AccessControlList.FromXml(ParseXml(document, "AccessControlPolicy"), owner);
+        return await call.ResolveGrantsAsync(grants);
     }
 
-    public static async Task GetTagsAsync(S3Call call) =>
-        await call.WriteAsync(TagSet.ToXml((await GetAsync(call, "GetObjectTagging")).Tags));
+    public static async Task GetTagsAsync(S3Call call)
+    {
+        ObjectRecord version = await GetAsync(call, "GetObjectTagging");
+        await call.WriteAsync(TagSet.ToXml(version.Tags));
+    }
 
     public static async Task PutTagsAsync(S3Call call)
     {
-        call.NewTags = TagSet.FromXml(await call.ReadXmlAsync("Tagging", 16 << 10), TagSet.MaxForObject);
+        XElement xml = await call.ReadXmlAsync("Tagging", MaxDocumentBytes);
+        call.NewTags = TagSet.FromXml(xml, TagSet.MaxForObject);
         await SetTagsAsync(call, "PutObjectTagging");
     }
 
@@ -78,40 +80,33 @@ internal static class AttributeApi
         ObjectRecord version = await GetAsync(call, "GetObjectRetention");
         ObjectAttributes.RequireObjectLock(call);
         Require(version.RetentionMode != "", NoSuchObjectLockConfiguration, "The object has no retention.");
-        await call.WriteAsync(
-            Element(
-                "Retention",
-                Element("Mode", version.RetentionMode),
-                Element("RetainUntilDate", FormatIsoTime(version.RetainUntilMs))
-            )
-        );
+
+        XElement mode = Element("Mode", version.RetentionMode);
+        XElement until = Element("RetainUntilDate", FormatIsoTime(version.RetainUntilMs));
+        await call.WriteAsync(Element("Retention", mode, until));
     }
 
     public static async Task PutRetentionAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
-        XElement xml = (await call.ReadXmlAsync("Retention", 16 << 10)).Allow("Mode", "RetainUntilDate");
-        string mode = xml.HasElements ? xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance) : "";
-        long until = mode == "" ? 0 : TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
-        Require(
-            mode == "" || until > call.NowMs,
-            InvalidArgument,
-            "The retention date must be in the future, in ISO 8601."
-        );
-        (call.PolicyValues["s3:object-lock-mode"], call.PolicyValues["s3:object-lock-retain-until-date"]) = (
-            mode,
-            FormatIsoTime(until)
-        );
-        await ModifyAsync(call, "PutObjectRetention", null, version =>
+        XElement xml = await call.ReadXmlAsync("Retention", MaxDocumentBytes);
+        xml.Allow("Mode", "RetainUntilDate");
+
+        // An empty document removes the retention.
+        string mode = "";
+        long untilMs = 0;
+        if (xml.HasElements)
         {
-            Require(
-                (mode == version.RetentionMode && until >= version.RetainUntilMs)
-                    || !version.IsRetained(call.NowMs, ObjectApi.BypassesGovernance(call, call.Key)),
-                AccessDenied,
-                "The retention of this version can only be extended."
-            );
-            (version.RetentionMode, version.RetainUntilMs) = (mode, until);
-        });
+            mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
+            untilMs = TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
+            Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
+        }
+
+        call.PolicyValues["s3:object-lock-mode"] = mode;
+        call.PolicyValues["s3:object-lock-retain-until-date"] = FormatIsoTime(untilMs);
+        await ModifyAsync(call, "PutObjectRetention", permission: null, version =>
+            SetRetention(call, version, mode, untilMs)
+        );
     }
 
     public static async Task GetLegalHoldAsync(S3Call call)
@@ -125,78 +120,102 @@ internal static class AttributeApi
     public static async Task PutLegalHoldAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
-        string status = (await call.ReadXmlAsync("LegalHold", 16 << 10))
-            .Allow("Status")
-            .GetChoice("Status", "ON", "OFF");
+        XElement xml = await call.ReadXmlAsync("LegalHold", MaxDocumentBytes);
+        string status = xml.Allow("Status").GetChoice("Status", "ON", "OFF");
+        bool isOn = status == "ON";
+
         call.PolicyValues["s3:object-lock-legal-hold"] = status;
-        await ModifyAsync(call, "PutObjectLegalHold", null, version => version.LegalHold = status == "ON");
+        await ModifyAsync(call, "PutObjectLegalHold", permission: null, version => version.LegalHold = isOn);
     }
 
     public static async Task GetAttributesAsync(S3Call call)
     {
         ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
-        string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
-        Require(call.IsNotDenied(action), AccessDenied, $"Access denied: s3:{action} is not allowed.");
+        call.RequireNotDenied(call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes");
+
+        // The key is not used here, but the caller must have the right one.
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         Preconditions.Parse(call.Request).CheckExisting(version);
+
+        string requested = call.Request["x-amz-object-attributes"] ?? "";
         XElement result = Element("GetObjectAttributesResponse");
-        foreach (
-            string name in (call.Request["x-amz-object-attributes"] ?? "")
-                .Split(',', StringSplitOptions.TrimEntries)
-                .Distinct()
-        )
+        foreach (string name in requested.Split(',', StringSplitOptions.TrimEntries).Distinct())
         {
-            result.Add(
-                name switch
-                {
-                    "ETag" => Element(name, version.Etag),
-                    "Checksum" => version.Checksum is null
-                        ? null
-                        : Element(name, ObjectAttributes.DescribeChecksum(version)),
-                    "ObjectParts" => version.Parts == 0 ? null : await DescribePartsAsync(call, version),
-                    "StorageClass" => Element(name, ObjectAttributes.StorageClass),
-                    "ObjectSize" => Element(name, version.Size),
-                    _ => throw new S3Exception(
-                        InvalidArgument,
-                        "x-amz-object-attributes is missing, or names an unknown attribute."
-                    ),
-                }
-            );
+            XElement? attribute = name switch
+            {
+                "ETag" => Element(name, version.Etag),
+                "Checksum" => version.Checksum is null
+                    ? null
+                    : Element(name, ObjectAttributes.DescribeChecksum(version)),
+                "ObjectParts" => await DescribePartsAsync(call, version),
+                "StorageClass" => Element(name, ObjectAttributes.StorageClass),
+                "ObjectSize" => Element(name, version.Size),
+                _ => throw new S3Exception(
+                    InvalidArgument,
+                    "x-amz-object-attributes is missing, or names an unknown attribute."
+                ),
+            };
+            result.Add(attribute);
         }
 
         call.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
         await call.WriteAsync(result);
     }
 
-    private static async Task<XElement> DescribePartsAsync(S3Call call, ObjectRecord version)
+    /// <summary>Changes the retention of a version, unless that would weaken a retention that still applies.</summary>
+    private static void SetRetention(S3Call call, ObjectRecord version, string mode, long untilMs)
     {
+        bool isExtension = mode == version.RetentionMode && untilMs >= version.RetainUntilMs;
+        if (!isExtension)
+        {
+            bool isRetained = version.IsRetained(call.NowMs, ObjectApi.BypassesGovernance(call, call.Key));
+            Require(!isRetained, AccessDenied, "The retention of this version can only be extended.");
+        }
+
+        version.RetentionMode = mode;
+        version.RetainUntilMs = untilMs;
+    }
+
+    /// <returns>Null if the object was not uploaded in parts.</returns>
+    private static async Task<XElement?> DescribePartsAsync(S3Call call, ObjectRecord version)
+    {
+        if (version.Parts == 0)
+        {
+            return null;
+        }
+
         long after = S3Request.ParseCount("x-amz-part-number-marker", call.Request["x-amz-part-number-marker"]) ?? 0;
-        int max = (int)Math.Min(S3Request.ParseCount("x-amz-max-parts", call.Request["x-amz-max-parts"]) ?? 1000, 1000);
-        Blob[] rest =
-        [
-            .. (await call.Bucket.GetBlobsAsync(version.Content, call.Token)).Where(part => part.PartNumber > after),
-        ];
+        long? requestedMax = S3Request.ParseCount("x-amz-max-parts", call.Request["x-amz-max-parts"]);
+        int max = (int)Math.Min(requestedMax ?? MaxListedParts, MaxListedParts);
+
+        IReadOnlyList<Blob> parts = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
+        Blob[] remaining = [.. parts.Where(part => part.PartNumber > after)];
+        Blob[] page = [.. remaining.Take(max)];
         return Element(
             "ObjectParts",
             Element("PartsCount", version.Parts),
             Element("PartNumberMarker", after),
             Element("MaxParts", max),
-            Optional("NextPartNumberMarker", rest.Take(max).LastOrDefault()?.PartNumber),
-            Element("IsTruncated", rest.Length > max),
-            rest.Take(max)
-                .Select(part =>
-                    Element(
-                        "Part",
-                        Element("PartNumber", part.PartNumber),
-                        Element("Size", part.Size),
-                        version.Checksum is null
-                            ? null
-                            : Element($"Checksum{version.Checksum.Algorithm}", part.Checksum.ToBase64())
-                    )
-                )
+            Optional("NextPartNumberMarker", page.LastOrDefault()?.PartNumber),
+            Element("IsTruncated", remaining.Length > max),
+            page.Select(part => DescribePart(version, part))
         );
     }
 
+    private static XElement DescribePart(ObjectRecord version, Blob part)
+    {
+        XElement result = Element("Part", Element("PartNumber", part.PartNumber), Element("Size", part.Size));
+        if (version.Checksum is not null)
+        {
+            result.Add(Element($"Checksum{version.Checksum.Algorithm}", part.Checksum.ToBase64()));
+        }
+
+        return result;
+    }
+
+    /// <summary>
+    /// Authorizes an action on the version that the request names, and reports its ID in the response.
+    /// </summary>
     private static async Task<ObjectRecord> GetAsync(S3Call call, string action, string? permission = null)
     {
         ObjectRecord version = await call.GetObjectAsync(action, permission);
@@ -204,25 +223,32 @@ internal static class AttributeApi
         return version;
     }
 
-    private static Task SetTagsAsync(S3Call call, string action) => ModifyAsync(call, action, null, version =>
+    private static Task SetTagsAsync(S3Call call, string action)
+    {
+        return ModifyAsync(call, action, permission: null, version =>
         {
             version.Tags.Clear();
             version.Tags.Add(call.NewTags);
         });
+    }
 
     /// <summary>Authorizes a change against the very version that it is applied to.</summary>
-    private static async Task ModifyAsync(
-        S3Call call,
-        string action,
-        string? permission,
-        Action<ObjectRecord> change
-    ) =>
-        call.SetVersion(
-            await call.Bucket.ModifyAsync(
+    private static async Task ModifyAsync(S3Call call, string action, string? permission, Action<ObjectRecord> change)
+    {
+        ObjectRecord modified = await call.Bucket.ModifyAsync(call.Key, call.VersionId, AuthorizeAndChange, call.Token);
+        call.SetVersion(modified);
+
+        void AuthorizeAndChange(ObjectRecord? found)
+        {
+            ObjectRecord version = call.AuthorizeObject(
+                call.Config,
                 call.Key,
                 call.VersionId,
-                version => change(call.Authorize(call.Config, call.Key, call.VersionId, version, action, permission)),
-                call.Token
-            )
-        );
+                found,
+                action,
+                permission
+            );
+            change(version);
+        }
+    }
 }

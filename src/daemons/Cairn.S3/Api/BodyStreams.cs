@@ -41,10 +41,13 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
 {
     public PayloadVerifier Verifier => verifier;
 
+    private bool IsVerified => verifier.Md5 is not null;
+
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
+        // Input that consists only of chunk headers yields no data, but returning 0 would signal the end of the body.
         int written = 0;
-        while (written == 0 && verifier.Md5 is null)
+        while (written == 0 && !IsVerified)
         {
             ReadResult read = await source.ReadAsync(cancellationToken);
             ReadOnlySequence<byte> input = read.Buffer;
@@ -52,10 +55,8 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
             {
                 while (!input.IsEmpty && written < buffer.Length)
                 {
-                    (int consumed, int decoded) = verifier.Decode(
-                        new SequenceReader<byte>(input).UnreadSpan,
-                        buffer.Span[written..]
-                    );
+                    ReadOnlySpan<byte> segment = new SequenceReader<byte>(input).UnreadSpan;
+                    (int consumed, int decoded) = verifier.Decode(segment, buffer.Span[written..]);
                     input = input.Slice(consumed);
                     written += decoded;
                 }
@@ -81,7 +82,7 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
     }
 }
 
-/// <summary>The data of a stored object, as the source of a copy.</summary>
+/// <summary>The data of a stored object, as the source of a copy. It is hashed as it is read.</summary>
 internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, S3Checksum md5, S3Checksum checksum)
     : ForwardStream
 {
@@ -89,8 +90,14 @@ internal sealed class CopyStream(IAsyncEnumerator<ReadOnlyMemory<byte>> chunks, 
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        if (_chunk.IsEmpty && await chunks.MoveNextAsync())
+        if (_chunk.IsEmpty)
         {
+            bool hasChunk = await chunks.MoveNextAsync();
+            if (!hasChunk)
+            {
+                return 0;
+            }
+
             _chunk = chunks.Current;
             md5.Append(_chunk.Span);
             checksum.Append(_chunk.Span);

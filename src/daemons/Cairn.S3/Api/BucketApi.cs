@@ -1,86 +1,53 @@
 using System.Net;
 using System.Text;
+using Cairn.Buckets.Catalog;
 using Cairn.S3.Config;
+using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
 
 /// <summary>The operations on buckets and their configuration.</summary>
 internal static class BucketApi
 {
+    /// <summary>The name under which the location constraint is stored among the documents of a bucket.</summary>
     private const string Location = "location";
+
+    private const int MinNameLength = 3;
+    private const int MaxNameLength = 63;
+    private const int MaxLocationLength = 64;
+    private const int MaxOriginLength = 512;
+    private const int MaxCorsHeaders = 64;
 
     public static async Task CreateAsync(S3Call call)
     {
-        (S3Request request, string name) = (call.Request, call.Request.Bucket);
-        Require(call.User is not null, AccessDenied, "An anonymous request cannot create a bucket.");
+        string? user = call.User;
+        Require(user is not null, AccessDenied, "An anonymous request cannot create a bucket.");
+        string name = call.Request.Bucket;
         Require(
-            name.Length is >= 3 and <= 63
-                && !(name.Count('.') == 3 && IPAddress.TryParse(name, out _))
-                && name.Split('.').All(static label => label is [not '-', ..] and [.., not '-'])
-                && name.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c is '-' or '.'),
+            IsValidName(name),
             InvalidBucketName,
             "A bucket name is 3 to 63 lowercase letters, digits, hyphens and dots, and is a valid host name."
         );
-        BucketRecord bucket = new() { Name = name, Owner = call.User };
-        bucket.Grants.Add(
-            await call.ResolveGrantsAsync(
-                AccessControlList.FromHeaders(request, call.User, call.User)
-                    ?? AccessControlList.CreatePrivate(call.User)
-            )
-        );
-        if (
-            await call.ReadDocumentAsync() is [_, ..] document
-            && ParseXml(document, "CreateBucketConfiguration")
-                .Allow("LocationConstraint")
-                .FindText("LocationConstraint")
-                is [_, ..] location
-        )
-        {
-            Require(location.Length <= 64, IllegalLocationConstraintException, "The location constraint is too long.");
-            bucket.Documents[Location] = location;
-        }
 
-        if (request["x-amz-object-ownership"] is { } ownership)
-        {
-            SetDocument(
-                bucket,
-                "ownershipControls",
-                Element("OwnershipControls", Element("Rule", Element("ObjectOwnership", ownership)))
-            );
-        }
+        List<Pair> requested = AccessControlList.FromHeaders(call.Request, user, user)
+            ?? AccessControlList.CreatePrivate(user);
+        List<Pair> grants = await call.ResolveGrantsAsync(requested);
+        BucketRecord bucket = new() { Name = name, Owner = user };
+        bucket.Grants.Add(grants);
 
-        if (ObjectAttributes.ParseFlag(request, "x-amz-bucket-object-lock-enabled"))
-        {
-            bucket.Versioning = Versioning.Enabled;
-            SetDocument(
-                bucket,
-                "object-lock",
-                Element("ObjectLockConfiguration", Element("ObjectLockEnabled", "Enabled"))
-            );
-        }
+        byte[] document = await call.ReadDocumentAsync();
+        ApplyLocation(bucket, document);
+        ApplyCreationHeaders(bucket, call.Request);
+        Validate(bucket);
 
         try
         {
-            await call.Gateway.Store.CreateAsync(new BucketConfig(bucket).Record, call.Token);
+            await call.Gateway.Store.CreateAsync(bucket, call.Token);
         }
         catch (S3Exception e) when (e.Error == BucketAlreadyOwnedByYou)
         {
             // As in us-east-1, repeating the request succeeds, but only if the bucket is what was asked for.
-            BucketRecord? old = await (await call.Gateway.Store.Catalog.GetViewAsync()).FindBucketAsync(
-                name,
-                call.Token
-            );
-            Require(old is not null, SlowDown, "The bucket was being deleted. Send the request again.");
-            Require(
-                old.Grants.Equals(bucket.Grants),
-                BucketAlreadyExists,
-                "The bucket already exists with another ACL."
-            );
-            Require(
-                bucket.Documents.All(old.Documents.Contains),
-                e.Error,
-                "The bucket already exists with another configuration."
-            );
+            await RequireExistingMatchesAsync(call, bucket);
         }
 
         call.SetHeader("location", $"/{name}");
@@ -89,10 +56,8 @@ internal static class BucketApi
     public static Task HeadAsync(S3Call call)
     {
         call.Authorize("ListBucket", AccessControlList.Read);
-        call.SetHeader(
-            "x-amz-bucket-region",
-            Uri.EscapeDataString(call.Config.Record.Documents.GetValueOrDefault(Location, "us-east-1"))
-        );
+        string region = call.Config.Record.Documents.GetValueOrDefault(Location, "us-east-1");
+        call.SetHeader("x-amz-bucket-region", Uri.EscapeDataString(region));
         return Task.CompletedTask;
     }
 
@@ -105,7 +70,8 @@ internal static class BucketApi
     public static Task GetLocationAsync(S3Call call)
     {
         call.Authorize("GetBucketLocation");
-        return call.WriteAsync(Element("LocationConstraint", call.Config.Record.Documents.GetValueOrDefault(Location)));
+        string? location = call.Config.Record.Documents.GetValueOrDefault(Location);
+        return call.WriteAsync(Element("LocationConstraint", location));
     }
 
     public static Task GetPolicyStatusAsync(S3Call call)
@@ -137,20 +103,18 @@ internal static class BucketApi
     {
         call.Authorize("GetBucketVersioning");
         Versioning state = call.Config.Record.Versioning;
-        return call.WriteAsync(
-            Element("VersioningConfiguration", state == Versioning.Unversioned ? null : Element("Status", $"{state}"))
-        );
+        XElement? status = state == Versioning.Unversioned ? null : Element("Status", $"{state}");
+        return call.WriteAsync(Element("VersioningConfiguration", status));
     }
 
     public static async Task PutVersioningAsync(S3Call call)
     {
         call.Authorize("PutBucketVersioning");
-        XElement xml = (await call.ReadXmlAsync("VersioningConfiguration")).Allow("Status", "MfaDelete");
-        Require(
-            xml.FindChoice("MfaDelete", "Enabled", "Disabled") != "Enabled",
-            NotImplemented,
-            "MFA delete is not implemented."
-        );
+        XElement xml = await call.ReadXmlAsync("VersioningConfiguration");
+        xml.Allow("Status", "MfaDelete");
+        string? mfaDelete = xml.FindChoice("MfaDelete", "Enabled", "Disabled");
+        Require(mfaDelete != "Enabled", NotImplemented, "MFA delete is not implemented.");
+
         Versioning state = Enum.Parse<Versioning>(xml.GetChoice("Status", "Enabled", "Suspended"));
         await UpdateAsync(call, bucket => bucket.Versioning = state);
     }
@@ -164,15 +128,19 @@ internal static class BucketApi
             kind.NotFound,
             $"The bucket has no {name} configuration."
         );
-        call.SetHeader(
-            "x-amz-transition-default-minimum-object-size",
-            name == "lifecycle" ? "all_storage_classes_128K" : null
-        );
-        return call.WriteAsync(
-            Encoding.UTF8.GetBytes(text),
-            kind.Root is null ? "application/json" : "application/xml",
-            kind.Root is null ? "" : Declaration
-        );
+
+        if (name == "lifecycle")
+        {
+            call.SetHeader("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K");
+        }
+
+        byte[] document = Encoding.UTF8.GetBytes(text);
+        if (kind.Root is null)
+        {
+            return call.WriteAsync(document, "application/json");
+        }
+
+        return call.WriteAsync(document, "application/xml", Declaration);
     }
 
     public static async Task PutDocumentAsync(S3Call call, string name)
@@ -181,39 +149,42 @@ internal static class BucketApi
         call.Authorize($"Put{kind.Action}");
         byte[] document = await call.ReadDocumentAsync();
         XElement? xml = kind.Root is null ? null : ParseXml(document, kind.Root);
-        foreach (
-            XElement rule in name == "lifecycle"
-                ? xml!.Elements().Where(static rule => rule.FindText("ID") is null or "")
-                : []
-        )
+        switch (name)
         {
-            rule.SetElementValue("ID", Guid.NewGuid());
+            case "lifecycle":
+                AssignMissingRuleIds(xml!);
+                break;
+
+            case "policy":
+                BucketPolicy policy = new(Encoding.UTF8.GetString(document));
+                policy.RequireApplicableConditions();
+                break;
+
+            case "encryption":
+                // The master key is created now. Otherwise the first upload would be the one to find out that it
+                // cannot be stored.
+                await call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token);
+                break;
         }
 
-        if (name == "policy")
-        {
-            new BucketPolicy(Encoding.UTF8.GetString(document)).RequireApplicableConditions();
-        }
-
-        // Otherwise the first upload would be the one to find out that the key cannot be stored.
-        await (
-            name == "encryption" ? call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token) : Task.CompletedTask
-        );
         await UpdateAsync(call, bucket =>
         {
             bucket.Documents[name] = Encoding.UTF8.GetString(xml is null ? document : FormatXml(xml));
-            Require(
-                name != "policy" || new BucketConfig(bucket) is not { BlocksPublicPolicy: true, Policy.IsPublic: true },
-                AccessDenied,
-                "The bucket blocks public policies."
-            );
+            if (name == "policy")
+            {
+                RequirePolicyNotBlocked(bucket);
+            }
         });
-        call.Http.Response.StatusCode = name is "policy" or "tagging" ? 204 : 200;
+
+        bool hasNoContent = name is "policy" or "tagging";
+        call.Http.Response.StatusCode = hasNoContent ? StatusCodes.Status204NoContent : StatusCodes.Status200OK;
     }
 
     public static Task DeleteDocumentAsync(S3Call call, string name)
     {
-        call.Authorize($"{(name == "policy" ? "Delete" : "Put")}{BucketConfig.Kinds[name].Action}");
+        // Only the policy has an action for its deletion. The other documents are deleted with their Put action.
+        string verb = name == "policy" ? "Delete" : "Put";
+        call.Authorize($"{verb}{BucketConfig.Kinds[name].Action}");
         return UpdateAsync(call, bucket => bucket.Documents.Remove(name));
     }
 
@@ -224,61 +195,189 @@ internal static class BucketApi
             BadRequest,
             "A preflight request needs the headers Origin and Access-Control-Request-Method."
         );
-        Require(ApplyCors(call), AccessForbidden, "No CORS rule allows this request.");
+
+        bool hasRule = ApplyCors(call);
+        Require(hasRule, AccessForbidden, "No CORS rule allows this request.");
         return Task.CompletedTask;
     }
 
     /// <summary>Adds the headers of the first CORS rule that matches, and returns whether there is one.</summary>
     public static bool ApplyCors(S3Call call)
     {
-        string? origin = call.Request["origin"],
-            asked = call.Request["access-control-request-headers"];
-        string[] headers = (asked ?? "").Split(
-            ',',
-            StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries
-        );
-        string method = call.Request["access-control-request-method"] ?? call.Request.Method;
+        // There is no configuration if the request creates a bucket or lists the buckets.
         CorsRule[] rules = call.Config?.Cors ?? [];
-        call.SetHeader(
-            "vary",
-            rules.Length == 0 ? null : "Origin, Access-Control-Request-Headers, Access-Control-Request-Method"
-        );
-        if (
-            origin is null
-            || origin.Length > 512
-            || headers.Length > 64
-            || !IsValidHeaderValue(origin + asked)
-            || Array.Find(rules, rule => rule.Matches(origin, method, headers)) is not { } match
-        )
+        if (rules.Length == 0)
         {
             return false;
         }
 
-        bool isAny = match.Origins.Contains("*");
-        call.SetHeader("access-control-allow-origin", isAny ? "*" : origin);
-        call.SetHeader("access-control-allow-credentials", isAny ? null : "true");
-        call.SetHeader("access-control-allow-methods", string.Join(", ", match.Methods));
-        call.SetHeader("access-control-allow-headers", asked);
-        call.SetHeader(
-            "access-control-expose-headers",
-            match.Exposed.Length == 0 ? null : string.Join(", ", match.Exposed)
-        );
-        call.SetHeader("access-control-max-age", match.MaxAgeSeconds);
+        call.SetHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
+        CorsRule? rule = FindCorsRule(rules, call.Request);
+        if (rule is null)
+        {
+            return false;
+        }
+
+        if (rule.Origins.Contains("*"))
+        {
+            call.SetHeader("access-control-allow-origin", "*");
+        }
+        else
+        {
+            call.SetHeader("access-control-allow-origin", call.Request["origin"]);
+            call.SetHeader("access-control-allow-credentials", "true");
+        }
+
+        call.SetHeader("access-control-allow-methods", string.Join(", ", rule.Methods));
+        call.SetHeader("access-control-allow-headers", call.Request["access-control-request-headers"]);
+        if (rule.Exposed.Length > 0)
+        {
+            call.SetHeader("access-control-expose-headers", string.Join(", ", rule.Exposed));
+        }
+
+        call.SetHeader("access-control-max-age", rule.MaxAgeSeconds);
         return true;
     }
+
+    private static CorsRule? FindCorsRule(CorsRule[] rules, S3Request request)
+    {
+        string? origin = request["origin"];
+        if (origin is null || origin.Length > MaxOriginLength)
+        {
+            return null;
+        }
+
+        // The origin and the list of headers are repeated in the response, so they must be valid there.
+        string headerList = request["access-control-request-headers"] ?? "";
+        string[] headers = headerList.Split(
+            ',',
+            StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries
+        );
+        if (headers.Length > MaxCorsHeaders || !IsValidHeaderValue(origin) || !IsValidHeaderValue(headerList))
+        {
+            return null;
+        }
+
+        string method = request["access-control-request-method"] ?? request.Method;
+        return Array.Find(rules, rule => rule.Matches(origin, method, headers));
+    }
+
+    private static bool IsValidName(string name)
+    {
+        if (name.Length is < MinNameLength or > MaxNameLength)
+        {
+            return false;
+        }
+
+        string[] labels = name.Split('.');
+        bool isIpAddress = labels.Length == 4 && IPAddress.TryParse(name, out _);
+        return !isIpAddress && labels.All(IsValidLabel);
+    }
+
+    private static bool IsValidLabel(string label)
+    {
+        if (label == "" || label.StartsWith('-') || label.EndsWith('-'))
+        {
+            return false;
+        }
+
+        return label.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-');
+    }
+
+    /// <summary>Records the location constraint from the optional body of CreateBucket.</summary>
+    private static void ApplyLocation(BucketRecord bucket, byte[] document)
+    {
+        if (document.Length == 0)
+        {
+            return;
+        }
+
+        XElement xml = ParseXml(document, "CreateBucketConfiguration").Allow("LocationConstraint");
+        string? location = xml.FindText("LocationConstraint");
+        if (string.IsNullOrEmpty(location))
+        {
+            return;
+        }
+
+        Require(
+            location.Length <= MaxLocationLength,
+            IllegalLocationConstraintException,
+            "The location constraint is too long."
+        );
+        bucket.Documents[Location] = location;
+    }
+
+    /// <summary>Converts the headers of CreateBucket to the documents that have the same effect.</summary>
+    private static void ApplyCreationHeaders(BucketRecord bucket, S3Request request)
+    {
+        string? ownership = request["x-amz-object-ownership"];
+        if (ownership is not null)
+        {
+            XElement rule = Element("Rule", Element("ObjectOwnership", ownership));
+            SetDocument(bucket, "ownershipControls", Element("OwnershipControls", rule));
+        }
+
+        if (ObjectAttributes.ParseFlag(request, "x-amz-bucket-object-lock-enabled"))
+        {
+            bucket.Versioning = Versioning.Enabled;
+            XElement enabled = Element("ObjectLockEnabled", "Enabled");
+            SetDocument(bucket, "object-lock", Element("ObjectLockConfiguration", enabled));
+        }
+    }
+
+    /// <summary>
+    /// Requires the bucket that the user already owns to have the ACL and the documents of a requested one.
+    /// </summary>
+    private static async Task RequireExistingMatchesAsync(S3Call call, BucketRecord requested)
+    {
+        S3CatalogView view = await call.Gateway.Store.Catalog.GetViewAsync();
+        BucketRecord? existing = await view.FindBucketAsync(requested.Name, call.Token);
+        Require(existing is not null, SlowDown, "The bucket was being deleted. Send the request again.");
+        Require(
+            existing.Grants.Equals(requested.Grants),
+            BucketAlreadyExists,
+            "The bucket already exists with another ACL."
+        );
+        Require(
+            requested.Documents.All(existing.Documents.Contains),
+            BucketAlreadyOwnedByYou,
+            "The bucket already exists with another configuration."
+        );
+    }
+
+    private static void AssignMissingRuleIds(XElement lifecycle)
+    {
+        foreach (XElement rule in lifecycle.Elements())
+        {
+            if (string.IsNullOrEmpty(rule.FindText("ID")))
+            {
+                rule.SetElementValue("ID", Guid.NewGuid());
+            }
+        }
+    }
+
+    private static void RequirePolicyNotBlocked(BucketRecord bucket)
+    {
+        BucketConfig config = new(bucket);
+        bool isBlocked = config.BlocksPublicPolicy && config.Policy?.IsPublic == true;
+        Require(!isBlocked, AccessDenied, "The bucket blocks public policies.");
+    }
+
+    /// <summary>Refuses a configuration that is invalid as a whole. Parsing it is what validates it.</summary>
+    private static void Validate(BucketRecord bucket) => _ = new BucketConfig(bucket);
 
     private static void SetDocument(BucketRecord bucket, string name, XElement xml) =>
         bucket.Documents[name] = Encoding.UTF8.GetString(FormatXml(xml));
 
     /// <summary>Changes the bucket if the result is valid as a whole.</summary>
-    private static Task UpdateAsync(S3Call call, Action<BucketRecord> change) =>
-        call.Gateway.Store.Catalog.UpdateBucketAsync(
-            call.Config.Record,
-            bucket =>
-            {
-                change(bucket);
-                _ = new BucketConfig(bucket);
-            },
-            call.Token
-        );
+    private static Task UpdateAsync(S3Call call, Action<BucketRecord> change)
+    {
+        return call.Gateway.Store.Catalog.UpdateBucketAsync(call.Config.Record, ChangeAndValidate, call.Token);
+
+        void ChangeAndValidate(BucketRecord bucket)
+        {
+            change(bucket);
+            Validate(bucket);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Text;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Net.Http.Headers;
 
@@ -11,49 +12,43 @@ internal static class FormApi
     /// <summary>S3's limit for everything that precedes the file.</summary>
     private const int MaxFieldBytes = 20 << 10;
 
+    private const int MaxBoundaryLength = 128;
+    private const int MaxSectionHeaderBytes = 4096;
+    private const int BufferBytes = 16 << 10;
+
     public static async Task PostAsync(S3Call call)
     {
         // A signature of the headers would not cover the fields.
         Require(call.User is null, InvalidArgument, "A form must be signed with its policy.");
         (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(call);
-        Require(fields.TryGetValue("key", out string? key), InvalidArgument, "The field key is missing.");
-        call.Request.Key = fields["key"] = S3Request.CheckKey(
-            key.Replace("${filename}", file.FileName, StringComparison.Ordinal)
-        );
-        Require(
-            fields.TryAdd("bucket", call.Request.Bucket) || fields["bucket"] == call.Request.Bucket,
-            AccessDenied,
-            "The form is for another bucket."
-        );
-        await call.AuthenticateAsync(PostPolicy.GetSignature(fields));
-        (long min, long max) = call.User is null ? (0, long.MaxValue) : PostPolicy.Check(fields, call.NowMs);
-        max = Math.Min(Math.Min(max, ObjectAttributes.MaxPutBytes), call.Http.Request.ContentLength ?? long.MaxValue);
+        ResolveTarget(call.Request, fields, file);
 
-        Dictionary<string, string> headers = call.Request.Headers;
-        headers
-            .Keys.Where(static name => name is not ("host" or "referer" or "user-agent"))
-            .ToList()
-            .ForEach(name => headers.Remove(name));
-        foreach (
-            (string name, string value) in fields.Where(static field =>
-                field.Key is not ("content-length" or "host" or "referer" or "user-agent")
-            )
-        )
+        await call.AuthenticateAsync(PostPolicy.GetSignature(fields));
+        long minLength = 0;
+        long maxLength = long.MaxValue;
+        if (call.User is not null)
         {
-            headers[name == "acl" ? "x-amz-acl" : name] = ToHeaderValue(value);
+            (minLength, maxLength) = PostPolicy.Check(fields, call.NowMs);
         }
 
+        maxLength = Math.Min(maxLength, ObjectAttributes.MaxPutBytes);
+        maxLength = Math.Min(maxLength, call.Http.Request.ContentLength ?? long.MaxValue);
+
+        ReplaceHeaders(call.Request.Headers, fields);
         S3Router.CheckHeaders(call.Request);
-        call.NewTags = fields.TryGetValue("tagging", out string? tags)
-            ? TagSet.FromXml(ParseXml(Encoding.UTF8.GetBytes(tags), "Tagging"), TagSet.MaxForObject)
-            : [];
+        call.NewTags = ParseTags(fields);
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
-        max = max <= 1 << 20 ? max : await call.Bucket.LimitLengthAsync(call.Key, 0, max, call.Token);
-        PipeReader reader = PipeReader.Create(file.Section.Body, new StreamPipeReaderOptions(bufferSize: 16 << 10));
+        if (maxLength > ObjectApi.SmallBodyBytes)
+        {
+            maxLength = await call.Bucket.LimitLengthAsync(call.Key, minLength: 0, maxLength, call.Token);
+        }
+
+        PipeReader reader = PipeReader.Create(file.Section.Body, new StreamPipeReaderOptions(bufferSize: BufferBytes));
         try
         {
-            using VerifiedBody body = new(reader, new PayloadVerifier(call.Request, null));
-            await RespondAsync(call, fields, await ObjectApi.StoreAsync(call, attributes, body, max, min));
+            using VerifiedBody body = new(reader, new PayloadVerifier(call.Request, signer: null));
+            ObjectRecord created = await ObjectApi.StoreAsync(call, attributes, body, maxLength, minLength);
+            await RespondAsync(call, fields, created);
         }
         finally
         {
@@ -61,35 +56,100 @@ internal static class FormApi
         }
     }
 
-    private static async Task<(Dictionary<string, string>, FileMultipartSection)> ReadFieldsAsync(S3Call call)
+    /// <summary>
+    /// Sets the key of the request. The actual key and bucket are also put into the fields, where the form's policy is
+    /// checked against them.
+    /// </summary>
+    private static void ResolveTarget(S3Request request, Dictionary<string, string> fields, FileMultipartSection file)
+    {
+        Require(fields.TryGetValue("key", out string? template), InvalidArgument, "The field key is missing.");
+        string key = template.Replace("${filename}", file.FileName, StringComparison.Ordinal);
+        S3Request.CheckKey(key);
+        fields["key"] = key;
+        request.Key = key;
+
+        fields.TryAdd("bucket", request.Bucket);
+        Require(fields["bucket"] == request.Bucket, AccessDenied, "The form is for another bucket.");
+    }
+
+    /// <summary>
+    /// Replaces the headers of the request with the fields, except for those that describe the client.
+    /// </summary>
+    private static void ReplaceHeaders(Dictionary<string, string> headers, Dictionary<string, string> fields)
+    {
+        string[] discarded = [.. headers.Keys.Where(static name => !IsKeptHeader(name))];
+        foreach (string name in discarded)
+        {
+            headers.Remove(name);
+        }
+
+        foreach ((string name, string value) in fields)
+        {
+            if (name == "content-length" || IsKeptHeader(name))
+            {
+                continue;
+            }
+
+            string header = name == "acl" ? "x-amz-acl" : name;
+            headers[header] = ToHeaderValue(value);
+        }
+    }
+
+    private static bool IsKeptHeader(string name) => name is "host" or "referer" or "user-agent";
+
+    private static Pair[] ParseTags(Dictionary<string, string> fields)
+    {
+        if (!fields.TryGetValue("tagging", out string? text))
+        {
+            return [];
+        }
+
+        XElement xml = ParseXml(Encoding.UTF8.GetBytes(text), "Tagging");
+        return TagSet.FromXml(xml, TagSet.MaxForObject);
+    }
+
+    private static string GetBoundary(S3Request request)
     {
         Require(
-            MediaTypeHeaderValue.TryParse(call.Request["content-type"], out MediaTypeHeaderValue? type)
+            MediaTypeHeaderValue.TryParse(request["content-type"], out MediaTypeHeaderValue? type)
                 && type.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase)
-                && type.Boundary.Length is > 0 and <= 128,
+                && type.Boundary.Length is > 0 and <= MaxBoundaryLength,
             MalformedPOSTRequest,
             "The body must be multipart/form-data."
         );
+        return HeaderUtilities.RemoveQuotes(type.Boundary).ToString();
+    }
+
+    /// <summary>
+    /// Reads the body up to the start of the file. The names of the fields are converted to lowercase.
+    /// </summary>
+    private static async Task<(Dictionary<string, string> Fields, FileMultipartSection File)> ReadFieldsAsync(
+        S3Call call
+    )
+    {
+        string boundary = GetBoundary(call.Request);
         call.MarkBodyRead();
-        MultipartReader reader = new(
-            HeaderUtilities.RemoveQuotes(type.Boundary).ToString(),
-            call.Http.Request.Body,
-            16 << 10
-        )
+        MultipartReader reader = new(boundary, call.Http.Request.Body, BufferBytes)
         {
-            HeadersLengthLimit = 4096,
+            HeadersLengthLimit = MaxSectionHeaderBytes,
         };
+
         Dictionary<string, string> fields = [];
         byte[] buffer = new byte[MaxFieldBytes];
+        int totalBytes = 0;
         try
         {
-            for (int room = buffer.Length; await reader.ReadNextSectionAsync(call.Token) is { } section; )
+            while (true)
             {
+                MultipartSection? section = await reader.ReadNextSectionAsync(call.Token);
+                Require(section is not null, InvalidArgument, "The field file is missing.");
+
                 ContentDispositionHeaderValue disposition = section.GetContentDispositionHeader()
                     ?? throw new InvalidDataException();
                 string name = HeaderUtilities.RemoveQuotes(disposition.Name).ToString().ToLowerInvariant();
                 if (name == "file")
                 {
+                    // FileMultipartSection requires a file name, so a file that has none gets the name of its field.
                     disposition.FileName = disposition.IsFileDisposition() ? disposition.FileName : name;
                     return (fields, new FileMultipartSection(section, disposition));
                 }
@@ -100,61 +160,65 @@ internal static class FormApi
                     throwOnEndOfStream: false,
                     call.Token
                 );
+                totalBytes += length + name.Length + 1;
                 Require(
-                    (room -= length + name.Length + 1) > 0,
+                    totalBytes < MaxFieldBytes,
                     MaxMessageLengthExceeded,
                     "The fields before the file can have 20 KiB."
                 );
-                Require(
-                    fields.TryAdd(name, Encoding.UTF8.GetString(buffer, 0, length)),
-                    InvalidArgument,
-                    $"The field {name} is repeated."
-                );
+
+                string value = Encoding.UTF8.GetString(buffer, 0, length);
+                if (!fields.TryAdd(name, value))
+                {
+                    throw new S3Exception(InvalidArgument, $"The field {name} is repeated.");
+                }
             }
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
         {
             throw new S3Exception(MalformedPOSTRequest, "The body is not valid multipart/form-data.");
         }
-
-        throw new S3Exception(InvalidArgument, "The field file is missing.");
     }
 
+    /// <summary>Sends the redirect or the status that the form asks for.</summary>
     private static Task RespondAsync(S3Call call, Dictionary<string, string> fields, ObjectRecord created)
     {
-        string etag = $"\"{created.Etag}\"",
-            location = MultipartApi.GetLocation(call);
+        string etag = $"\"{created.Etag}\"";
         string? redirect = fields.GetValueOrDefault("success_action_redirect") ?? fields.GetValueOrDefault("redirect");
-        bool isRedirect = Uri.TryCreate(redirect, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https";
-        call.SetHeader(
-            "location",
-            !isRedirect
-                ? location
-                : ToHeaderValue(
-                    QueryHelpers.AddQueryString(
-                        uri!.AbsoluteUri,
-                        (KeyValuePair<string, string?>[])
-                            [new("bucket", call.Request.Bucket), new("key", call.Key), new("etag", etag)]
-                    )
-                )
+        if (Uri.TryCreate(redirect, UriKind.Absolute, out Uri? uri) && uri.Scheme is ("http" or "https"))
+        {
+            KeyValuePair<string, string?>[] query =
+            [
+                new("bucket", call.Request.Bucket),
+                new("key", call.Key),
+                new("etag", etag),
+            ];
+            string target = QueryHelpers.AddQueryString(uri.AbsoluteUri, query);
+            call.SetHeader("location", ToHeaderValue(target));
+            call.Http.Response.StatusCode = StatusCodes.Status303SeeOther;
+            return Task.CompletedTask;
+        }
+
+        string location = MultipartApi.GetLocation(call);
+        call.SetHeader("location", location);
+        int status = fields.GetValueOrDefault("success_action_status") switch
+        {
+            "200" => StatusCodes.Status200OK,
+            "201" => StatusCodes.Status201Created,
+            _ => StatusCodes.Status204NoContent,
+        };
+        call.Http.Response.StatusCode = status;
+        if (status != StatusCodes.Status201Created)
+        {
+            return Task.CompletedTask;
+        }
+
+        XElement result = Element(
+            "PostResponse",
+            Element("Location", location),
+            MultipartApi.Describe(call),
+            Element("ETag", etag)
         );
-        call.Http.Response.StatusCode = isRedirect
-            ? 303
-            : fields.GetValueOrDefault("success_action_status") switch
-            {
-                "200" => 200,
-                "201" => 201,
-                _ => 204,
-            };
-        return call.Http.Response.StatusCode != 201
-            ? Task.CompletedTask
-            : call.WriteAsync(
-                Element(
-                    "PostResponse",
-                    Element("Location", location),
-                    MultipartApi.Describe(call),
-                    Element("ETag", etag)
-                )
-            );
+        return call.WriteAsync(result);
     }
 }

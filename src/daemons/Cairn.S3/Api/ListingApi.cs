@@ -7,88 +7,85 @@ using Cairn.S3.Config;
 namespace Cairn.S3.Api;
 
 /// <summary>The listings of buckets, objects, versions and uploads.</summary>
-internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing page, Func<string, XElement[]> describe)
+internal static class ListingApi
 {
     private const int MaxKeys = 1000;
-
-    private ListedItem? Last => page.IsTruncated ? page.Items[^1] : null;
-
-    private IEnumerable<ListedItem> Entries => page.Items.Where(static item => item.Object is not null);
+    private const int MaxBuckets = 10_000;
+    private const int MaxParameterBytes = 1536;
 
     public static async Task ListBucketsAsync(S3Call call)
     {
-        Require(call.User is not null, AccessDenied, "An anonymous request cannot list buckets.");
-        int max = Math.Max(call.Request.GetLimit("max-buckets", 10_000), 1);
+        string? user = call.User;
+        Require(user is not null, AccessDenied, "An anonymous request cannot list buckets.");
+        int max = Math.Max(call.Request.GetLimit("max-buckets", MaxBuckets), 1);
         string prefix = GetText(call, "prefix");
+        string after = ParseToken(call);
+
+        // One bucket more than the page can hold shows whether the listing continues.
         List<ReferenceRecord> buckets = await call
-            .Gateway.Store.Catalog.ListOwnedAsync(call.User, ParseToken(call), call.Token)
+            .Gateway.Store.Catalog.ListOwnedAsync(user, after, call.Token)
             .Where(bucket => bucket.Name.HasPrefix(prefix))
             .Take(max + 1)
             .ToListAsync(call.Token);
-        await call.WriteAsync(
-            Element(
-                "ListAllMyBucketsResult",
-                Element("Owner", (await call.DescribeUsersAsync([call.User]))(call.User)),
-                Element(
-                    "Buckets",
-                    buckets
-                        .Take(max)
-                        .Select(static bucket =>
-                            Element(
-                                "Bucket",
-                                Element("Name", bucket.Name),
-                                Element("CreationDate", FormatIsoTime(bucket.CreatedMs))
-                            )
-                        )
-                ),
-                Optional("ContinuationToken", buckets.Count > max ? FormatToken(buckets[max - 1].Name) : null),
-                Optional("Prefix", prefix)
-            )
+        string? nextToken = buckets.Count > max ? FormatToken(buckets[max - 1].Name) : null;
+
+        Func<string, XElement[]> describe = await call.DescribeUsersAsync([user]);
+        XElement result = Element(
+            "ListAllMyBucketsResult",
+            Element("Owner", describe(user)),
+            Element("Buckets", buckets.Take(max).Select(DescribeBucket)),
+            Optional("ContinuationToken", nextToken),
+            Optional("Prefix", prefix)
         );
+        await call.WriteAsync(result);
     }
 
     public static async Task ListObjectsAsync(S3Call call)
     {
-        Authorize(call, "ListBucket");
+        AuthorizeListing(call, "ListBucket");
         bool isV2 = call.Request.GetQuery("list-type") == "2";
-        string after =
-            isV2 && ParseToken(call) is [_, ..] resumed ? resumed : GetText(call, isV2 ? "start-after" : "marker");
-        ListingApi listing = await ReadAsync(call, ListingKind.Objects, "max-keys", after, "");
-        await listing.WriteObjectsAsync(isV2);
+        string after = isV2 ? GetV2Start(call) : GetText(call, "marker");
+
+        ListingFormatter page = await ReadAsync(call, ListingKind.Objects, "max-keys", after, afterId: "");
+        await call.WriteAsync(isV2 ? page.FormatObjectsV2() : page.FormatObjectsV1());
     }
 
     public static async Task ListVersionsAsync(S3Call call)
     {
-        Authorize(call, "ListBucketVersions");
-        string key = GetText(call, "key-marker"),
-            id = GetText(call, "version-id-marker");
+        AuthorizeListing(call, "ListBucketVersions");
+        string afterKey = GetText(call, "key-marker");
+        string afterId = GetText(call, "version-id-marker");
         Require(
-            id == "" || (key != "" && VersionRules.IsValidId(id)),
+            afterId == "" || (afterKey != "" && VersionRules.IsValidId(afterId)),
             InvalidArgument,
             "The version ID marker is invalid, or lacks a key marker."
         );
-        await (await ReadAsync(call, ListingKind.Versions, "max-keys", key, id)).WriteVersionsAsync();
+
+        ListingFormatter page = await ReadAsync(call, ListingKind.Versions, "max-keys", afterKey, afterId);
+        await call.WriteAsync(page.FormatVersions());
     }
 
     public static async Task ListUploadsAsync(S3Call call)
     {
-        Authorize(call, "ListBucketMultipartUploads");
-        await (
-            await ReadAsync(
-                call,
-                ListingKind.Uploads,
-                "max-uploads",
-                GetText(call, "key-marker"),
-                GetText(call, "upload-id-marker")
-            )
-        ).WriteUploadsAsync();
+        AuthorizeListing(call, "ListBucketMultipartUploads");
+        string afterKey = GetText(call, "key-marker");
+        string afterId = GetText(call, "upload-id-marker");
+
+        ListingFormatter page = await ReadAsync(call, ListingKind.Uploads, "max-uploads", afterKey, afterId);
+        await call.WriteAsync(page.FormatUploads());
     }
 
-    private static void Authorize(S3Call call, string action)
+    /// <summary>Returns the continuation token with which a listing resumes after a name.</summary>
+    public static string FormatToken(string key) => Base64Url.EncodeToString(Encoding.UTF8.GetBytes(key));
+
+    /// <summary>Supplies the parameters of a listing to policies, and authorizes it.</summary>
+    private static void AuthorizeListing(S3Call call, string action)
     {
-        foreach (string name in (string[])["prefix", "delimiter", "max-keys"])
+        ReadOnlySpan<string> parameters = ["prefix", "delimiter", "max-keys"];
+        foreach (string name in parameters)
         {
-            if (call.Request.GetQuery(name) is { } value)
+            string? value = call.Request.GetQuery(name);
+            if (value is not null)
             {
                 call.PolicyValues[$"s3:{name}"] = value;
             }
@@ -97,26 +94,45 @@ internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing 
         call.Authorize(action, AccessControlList.Read);
     }
 
-    private static string GetText(S3Call call, string name) =>
-        (call.Request.GetQuery(name) ?? "") is var text && Encoding.UTF8.GetByteCount(text) <= 1536
-            ? text
-            : throw new S3Exception(InvalidArgument, $"The parameter {name} is too long.");
+    private static XElement DescribeBucket(ReferenceRecord bucket) =>
+        Element("Bucket", Element("Name", bucket.Name), Element("CreationDate", FormatIsoTime(bucket.CreatedMs)));
 
-    private static string FormatToken(string key) => Base64Url.EncodeToString(Encoding.UTF8.GetBytes(key));
+    /// <summary>Returns a query parameter, or an empty string if it is missing.</summary>
+    private static string GetText(S3Call call, string name)
+    {
+        string text = call.Request.GetQuery(name) ?? "";
+        if (Encoding.UTF8.GetByteCount(text) > MaxParameterBytes)
+        {
+            throw new S3Exception(InvalidArgument, $"The parameter {name} is too long.");
+        }
 
-    private static string ParseToken(S3Call call) =>
-        GetText(call, "continuation-token") is var token
-        && Base64Url.IsValid(token)
-        && Base64Url.DecodeFromChars(token) is var key
-        && Utf8.IsValid(key)
-        && !key.Contains((byte)0)
-            ? Encoding.UTF8.GetString(key)
-            : throw new S3Exception(InvalidArgument, "The continuation token is invalid.");
+        return text;
+    }
 
-    private static async Task<ListingApi> ReadAsync(
+    /// <summary>Returns the key after which ListObjectsV2 starts. A continuation token overrides start-after.</summary>
+    private static string GetV2Start(S3Call call)
+    {
+        string resumed = ParseToken(call);
+        return resumed != "" ? resumed : GetText(call, "start-after");
+    }
+
+    /// <returns>The name in the continuation token, or an empty string if the request has no token.</returns>
+    private static string ParseToken(S3Call call)
+    {
+        const string Message = "The continuation token is invalid.";
+        string token = GetText(call, "continuation-token");
+        Require(Base64Url.IsValid(token), InvalidArgument, Message);
+
+        byte[] key = Base64Url.DecodeFromChars(token);
+        Require(Utf8.IsValid(key) && !key.Contains((byte)0), InvalidArgument, Message);
+        return Encoding.UTF8.GetString(key);
+    }
+
+    /// <summary>Reads one page of a listing, and the display names of the users that it mentions.</summary>
+    private static async Task<ListingFormatter> ReadAsync(
         S3Call call,
         ListingKind kind,
-        string limit,
+        string limitParameter,
         string afterKey,
         string afterId
     )
@@ -126,136 +142,31 @@ internal sealed class ListingApi(S3Call call, ListingQuery query, BucketListing 
             InvalidArgument,
             "The encoding type must be url."
         );
-        ListingQuery query = new(
-            kind,
-            call.Request.GetLimit(limit, MaxKeys),
-            GetText(call, "prefix"),
-            GetText(call, "delimiter"),
-            afterKey,
-            afterId
-        );
+        int max = call.Request.GetLimit(limitParameter, MaxKeys);
+        string prefix = GetText(call, "prefix");
+        string delimiter = GetText(call, "delimiter");
+        ListingQuery query = new(kind, max, prefix, delimiter, afterKey, afterId);
+
         await call.ReserveMemoryAsync();
         BucketListing page = await call.Bucket.ListAsync(query, call.Token);
-        return new(
-            call,
-            query,
-            page,
-            await call.DescribeUsersAsync(
-                page.Items.Where(static item => item.Object is not null)
-                    .SelectMany(item => (string[])[call.Config.GetOwner(item.Object!), item.Initiator])
-                    .Where(static user => user != "")
-            )
-        );
+
+        IEnumerable<string> users = GetUsers(call.Config, page).Where(static user => user != "");
+        Func<string, XElement[]> describe = await call.DescribeUsersAsync(users);
+        return new ListingFormatter(call, query, page, describe);
     }
 
-    private Task WriteObjectsAsync(bool isV2)
+    /// <summary>
+    /// Returns the owner and the initiator of each entry. Only uploads have an initiator that is not empty.
+    /// </summary>
+    private static IEnumerable<string> GetUsers(BucketConfig config, BucketListing page)
     {
-        S3Request request = call.Request;
-        bool hasOwner = !isV2 || request.GetQuery("fetch-owner") == "true";
-        XElement?[] position = isV2
-            ?
-            [
-                Element("KeyCount", page.Items.Count),
-                Optional("StartAfter", Encode(request.GetQuery("start-after"))),
-                request.GetQuery("continuation-token") is { } token ? Element("ContinuationToken", token) : null,
-                Optional("NextContinuationToken", Last is null ? null : FormatToken(Last.Key)),
-            ]
-            : [Element("Marker", Encode(query.AfterKey)), Optional("NextMarker", Encode(Last?.Key))];
-        return WriteAsync(
-            "ListBucketResult",
-            "Name",
-            "MaxKeys",
-            position,
-            Entries.Select(item => Element("Contents", DescribeVersion(item, hasOwner)))
-        );
+        foreach (ListedItem item in page.Items)
+        {
+            if (item.Object is not null)
+            {
+                yield return config.GetOwner(item.Object);
+                yield return item.Initiator;
+            }
+        }
     }
-
-    private Task WriteVersionsAsync() =>
-        WriteAsync(
-            "ListVersionsResult",
-            "Name",
-            "MaxKeys",
-            [
-                Element("KeyMarker", Encode(query.AfterKey)),
-                Element("VersionIdMarker", query.AfterId),
-                Optional("NextKeyMarker", Encode(Last?.Key)),
-                // The internal ID also works for a null version, and still does after the client has deleted it.
-                Optional("NextVersionIdMarker", Last?.Object?.Id),
-            ],
-            Entries.Select(item =>
-                Element(
-                    item.Object!.IsDeleteMarker ? "DeleteMarker" : "Version",
-                    DescribeVersion(item, hasOwner: true),
-                    Element("VersionId", item.Object.GetVersionId()),
-                    Element("IsLatest", item.IsLatest)
-                )
-            )
-        );
-
-    private Task WriteUploadsAsync() =>
-        WriteAsync(
-            "ListMultipartUploadsResult",
-            "Bucket",
-            "MaxUploads",
-            [
-                Element("KeyMarker", Encode(query.AfterKey)),
-                Element("UploadIdMarker", query.AfterId),
-                Optional("NextKeyMarker", Encode(Last?.Key)),
-                Optional("NextUploadIdMarker", Last?.Object?.Id),
-            ],
-            Entries.Select(item =>
-                Element(
-                    "Upload",
-                    Element("Key", Encode(item.Key)),
-                    Element("UploadId", item.Object!.Id),
-                    Element("Initiator", describe(item.Initiator)),
-                    Element("Owner", describe(call.Config.GetOwner(item.Object))),
-                    Element("StorageClass", ObjectAttributes.StorageClass),
-                    Element("Initiated", FormatIsoTime(item.Object.ModifiedMs)),
-                    ObjectAttributes.DescribeAlgorithm(item.Object.Checksum)
-                )
-            )
-        );
-
-    private Task WriteAsync(
-        string root,
-        string bucket,
-        string limit,
-        XElement?[] position,
-        IEnumerable<XElement> entries
-    ) =>
-        call.WriteAsync(
-            Element(
-                root,
-                Element(bucket, call.Request.Bucket),
-                Element("Prefix", Encode(query.Prefix)),
-                position,
-                Element(limit, query.Max),
-                Optional("Delimiter", Encode(query.Delimiter)),
-                Optional("EncodingType", call.Request.GetQuery("encoding-type")),
-                Element("IsTruncated", page.IsTruncated),
-                entries,
-                page.Items.Where(static item => item.Object is null)
-                    .Select(item => Element("CommonPrefixes", Element("Prefix", Encode(item.Key))))
-            )
-        );
-
-    private object?[] DescribeVersion(ListedItem item, bool hasOwner) =>
-        [
-            Element("Key", Encode(item.Key)),
-            Element("LastModified", FormatIsoTime(item.Object!.ModifiedMs / 1000 * 1000)),
-            item.Object.IsDeleteMarker
-                ? null
-                : (object[])
-                    [
-                        Element("ETag", $"\"{item.Object.Etag}\""),
-                        Element("Size", item.Object.Size),
-                        Element("StorageClass", ObjectAttributes.StorageClass),
-                        ObjectAttributes.DescribeAlgorithm(item.Object.Checksum),
-                    ],
-            hasOwner ? Element("Owner", describe(call.Config.GetOwner(item.Object))) : null,
-        ];
-
-    private string? Encode(string? text) =>
-        text is null || call.Request.GetQuery("encoding-type") is null ? text : EscapePath(text);
 }

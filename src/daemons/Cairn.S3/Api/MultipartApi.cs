@@ -3,10 +3,15 @@ using Cairn.S3.Config;
 
 namespace Cairn.S3.Api;
 
-/// <summary>The operations on multipart uploads.</summary>
+/// <summary>
+/// The operations on multipart uploads. An upload stores the attributes of the future object as its template, and
+/// completing it adds what depends on the parts: the ETag and the checksum.
+/// </summary>
 internal static class MultipartApi
 {
     private const long MinPartBytes = 5 << 20;
+    private const int MaxListedParts = 1000;
+    private const int MaxPartListBytes = 4 << 20;
 
     /// <summary>The initiator of an anonymous upload. No user can have this name.</summary>
     private const string Anonymous = "(anonymous)";
@@ -14,64 +19,54 @@ internal static class MultipartApi
     public static async Task CreateAsync(S3Call call)
     {
         ObjectRecord template = await ObjectAttributes.FromRequestAsync(call);
-        string? algorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]),
-            type = call.Request["x-amz-checksum-type"];
-        template.Checksum = algorithm is null
-            ? null
-            : new()
-            {
-                Algorithm = algorithm,
-                IsComposite = type is null ? algorithm != S3Checksum.Default : type == "COMPOSITE",
-            };
-        Require(
-            type is null
-                || (
-                    algorithm is not null
-                    && (
-                        type == "COMPOSITE"
-                            ? algorithm != S3Checksum.Default
-                            : type == "FULL_OBJECT" && S3Checksum.IsCrc(algorithm)
-                    )
-                ),
-            InvalidRequest,
-            "The checksum type cannot be used with this algorithm."
-        );
+        template.Checksum = ParseChecksumSettings(call.Request);
         string id = await call.Bucket.Uploads.CreateAsync(call.Key, template, call.User ?? Anonymous, call.Token);
+
         ObjectEncryption.Describe(call, template.Encryption);
-        call.SetHeader("x-amz-checksum-algorithm", algorithm);
-        call.SetHeader(
-            "x-amz-checksum-type",
-            algorithm is null ? null : ObjectAttributes.GetChecksumType(template.Checksum!)
-        );
+        if (template.Checksum is not null)
+        {
+            call.SetHeader("x-amz-checksum-algorithm", template.Checksum.Algorithm);
+            call.SetHeader("x-amz-checksum-type", ObjectAttributes.GetChecksumType(template.Checksum));
+        }
+
         await call.WriteAsync(Element("InitiateMultipartUploadResult", Describe(call), Element("UploadId", id)));
     }
 
     public static async Task PutPartAsync(S3Call call)
     {
-        (ObjectRecord template, int number, byte[]? key) = await OpenPartAsync(call);
+        PartTarget target = await OpenPartAsync(call);
+        ObjectRecord template = target.Template;
         using VerifiedBody body = call.OpenBody(template.Checksum?.Algorithm);
-        Payload payload = new(body, await ObjectApi.GetMaxLengthAsync(call, body), key);
+        long maxLength = await ObjectApi.GetMaxLengthAsync(call, body);
+        Payload payload = new(body, maxLength, target.CipherKey);
+
         call.MarkBodyRead();
         PartRecord part = await call.Bucket.Uploads.PutPartAsync(
             call.Key,
             template.Id,
-            number,
+            target.Number,
             payload,
-            () => (ObjectEncryption.GetETag(body.Verifier.Md5!, template.Encryption, key), body.Verifier.Checksum),
+            GetDigests,
             call.Token
         );
         call.BytesReceived = part.Blob.Size;
+
         call.SetHeader("etag", $"\"{part.Etag}\"");
-        call.SetHeader(
-            S3Checksum.GetHeader(part.ChecksumAlgorithm),
-            body.Verifier.IsChecksumRequested ? part.Blob.Checksum.ToBase64() : null
-        );
+        if (body.Verifier.IsChecksumRequested)
+        {
+            call.SetHeader(S3Checksum.GetHeader(part.ChecksumAlgorithm), part.Blob.Checksum.ToBase64());
+        }
+
+        // The bucket calls this function after the entire body has been read and verified.
+        (string ETag, ChecksumRecord Checksum) GetDigests()
+        {
+            string etag = ObjectEncryption.GetETag(body.Verifier.Md5!, template.Encryption, target.CipherKey);
+            return (etag, body.Verifier.Checksum);
+        }
     }
 
-    /// <summary>
-    /// Authorizes the upload of a part, and returns the attributes of the object, the part's number and the cipher key.
-    /// </summary>
-    public static async Task<(ObjectRecord Template, int Number, byte[]? Key)> OpenPartAsync(S3Call call)
+    /// <summary>Authorizes the upload of a part, and finds the upload that it belongs to.</summary>
+    public static async Task<PartTarget> OpenPartAsync(S3Call call)
     {
         long? number = TryParseNumber(call.Request.GetQuery("partNumber"));
         Require(
@@ -79,129 +74,129 @@ internal static class MultipartApi
             InvalidArgument,
             "A part number is between 1 and 10,000."
         );
-        ObjectRecord template = (AuthorizeWrite(call, await FindAsync(call)) ?? throw CreateNoSuchUpload()).Template;
-        return (template, (int)number, await ObjectEncryption.GetKeyAsync(call, template.Encryption));
+
+        UploadRecord? upload = await FindAsync(call);
+        AuthorizeUploadWrite(call, upload);
+        if (upload is null)
+        {
+            throw CreateNoSuchUpload();
+        }
+
+        RequireSameEncryption(call, upload);
+        byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, upload.Template.Encryption);
+        return new PartTarget(upload.Template, (int)number, cipherKey);
     }
 
     public static async Task ListPartsAsync(S3Call call)
     {
         UploadRecord upload = await GetOwnAsync(call, "ListMultipartUploadParts");
-        int max = call.Request.GetLimit("max-parts", 1000);
-        int after = call.Request.GetQuery("part-number-marker") is null or ""
-            ? 0
-            : call.Request.GetLimit("part-number-marker", MultipartUploads.MaxParts);
+        ObjectRecord template = upload.Template;
+        int max = call.Request.GetLimit("max-parts", MaxListedParts);
+        bool hasMarker = !string.IsNullOrEmpty(call.Request.GetQuery("part-number-marker"));
+        int after = hasMarker ? call.Request.GetLimit("part-number-marker", MultipartUploads.MaxParts) : 0;
+
+        // One part more than the page can hold shows whether the listing continues.
         await call.ReserveMemoryAsync();
         List<PartRecord> parts = await call.Bucket.Uploads.ListPartsAsync(
             call.Key,
-            upload.Template.Id,
+            template.Id,
             after,
             max + 1,
             call.Token
         );
-        Func<string, XElement[]> describe = await call.DescribeUsersAsync([upload.Initiator, upload.Template.Owner]);
-        await call.WriteAsync(
-            Element(
-                "ListPartsResult",
-                Describe(call),
-                Element("UploadId", upload.Template.Id),
-                Element("Initiator", describe(upload.Initiator)),
-                Element("Owner", describe(upload.Template.Owner)),
-                Element("StorageClass", ObjectAttributes.StorageClass),
-                ObjectAttributes.DescribeAlgorithm(upload.Template.Checksum),
-                Element("PartNumberMarker", after),
-                Element("NextPartNumberMarker", parts.Take(max).LastOrDefault()?.Blob.PartNumber ?? 0),
-                Element("MaxParts", max),
-                Element("IsTruncated", parts.Count > max && max > 0),
-                parts
-                    .Take(max)
-                    .Select(part =>
-                        Element(
-                            "Part",
-                            Element("PartNumber", part.Blob.PartNumber),
-                            Element("LastModified", FormatIsoTime(part.ModifiedMs)),
-                            Element("ETag", $"\"{part.Etag}\""),
-                            Element("Size", part.Blob.Size),
-                            upload.Template.Checksum is null
-                                ? null
-                                : Element($"Checksum{part.ChecksumAlgorithm}", part.Blob.Checksum.ToBase64())
-                        )
-                    )
-            )
+        PartRecord[] page = [.. parts.Take(max)];
+
+        Func<string, XElement[]> describe = await call.DescribeUsersAsync([upload.Initiator, template.Owner]);
+        XElement result = Element(
+            "ListPartsResult",
+            Describe(call),
+            Element("UploadId", template.Id),
+            Element("Initiator", describe(upload.Initiator)),
+            Element("Owner", describe(template.Owner)),
+            Element("StorageClass", ObjectAttributes.StorageClass),
+            ObjectAttributes.DescribeAlgorithm(template.Checksum),
+            Element("PartNumberMarker", after),
+            Element("NextPartNumberMarker", page.LastOrDefault()?.Blob.PartNumber ?? 0),
+            Element("MaxParts", max),
+            Element("IsTruncated", parts.Count > max && max > 0),
+            page.Select(part => DescribePart(template, part))
         );
+        await call.WriteAsync(result);
     }
 
-    public static async Task AbortAsync(S3Call call) =>
-        await call.Bucket.Uploads.AbortAsync(
-            call.Key,
-            (await GetOwnAsync(call, "AbortMultipartUpload")).Template.Id,
-            call.Token
-        );
+    public static async Task AbortAsync(S3Call call)
+    {
+        UploadRecord upload = await GetOwnAsync(call, "AbortMultipartUpload");
+        await call.Bucket.Uploads.AbortAsync(call.Key, upload.Template.Id, call.Token);
+    }
 
     public static async Task CompleteAsync(S3Call call)
     {
-        // The key is not needed here, but a wrong or a lost one shows that the object would be unreadable.
-        if (
-            AuthorizeWrite(call, await FindAsync(call)) is { } open
-            && (
-                open.Template.Encryption is { MasterKey: not "" }
-                || call.Request[$"{ObjectEncryption.CustomerPrefix}key"] is not null
-            )
-        )
+        // A missing upload is not an error yet, because an earlier attempt of this request may have completed it.
+        UploadRecord? open = await FindAsync(call);
+        AuthorizeUploadWrite(call, open);
+        if (open is not null)
         {
-            await ObjectEncryption.GetKeyAsync(call, open.Template.Encryption);
+            RequireSameEncryption(call, open);
+            await CheckCipherKeyAsync(call, open.Template.Encryption);
         }
 
         string id = call.Request.Query["uploadId"];
-        XElement[] listed =
-        [
-            .. ParseXml(await call.ReadDocumentAsync(4 << 20, hasChecksum: false), "CompleteMultipartUpload")
-                .Allow("Part")
-                .Elements(),
-        ];
+        byte[] document = await call.ReadDocumentAsync(MaxPartListBytes, hasChecksum: false);
+        XElement[] listed = [.. ParseXml(document, "CompleteMultipartUpload").Allow("Part").Elements()];
         Require(listed.Length > 0, MalformedXML, "An upload needs at least one part.");
         string etag = GetETag(listed);
+        Preconditions conditions = Preconditions.Parse(call.Request);
+
         ObjectRecord created;
         try
         {
-            created = await call.KeepAliveAsync(
-                call.Bucket.Uploads.CompleteAsync(
-                    call.Key,
-                    id,
-                    (upload, parts) => Assemble(call, upload.Template, parts, listed, etag),
-                    Preconditions.Parse(call.Request).CheckWrite,
-                    call.Token
-                )
+            Task<ObjectRecord> completing = call.Bucket.Uploads.CompleteAsync(
+                call.Key,
+                id,
+                (upload, parts) => Assemble(call, upload.Template, parts, listed, etag),
+                conditions.CheckWrite,
+                call.Token
             );
+            created = await call.KeepAliveAsync(completing);
         }
         catch (S3Exception e) when (e.Error == NoSuchUpload)
         {
-            // The client repeats the request if it has missed the response.
-            created =
-                await call.Bucket.FindAsync(call.Key, null, call.Token) is { } latest
-                && (latest.UploadId, latest.Etag) == (id, etag)
-                    ? latest
-                    : throw CreateNoSuchUpload();
+            // The client repeats the request if it has missed the response. The latest version is then its result.
+            ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
+            if (latest is null || latest.UploadId != id || latest.Etag != etag)
+            {
+                throw CreateNoSuchUpload();
+            }
+
+            created = latest;
         }
 
         ObjectAttributes.DescribeVersion(call, created);
         ObjectEncryption.Describe(call, created.Encryption);
-        await call.WriteAsync(
-            Element(
-                "CompleteMultipartUploadResult",
-                Element("Location", GetLocation(call)),
-                Describe(call),
-                Element("ETag", $"\"{created.Etag}\""),
-                ObjectAttributes.DescribeChecksum(created)
-            )
+        XElement result = Element(
+            "CompleteMultipartUploadResult",
+            Element("Location", GetLocation(call)),
+            Describe(call),
+            Element("ETag", $"\"{created.Etag}\""),
+            ObjectAttributes.DescribeChecksum(created)
         );
+        await call.WriteAsync(result);
     }
 
     public static XElement[] Describe(S3Call call) =>
         [Element("Bucket", call.Request.Bucket), Element("Key", call.Key)];
 
-    public static string GetLocation(S3Call call) =>
-        $"{call.Http.Request.Scheme}://{call.Request["host"]}/"
-        + EscapePath(call.Request.HostBucket is null ? $"{call.Request.Bucket}/{call.Key}" : call.Key);
+    /// <returns>Null if the upload was started without a checksum algorithm.</returns>
+    public static XElement? DescribePartChecksum(ObjectRecord template, PartRecord part) =>
+        template.Checksum is null ? null : Element($"Checksum{part.ChecksumAlgorithm}", part.Blob.Checksum.ToBase64());
+
+    /// <summary>Returns the URL of the object, in the same style of addressing as the request.</summary>
+    public static string GetLocation(S3Call call)
+    {
+        string path = call.Request.HostBucket is null ? $"{call.Request.Bucket}/{call.Key}" : call.Key;
+        return $"{call.Http.Request.Scheme}://{call.Request["host"]}/{EscapePath(path)}";
+    }
 
     private static S3Exception CreateNoSuchUpload() =>
         new(NoSuchUpload, "The upload does not exist. It may have been completed or aborted.");
@@ -209,60 +204,142 @@ internal static class MultipartApi
     private static Task<UploadRecord?> FindAsync(S3Call call) =>
         call.Bucket.Uploads.FindAsync(call.Key, call.Request.Query["uploadId"], call.Token);
 
-    /// <summary>
-    /// Evaluates conditions on encryption and tags against the upload, because the later requests do not repeat them.
-    /// </summary>
-    private static UploadRecord? AuthorizeWrite(S3Call call, UploadRecord? upload)
+    /// <summary>Parses the algorithm and the type of the checksum that the completed object is to have.</summary>
+    /// <returns>Null if the request does not choose an algorithm.</returns>
+    private static ChecksumRecord? ParseChecksumSettings(S3Request request)
     {
-        if (upload?.Template.Encryption is { } encryption)
+        string? algorithm = S3Checksum.ParseAlgorithm(request["x-amz-checksum-algorithm"]);
+        string? type = request["x-amz-checksum-type"];
+        bool canBeComposite = algorithm is not null && algorithm != S3Checksum.Default;
+        bool canBeFullObject = algorithm is not null && S3Checksum.IsCrc(algorithm);
+        bool isValidType = type switch
         {
-            string header =
-                encryption.MasterKey == "" ? $"{ObjectEncryption.CustomerPrefix}algorithm" : ObjectEncryption.Header;
+            null => true,
+            "COMPOSITE" => canBeComposite,
+            "FULL_OBJECT" => canBeFullObject,
+            _ => false,
+        };
+        Require(isValidType, InvalidRequest, "The checksum type cannot be used with this algorithm.");
+        if (algorithm is null)
+        {
+            return null;
+        }
+
+        bool isComposite = type is null ? canBeComposite : type == "COMPOSITE";
+        return new ChecksumRecord { Algorithm = algorithm, IsComposite = isComposite };
+    }
+
+    /// <summary>
+    /// Authorizes adding a part to an upload, or completing it. Conditions on encryption and tags are evaluated against
+    /// the upload, because the later requests do not repeat them.
+    /// </summary>
+    /// <param name="upload">Null if the upload does not exist.</param>
+    private static void AuthorizeUploadWrite(S3Call call, UploadRecord? upload)
+    {
+        EncryptionRecord? encryption = upload?.Template.Encryption;
+        if (encryption is not null)
+        {
+            string header = ObjectEncryption.UsesCustomerKey(encryption)
+                ? $"{ObjectEncryption.CustomerPrefix}algorithm"
+                : ObjectEncryption.Header;
             call.PolicyValues[$"s3:{header}"] = ObjectEncryption.Algorithm;
         }
 
-        call.NewTags = [.. upload?.Template.Tags ?? []];
+        call.NewTags = upload is null ? [] : [.. upload.Template.Tags];
         call.Authorize("PutObject", AccessControlList.Write);
+        if (upload is null)
+        {
+            return;
+        }
 
-        // Otherwise one writer could put data into an object that another owns.
-        Require(
-            upload is null || upload.Initiator == (call.User ?? Anonymous) || call.User == call.Config.Record.Owner,
-            AccessDenied,
-            "The upload belongs to another user."
-        );
-        Require(
-            call.Request[ObjectEncryption.Header] is null
-                || upload is null or { Template.Encryption.MasterKey: not "" },
-            InvalidArgument,
-            "The upload was not started with SSE-S3."
-        );
-        return upload;
+        // Without this check, one writer could put data into an object that another owns.
+        bool isInitiator = upload.Initiator == (call.User ?? Anonymous);
+        bool isBucketOwner = call.User == call.Config.Record.Owner;
+        Require(isInitiator || isBucketOwner, AccessDenied, "The upload belongs to another user.");
+    }
+
+    /// <summary>Authorizes an action on an upload. Its initiator may do that unless the policy denies it.</summary>
+    /// <param name="upload">Null if the upload does not exist. Anyone who could have started it may learn that.</param>
+    private static void AuthorizeUploadAction(S3Call call, UploadRecord? upload, string action)
+    {
+        bool isInitiator = upload is null
+            ? call.IsAllowed("PutObject", AccessControlList.Write)
+            : upload.Initiator == call.User;
+        if (isInitiator)
+        {
+            call.RequireNotDenied(action);
+        }
+        else
+        {
+            call.Authorize(action);
+        }
+    }
+
+    /// <summary>Refuses a request that asks for SSE-S3 if the upload does not use it.</summary>
+    private static void RequireSameEncryption(S3Call call, UploadRecord upload)
+    {
+        if (call.Request[ObjectEncryption.Header] is not null)
+        {
+            bool usesMasterKey = ObjectEncryption.UsesMasterKey(upload.Template.Encryption);
+            Require(usesMasterKey, InvalidArgument, "The upload was not started with SSE-S3.");
+        }
+    }
+
+    /// <summary>
+    /// Completing an upload does not need its key, but a wrong or a lost one shows that the object would be unreadable.
+    /// </summary>
+    private static async Task CheckCipherKeyAsync(S3Call call, EncryptionRecord? encryption)
+    {
+        bool hasCustomerKey = call.Request[$"{ObjectEncryption.CustomerPrefix}key"] is not null;
+        if (ObjectEncryption.UsesMasterKey(encryption) || hasCustomerKey)
+        {
+            await ObjectEncryption.GetKeyAsync(call, encryption);
+        }
     }
 
     /// <summary>Gets the upload for an action that its initiator may also do.</summary>
     private static async Task<UploadRecord> GetOwnAsync(S3Call call, string action)
     {
         UploadRecord? upload = await FindAsync(call);
-        bool isInitiator = upload is null
-            ? call.IsAllowed("PutObject", AccessControlList.Write)
-            : upload.Initiator == call.User;
-        Require(
-            isInitiator ? call.IsNotDenied(action) : call.IsAllowed(action),
-            AccessDenied,
-            $"Access denied: s3:{action} is not allowed."
-        );
+        AuthorizeUploadAction(call, upload, action);
         return upload ?? throw CreateNoSuchUpload();
     }
 
+    private static XElement DescribePart(ObjectRecord template, PartRecord part) =>
+        Element(
+            "Part",
+            Element("PartNumber", part.Blob.PartNumber),
+            Element("LastModified", FormatIsoTime(part.ModifiedMs)),
+            Element("ETag", $"\"{part.Etag}\""),
+            Element("Size", part.Blob.Size),
+            DescribePartChecksum(template, part)
+        );
+
+    private static string GetPartETag(XElement listed) => listed.Get("ETag").Value.Trim('"');
+
+    /// <summary>
+    /// Returns the ETag of the object, which is the MD5 of the parts' ETags, followed by their number.
+    /// </summary>
+    /// <returns>
+    /// An empty string if the listed ETags are malformed, in which case they will not match the parts.
+    /// </returns>
     private static string GetETag(XElement[] listed)
     {
-        string digits = string.Concat(listed.Select(static part => part.Get("ETag").Value.Trim('"')));
-        return digits.Length == 32 * listed.Length && digits.All(char.IsAsciiHexDigit)
-            ? $"{Convert.ToHexStringLower(MD5.HashData(Convert.FromHexString(digits)))}-{listed.Length}"
-            : "";
+        string digits = string.Concat(listed.Select(GetPartETag));
+        int expectedDigits = 2 * MD5.HashSizeInBytes * listed.Length;
+        if (digits.Length != expectedDigits || !digits.All(char.IsAsciiHexDigit))
+        {
+            return "";
+        }
+
+        byte[] md5 = MD5.HashData(Convert.FromHexString(digits));
+        return $"{Convert.ToHexStringLower(md5)}-{listed.Length}";
     }
 
-    private static (ObjectRecord, List<Blob>) Assemble(
+    /// <summary>
+    /// Checks the list in the request against the stored parts, and builds the object from the listed ones.
+    /// </summary>
+    private static (ObjectRecord Attributes, List<Blob> Blobs) Assemble(
         S3Call call,
         ObjectRecord template,
         List<PartRecord> stored,
@@ -270,67 +347,106 @@ internal static class MultipartApi
         string etag
     )
     {
+        List<PartRecord> parts = SelectParts(stored, listed);
+        List<Blob> blobs = parts.ConvertAll(static part => part.Blob);
+        CheckSizes(call.Request, blobs);
+
+        ObjectRecord result = ObjectAttributes.ApplyDefaultRetention(call, template.Clone());
+        result.Etag = etag;
+        result.Parts = parts.Count;
+
+        // Even if the client did not ask for a checksum, the parts' CRCs give one for the entire object.
+        string algorithm = parts[0].ChecksumAlgorithm;
+        bool hasOneAlgorithm = parts.TrueForAll(part => part.ChecksumAlgorithm == algorithm);
+        bool isComposite = template.Checksum?.IsComposite ?? !S3Checksum.IsCrc(algorithm);
+        result.Checksum = hasOneAlgorithm ? S3Checksum.Combine(algorithm, isComposite, blobs) : null;
+
+        CheckChecksumHeaders(call.Request, result);
+        return (result, blobs);
+    }
+
+    /// <summary>Returns the stored part for each listed one.</summary>
+    private static List<PartRecord> SelectParts(List<PartRecord> stored, XElement[] listed)
+    {
         Dictionary<long, PartRecord> byNumber = stored.ToDictionary(static part => (long)part.Blob.PartNumber);
         long[] numbers = [.. listed.Select(static xml => xml.FindNumber("PartNumber") ?? 0)];
-        Require(
-            numbers.Zip(numbers[1..]).All(static pair => pair.First < pair.Second),
-            InvalidPartOrder,
-            "The parts are not in ascending order."
-        );
+        for (int i = 1; i < numbers.Length; i++)
+        {
+            Require(numbers[i - 1] < numbers[i], InvalidPartOrder, "The parts are not in ascending order.");
+        }
+
         List<PartRecord> parts = [];
         foreach ((XElement xml, long number) in listed.Zip(numbers))
         {
-            Require(
-                byNumber.TryGetValue(number, out PartRecord? part)
-                    && part.Etag == xml.Get("ETag").Value.Trim('"')
-                    && xml.Elements()
-                        .Where(static e => e.Name.LocalName.HasPrefix("Checksum") && e.Value != "")
-                        .All(e =>
-                            e.Name == $"Checksum{part.ChecksumAlgorithm}" && e.Value == part.Blob.Checksum.ToBase64()
-                        ),
-                InvalidPart,
-                $"Part {number} has not been uploaded, or has another ETag or checksum."
-            );
+            if (!byNumber.TryGetValue(number, out PartRecord? part) || !IsSamePart(xml, part))
+            {
+                throw new S3Exception(
+                    InvalidPart,
+                    $"Part {number} has not been uploaded, or has another ETag or checksum."
+                );
+            }
+
             parts.Add(part);
         }
 
-        List<Blob> blobs = parts.ConvertAll(static part => part.Blob);
+        return parts;
+    }
+
+    /// <summary>
+    /// Whether the ETag of a listed part, and each checksum that is listed with it, match a stored part.
+    /// </summary>
+    private static bool IsSamePart(XElement listed, PartRecord part)
+    {
+        if (part.Etag != GetPartETag(listed))
+        {
+            return false;
+        }
+
+        IEnumerable<XElement> checksums = listed
+            .Elements()
+            .Where(static e => e.Name.LocalName.HasPrefix("Checksum") && e.Value != "");
+        return checksums.All(e =>
+            e.Name == $"Checksum{part.ChecksumAlgorithm}" && e.Value == part.Blob.Checksum.ToBase64()
+        );
+    }
+
+    private static void CheckSizes(S3Request request, List<Blob> blobs)
+    {
         Require(
             blobs.SkipLast(1).All(static blob => blob.Size >= MinPartBytes),
             EntityTooSmall,
             "Each part except the last needs at least 5 MiB."
         );
-        long size = blobs.Sum(static blob => blob.Size);
-        Require(
-            (S3Request.ParseCount("x-amz-mp-object-size", call.Request["x-amz-mp-object-size"]) ?? size) == size,
-            InvalidRequest,
-            $"The size of the object is {size}."
-        );
 
-        // Even if the client did not ask for a checksum, the parts' CRCs give one for the entire object.
-        ObjectRecord result = ObjectAttributes.ApplyDefaultRetention(call, template.Clone());
-        string algorithm = parts[0].ChecksumAlgorithm;
-        bool isComposite = template.Checksum?.IsComposite ?? !S3Checksum.IsCrc(algorithm);
-        (result.Etag, result.Parts) = (etag, parts.Count);
-        result.Checksum = parts.TrueForAll(part => part.ChecksumAlgorithm == algorithm)
-            ? S3Checksum.Combine(algorithm, isComposite, blobs)
-            : null;
-        (string? sent, string? value) = S3Checksum.FindHeader(call.Request);
-        Require(
-            sent is null
-                || (
-                    sent == result.Checksum?.Algorithm
-                    && (value == ObjectAttributes.FormatChecksum(result) || value == result.Checksum.Value.ToBase64())
-                ),
-            BadDigest,
-            $"The object does not match its {sent}."
-        );
-        Require(
-            call.Request["x-amz-checksum-type"] is not { } type
-                || (result.Checksum is not null && type == ObjectAttributes.GetChecksumType(result.Checksum)),
-            BadDigest,
-            "The upload was started with another checksum type."
-        );
-        return (result, blobs);
+        long size = blobs.Sum(static blob => blob.Size);
+        long? expectedSize = S3Request.ParseCount("x-amz-mp-object-size", request["x-amz-mp-object-size"]);
+        Require(expectedSize is null || expectedSize == size, InvalidRequest, $"The size of the object is {size}.");
     }
+
+    /// <summary>Checks what the headers claim about the checksum of the completed object.</summary>
+    private static void CheckChecksumHeaders(S3Request request, ObjectRecord result)
+    {
+        ChecksumRecord? checksum = result.Checksum;
+        (string? algorithm, string? value) = S3Checksum.FindHeader(request);
+        if (algorithm is not null)
+        {
+            string mismatch = $"The object does not match its {algorithm}.";
+            Require(checksum is not null && checksum.Algorithm == algorithm, BadDigest, mismatch);
+
+            // A composite checksum is accepted with or without the number of parts.
+            bool isSameValue = value == ObjectAttributes.FormatChecksum(result) || value == checksum.Value.ToBase64();
+            Require(isSameValue, BadDigest, mismatch);
+        }
+
+        string? type = request["x-amz-checksum-type"];
+        if (type is not null)
+        {
+            bool isSameType = checksum is not null && type == ObjectAttributes.GetChecksumType(checksum);
+            Require(isSameType, BadDigest, "The upload was started with another checksum type.");
+        }
+    }
+
+    /// <summary>Where a new part is stored.</summary>
+    /// <param name="Template">The attributes of the future object. Its ID is that of the upload.</param>
+    public readonly record struct PartTarget(ObjectRecord Template, int Number, byte[]? CipherKey);
 }

@@ -1,71 +1,79 @@
 using Cairn.Buckets.Index;
 using Cairn.S3.Config;
+using Microsoft.AspNetCore.Http;
 
 namespace Cairn.S3.Api;
 
 /// <summary>Reads, writes and deletes objects.</summary>
 internal static class ObjectApi
 {
-    private const int MaxDeletions = 1000;
+    /// <summary>The quotas are applied before the body is received only if it can be longer than this.</summary>
+    public const long SmallBodyBytes = 1 << 20;
 
+    private const int MaxDeletions = 1000;
+    private const int MaxDeleteDocumentBytes = 4 << 20;
+    private const int MaxParallelDeletions = 16;
+    private const int WriteSliceBytes = 128 << 10;
+
+    /// <summary>Serves both GET and HEAD.</summary>
     public static async Task GetAsync(S3Call call)
     {
         S3Request request = call.Request;
         ObjectRecord version = await call.GetObjectAsync("GetObject", AccessControlList.Read);
-        call.Source = (call.Bucket, call.Key, version.Id);
+        call.Source = new S3Call.SourceVersion(call.Bucket, call.Key, version.Id);
         Require(
             request[ObjectEncryption.Header] is null,
             InvalidArgument,
             $"{ObjectEncryption.Header} is only for writes."
         );
         byte[]? key = await ObjectEncryption.GetKeyAsync(call, version.Encryption);
+
         bool isModified = Preconditions.Parse(request).IsModified(version);
         ObjectAttributes.DescribeVersion(call, version);
         call.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
         if (!isModified)
         {
-            call.SetHeader(
-                "cache-control",
-                version.Headers.FirstOrDefault(static h => h.Name == "cache-control")?.Value
-            );
-            call.Http.Response.StatusCode = 304;
+            Pair? cacheControl = version.Headers.FirstOrDefault(static header => header.Name == "cache-control");
+            call.SetHeader("cache-control", cacheControl?.Value);
+            call.Http.Response.StatusCode = StatusCodes.Status304NotModified;
             return;
         }
 
-        bool needsBlobs = request.Method == "GET" || request.GetQuery("partNumber") is not null;
-        IReadOnlyList<Blob> blobs = needsBlobs ? await call.Bucket.GetBlobsAsync(version.Content, call.Token) : [];
-        (long offset, long length, Blob? part) = SelectRange(call, version, blobs);
-        await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = call
-            .Bucket.ReadAsync(blobs, offset, request.Method == "GET" ? length : 0, key, call.Token)
-            .GetAsyncEnumerator();
-
-        // If the data is unavailable, the client gets an error instead of a truncated response.
-        bool hasData = await chunks.MoveNextAsync();
-        DescribeContent(call, version);
-        if (
-            part is not null
-            || (
-                length == version.Size
-                && "ENABLED".Equals(request["x-amz-checksum-mode"], StringComparison.OrdinalIgnoreCase)
-            )
-        )
+        bool sendsData = request.Method == "GET";
+        IReadOnlyList<Blob> blobs = [];
+        if (sendsData || request.GetQuery("partNumber") is not null)
         {
-            ObjectAttributes.SetChecksumHeaders(call, version, part);
+            blobs = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
         }
 
-        for (call.Http.Response.ContentLength = length; hasData; hasData = await chunks.MoveNextAsync())
+        Selection selection = SelectData(call, version, blobs);
+        long readLength = sendsData ? selection.Length : 0;
+        await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = call
+            .Bucket.ReadAsync(blobs, selection.Offset, readLength, key, call.Token)
+            .GetAsyncEnumerator();
+
+        // The first chunk is read before the response starts. If the data is unavailable, the client then gets an
+        // error instead of a truncated response.
+        bool hasData = await chunks.MoveNextAsync();
+        DescribeContent(call, version);
+        if (ReportsChecksum(request, version, selection))
         {
-            // In slices, because the server copies whatever it is given.
-            for (
-                ReadOnlyMemory<byte> rest = chunks.Current;
-                !rest.IsEmpty;
-                rest = rest[Math.Min(rest.Length, 128 << 10)..]
-            )
+            ObjectAttributes.SetChecksumHeaders(call, version, selection.Part);
+        }
+
+        call.Http.Response.ContentLength = selection.Length;
+        while (hasData)
+        {
+            // A chunk is written in slices, because the server copies whatever it is given.
+            ReadOnlyMemory<byte> chunk = chunks.Current;
+            for (int offset = 0; offset < chunk.Length; offset += WriteSliceBytes)
             {
-                await call.Http.Response.BodyWriter.WriteAsync(rest[..Math.Min(rest.Length, 128 << 10)], call.Token);
+                int length = Math.Min(WriteSliceBytes, chunk.Length - offset);
+                await call.Http.Response.BodyWriter.WriteAsync(chunk.Slice(offset, length), call.Token);
             }
 
-            call.BytesSent += chunks.Current.Length;
+            call.BytesSent += chunk.Length;
+            hasData = await chunks.MoveNextAsync();
         }
     }
 
@@ -73,7 +81,8 @@ internal static class ObjectApi
     {
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
         using VerifiedBody body = call.OpenBody();
-        await StoreAsync(call, attributes, body, await GetMaxLengthAsync(call, body));
+        long maxLength = await GetMaxLengthAsync(call, body);
+        await StoreAsync(call, attributes, body, maxLength);
     }
 
     /// <summary>Stores the body of a PUT or the file of a form.</summary>
@@ -87,225 +96,272 @@ internal static class ObjectApi
     {
         Preconditions conditions = Preconditions.Parse(call.Request);
         byte[]? key = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
+
         call.MarkBodyRead();
+        Payload payload = new(body, maxLength, key);
         ObjectRecord created = await call.Bucket.PutAsync(
             call.Key,
-            new Payload(body, maxLength, key),
-            () =>
-            {
-                Require(
-                    (call.BytesReceived = body.Verifier.Received) >= minLength,
-                    EntityTooSmall,
-                    $"The file is shorter than {minLength} bytes."
-                );
-                (attributes.Etag, attributes.Checksum) = (
-                    ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, key),
-                    body.Verifier.Checksum
-                );
-                return ObjectAttributes.ApplyDefaultRetention(call, attributes);
-            },
+            payload,
+            CompleteAttributes,
             conditions.CheckWrite,
             call.Token
         );
+
         ObjectAttributes.DescribeVersion(call, created);
         ObjectAttributes.SetChecksumHeaders(call, created);
         return created;
+
+        // The bucket calls this function after the entire body has been read and verified.
+        ObjectRecord CompleteAttributes()
+        {
+            call.BytesReceived = body.Verifier.Received;
+            Require(call.BytesReceived >= minLength, EntityTooSmall, $"The file is shorter than {minLength} bytes.");
+
+            attributes.Etag = ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, key);
+            attributes.Checksum = body.Verifier.Checksum;
+            return ObjectAttributes.ApplyDefaultRetention(call, attributes);
+        }
     }
 
     /// <summary>Refuses a body that is too large before it is sent.</summary>
+    /// <returns>The largest length that the body may turn out to have.</returns>
     public static async Task<long> GetMaxLengthAsync(S3Call call, VerifiedBody body)
     {
         long? length = body.Verifier.Length;
+        if (length is null)
+        {
+            bool hasBody = call.Request["transfer-encoding"] is not null || call.Request["content-length"] is not null;
+            Require(hasBody, MissingContentLength, "Content-Length is missing.");
+            return await call.Bucket.LimitLengthAsync(call.Key, minLength: 0, ObjectAttributes.MaxPutBytes, call.Token);
+        }
+
         Require(
-            length is not null || (call.Request["transfer-encoding"] ?? call.Request["content-length"]) is not null,
-            MissingContentLength,
-            "Content-Length is missing."
-        );
-        Require(
-            !(length > ObjectAttributes.MaxPutBytes),
+            length <= ObjectAttributes.MaxPutBytes,
             EntityTooLarge,
             "One request can upload 5 GiB. Use a multipart upload."
         );
-        return length <= 1 << 20
-            ? length.Value
-            : await call.Bucket.LimitLengthAsync(
-                call.Key,
-                length ?? 0,
-                length ?? ObjectAttributes.MaxPutBytes,
-                call.Token
-            );
+        if (length <= SmallBodyBytes)
+        {
+            return length.Value;
+        }
+
+        return await call.Bucket.LimitLengthAsync(call.Key, length.Value, length.Value, call.Token);
     }
 
     public static async Task DeleteAsync(S3Call call)
     {
-        ObjectRecord? result = await DeleteAsync(call, call.Key, call.VersionId, Preconditions.Parse(call.Request));
-        call.SetHeader("x-amz-delete-marker", result is { IsDeleteMarker: true } ? "true" : null);
+        string? versionId = call.VersionId;
+        Preconditions conditions = Preconditions.Parse(call.Request);
+        ObjectRecord? result = await DeleteAsync(call, call.Key, versionId, conditions);
+        if (result is { IsDeleteMarker: true })
+        {
+            call.SetHeader("x-amz-delete-marker", "true");
+        }
+
         call.SetVersion(result);
     }
 
     public static async Task DeleteManyAsync(S3Call call)
     {
         // Only a policy can decide key by key. Otherwise the request is refused before the document takes memory.
+        if (call.Config.Policy is null)
+        {
+            call.Authorize("DeleteObject", AccessControlList.Write);
+        }
+
+        XElement xml = await call.ReadXmlAsync("Delete", MaxDeleteDocumentBytes);
+        xml.Allow("Object", "Quiet");
+        Deletion[] deletions = [.. xml.Elements("Object").Select(ParseDeletion)];
         Require(
-            call.Config.Policy is not null || call.IsAllowed("DeleteObject", AccessControlList.Write),
-            AccessDenied,
-            "Access denied: s3:DeleteObject is not allowed."
-        );
-        XElement xml = (await call.ReadXmlAsync("Delete", 4 << 20)).Allow("Object", "Quiet");
-        (string Key, string? Id, Preconditions Conditions)[] targets =
-        [
-            .. xml.Elements("Object")
-                .Select(static e =>
-                    (
-                        e.Allow("Key", "VersionId", "ETag", "LastModifiedTime", "Size").Get("Key").Value,
-                        e.FindText("VersionId") is [_, ..] id ? id : null,
-                        new Preconditions(
-                            e.FindText("ETag"),
-                            Size: e.FindNumber("Size"),
-                            ModifiedAt: e.FindText("LastModifiedTime") is not { } time
-                                ? null
-                                : TryParseHttpTime(time)
-                                    ?? TryParseIsoTime(time)
-                                    ?? throw new S3Exception(MalformedXML, "A LastModifiedTime is invalid.")
-                        )
-                    )
-                ),
-        ];
-        Require(
-            targets.Length is > 0 and <= MaxDeletions,
+            deletions.Length is > 0 and <= MaxDeletions,
             MalformedXML,
             $"A request deletes 1 to {MaxDeletions} objects."
         );
         bool isQuiet = xml.IsTrue("Quiet");
-        XElement?[] results = new XElement?[targets.Length];
 
         // The versions of one key are deleted in order, because concurrent writes to it would conflict.
-        await Parallel.ForEachAsync(
-            targets.Index().GroupBy(static target => target.Item.Key),
-            new ParallelOptions { MaxDegreeOfParallelism = 16, CancellationToken = call.Token },
-            async (group, _) =>
+        XElement?[] results = new XElement?[deletions.Length];
+        ParallelOptions parallel = new()
+        {
+            MaxDegreeOfParallelism = MaxParallelDeletions,
+            CancellationToken = call.Token,
+        };
+        await Parallel.ForEachAsync(deletions.GroupBy(static deletion => deletion.Key), parallel, DeleteInOrderAsync);
+        await call.WriteAsync(Element("DeleteResult", results));
+
+        async ValueTask DeleteInOrderAsync(IEnumerable<Deletion> versions, CancellationToken _)
+        {
+            foreach (Deletion deletion in versions)
             {
-                foreach ((int index, (string key, string? id, Preconditions conditions)) in group)
+                try
                 {
-                    XElement?[] name = [Element("Key", key), Optional("VersionId", id)];
-                    try
-                    {
-                        ObjectRecord? marker = await DeleteAsync(
-                            call,
-                            S3Request.CheckKey(key),
-                            S3Request.CheckVersionId(id),
-                            conditions
-                        );
-                        results[index] = isQuiet
-                            ? null
-                            : Element(
-                                "Deleted",
-                                name,
-                                marker is not { IsDeleteMarker: true }
-                                    ? null
-                                    : (XElement[])
-                                        [
-                                            Element("DeleteMarker", true),
-                                            Element("DeleteMarkerVersionId", marker.GetVersionId()),
-                                        ]
-                            );
-                    }
-                    catch (S3Exception e)
-                    {
-                        results[index] = Element(
-                            "Error",
-                            name,
-                            Element("Code", $"{e.Error}"),
-                            Element("Message", e.Message)
-                        );
-                    }
+                    string key = S3Request.CheckKey(deletion.Key);
+                    string? versionId = S3Request.CheckVersionId(deletion.VersionId);
+                    ObjectRecord? result = await DeleteAsync(call, key, versionId, deletion.Conditions);
+                    results[deletion.Index] = isQuiet ? null : FormatDeleted(deletion, result);
+                }
+                catch (S3Exception e)
+                {
+                    results[deletion.Index] = FormatDeletionError(deletion, e);
                 }
             }
-        );
-        await call.WriteAsync(Element("DeleteResult", results));
+        }
     }
 
-    /// <summary>Whether the request asks to bypass governance retention, and may.</summary>
+    /// <summary>Whether the request asks to bypass governance retention, and is allowed to.</summary>
     public static bool BypassesGovernance(S3Call call, string key) =>
         ObjectAttributes.ParseFlag(call.Request, "x-amz-bypass-governance-retention")
-        && call.IsAllowed("BypassGovernanceRetention", null, key);
+        && call.IsAllowed("BypassGovernanceRetention", key: key);
 
+    /// <returns>The new delete marker or the deleted version, or null if there was nothing to delete.</returns>
     private static Task<ObjectRecord?> DeleteAsync(S3Call call, string key, string? versionId, Preconditions conditions)
+    {
+        AuthorizeDeletion(call, key, versionId);
+        bool bypassesGovernance = BypassesGovernance(call, key);
+        string user = call.User ?? call.Config.Record.Owner;
+        return call.Bucket.DeleteAsync(key, versionId, user, bypassesGovernance, conditions.CheckExisting, call.Token);
+    }
+
+    /// <summary>Authorizes the deletion of a key, or of one of its versions.</summary>
+    private static void AuthorizeDeletion(S3Call call, string key, string? versionId)
     {
         // As in S3, an ACL does not let others destroy the history of a versioned bucket.
         bool isHistory = versionId is not null && call.Config.Record.Versioning != Versioning.Unversioned;
-        call.Authorize(
-            versionId is null ? "DeleteObject" : "DeleteObjectVersion",
-            isHistory ? null : AccessControlList.Write,
-            key,
-            versionId
-        );
-        Require(
-            isHistory || call.IsNotDenied("DeleteObject", key),
-            AccessDenied,
-            "Access denied: s3:DeleteObject is not allowed."
-        );
-        return call.Bucket.DeleteAsync(
-            key,
-            versionId,
-            call.User ?? call.Config.Record.Owner,
-            BypassesGovernance(call, key),
-            conditions.CheckExisting,
-            call.Token
-        );
+        if (isHistory)
+        {
+            call.Authorize("DeleteObjectVersion", permission: null, key, versionId);
+            return;
+        }
+
+        string action = versionId is null ? "DeleteObject" : "DeleteObjectVersion";
+        call.Authorize(action, AccessControlList.Write, key, versionId);
+
+        // Without versioning, deleting the null version deletes the object, so a denial of that applies too.
+        call.RequireNotDenied("DeleteObject", key);
     }
 
-    private static (long Offset, long Length, Blob? Part) SelectRange(
-        S3Call call,
-        ObjectRecord version,
-        IReadOnlyList<Blob> blobs
-    )
+    private static Deletion ParseDeletion(XElement xml, int index)
     {
-        string? header = call.Request["range"],
-            validator = call.Request["if-range"];
-        (long Offset, long Length)? range;
-        Blob? part = null;
-        if (S3Request.ParseCount("partNumber", call.Request.GetQuery("partNumber")) is { } number)
+        xml.Allow("Key", "VersionId", "ETag", "LastModifiedTime", "Size");
+        string key = xml.Get("Key").Value;
+        string? versionId = xml.FindText("VersionId");
+        string? etag = xml.FindText("ETag");
+        long? size = xml.FindNumber("Size");
+
+        string? modified = xml.FindText("LastModifiedTime");
+        long? modifiedMs = null;
+        if (modified is not null)
         {
-            Require(header is null, InvalidRequest, "A range cannot be combined with a part number.");
-            Require(number >= 1 && number <= blobs.Count, InvalidPart, $"The object has {blobs.Count} parts.");
-            call.SetHeader("x-amz-mp-parts-count", version.Parts > 0 ? version.Parts : null);
-            part = version.Parts > 0 ? blobs[(int)number - 1] : null;
-            range = (blobs.Take((int)number - 1).Sum(static blob => blob.Size), blobs[(int)number - 1].Size);
-        }
-        else
-        {
-            bool isCurrent =
-                validator is null
-                || validator == $"\"{version.Etag}\""
-                || validator == FormatHttpTime(version.ModifiedMs);
-            call.SetHeader("content-range", header is null ? null : $"bytes */{version.Size}");
-            range = Preconditions.ParseRange(isCurrent ? header : null, version.Size);
-            call.Http.Response.Headers.ContentRange = default;
+            modifiedMs = TryParseHttpTime(modified) ?? TryParseIsoTime(modified);
+            Require(modifiedMs is not null, MalformedXML, "A LastModifiedTime is invalid.");
         }
 
-        if (range is (long offset, > 0 and long length))
+        Preconditions conditions = new(IfMatch: etag, ModifiedAt: modifiedMs, Size: size);
+        return new Deletion(index, key, versionId == "" ? null : versionId, conditions);
+    }
+
+    private static XElement FormatDeleted(Deletion deletion, ObjectRecord? result)
+    {
+        XElement deleted = Element("Deleted", Element("Key", deletion.Key), Optional("VersionId", deletion.VersionId));
+        if (result is { IsDeleteMarker: true })
         {
-            call.Http.Response.StatusCode = 206;
-            call.SetHeader("content-range", $"bytes {offset}-{offset + length - 1}/{version.Size}");
+            deleted.Add(Element("DeleteMarker", true));
+            deleted.Add(Element("DeleteMarkerVersionId", result.GetVersionId()));
         }
 
-        return (range?.Offset ?? 0, range?.Length ?? version.Size, part);
+        return deleted;
+    }
+
+    private static XElement FormatDeletionError(Deletion deletion, S3Exception failure) =>
+        Element(
+            "Error",
+            Element("Key", deletion.Key),
+            Optional("VersionId", deletion.VersionId),
+            Element("Code", $"{failure.Error}"),
+            Element("Message", failure.Message)
+        );
+
+    /// <summary>
+    /// Selects the part or the range that a read asks for, and sets the status and headers that say so.
+    /// </summary>
+    private static Selection SelectData(S3Call call, ObjectRecord version, IReadOnlyList<Blob> blobs)
+    {
+        long? partNumber = S3Request.ParseCount("partNumber", call.Request.GetQuery("partNumber"));
+        Selection? requested = partNumber is null
+            ? SelectRange(call, version)
+            : SelectPart(call, version, blobs, partNumber.Value);
+        if (requested is null)
+        {
+            return new Selection(Offset: 0, version.Size);
+        }
+
+        Selection selection = requested.Value;
+        if (selection.Length > 0)
+        {
+            long last = selection.Offset + selection.Length - 1;
+            call.Http.Response.StatusCode = StatusCodes.Status206PartialContent;
+            call.SetHeader("content-range", $"bytes {selection.Offset}-{last}/{version.Size}");
+        }
+
+        return selection;
+    }
+
+    private static Selection SelectPart(S3Call call, ObjectRecord version, IReadOnlyList<Blob> blobs, long number)
+    {
+        Require(call.Request["range"] is null, InvalidRequest, "A range cannot be combined with a part number.");
+        Require(number >= 1 && number <= blobs.Count, InvalidPart, $"The object has {blobs.Count} parts.");
+
+        bool isMultipart = version.Parts > 0;
+        if (isMultipart)
+        {
+            call.SetHeader("x-amz-mp-parts-count", version.Parts);
+        }
+
+        int index = (int)number - 1;
+        long offset = blobs.Take(index).Sum(static blob => blob.Size);
+        Blob part = blobs[index];
+        return new Selection(offset, part.Size, isMultipart ? part : null);
+    }
+
+    /// <returns>Null if the entire object is to be returned.</returns>
+    private static Selection? SelectRange(S3Call call, ObjectRecord version)
+    {
+        string? header = call.Request["range"];
+        string? validator = call.Request["if-range"];
+        bool isCurrent =
+            validator is null || validator == $"\"{version.Etag}\"" || validator == FormatHttpTime(version.ModifiedMs);
+        if (header is null || !isCurrent)
+        {
+            return null;
+        }
+
+        // This header is meant for the error response, in case the range cannot be satisfied.
+        call.SetHeader("content-range", $"bytes */{version.Size}");
+        (long Offset, long Length)? range = Preconditions.ParseRange(header, version.Size);
+        call.Http.Response.Headers.ContentRange = default;
+
+        return range is null ? null : new Selection(range.Value.Offset, range.Value.Length);
+    }
+
+    /// <summary>
+    /// A part is always sent with its checksum, the entire object only on request, and other ranges never.
+    /// </summary>
+    private static bool ReportsChecksum(S3Request request, ObjectRecord version, Selection selection)
+    {
+        if (selection.Part is not null)
+        {
+            return true;
+        }
+
+        bool isRequested = "ENABLED".Equals(request["x-amz-checksum-mode"], StringComparison.OrdinalIgnoreCase);
+        return isRequested && selection.Length == version.Size;
     }
 
     private static void DescribeContent(S3Call call, ObjectRecord version)
     {
-        (string Name, string? Value)[] overrides =
-        [
-            .. ObjectAttributes.ContentHeaders.Select(name => (name, call.Request.GetQuery($"response-{name}"))),
-        ];
-        Require(
-            overrides.All(header =>
-                header.Value is null || (call.User is not null && IsValidHeaderValue(header.Value))
-            ),
-            InvalidRequest,
-            "Only a signed request can override headers, and only with valid values."
-        );
+        List<Pair> overrides = ParseHeaderOverrides(call);
+
+        // The stored headers replace these defaults, and the overrides replace the stored headers.
         call.SetHeader("accept-ranges", "bytes");
         call.SetHeader("content-type", "binary/octet-stream");
         foreach (Pair header in version.Headers)
@@ -313,23 +369,56 @@ internal static class ObjectApi
             call.SetHeader(header.Name, header.Value);
         }
 
-        Array.ForEach(overrides, header =>
-            call.SetHeader(header.Name, header.Value is null ? null : ToHeaderValue(header.Value))
-        );
-        call.SetHeader("x-amz-tagging-count", version.Tags.Count > 0 ? version.Tags.Count : null);
+        foreach (Pair header in overrides)
+        {
+            call.SetHeader(header.Name, header.Value);
+        }
+
+        if (version.Tags.Count > 0)
+        {
+            call.SetHeader("x-amz-tagging-count", version.Tags.Count);
+        }
+
         if (version.RetentionMode != "" && call.IsAllowed("GetObjectRetention"))
         {
             call.SetHeader("x-amz-object-lock-mode", version.RetentionMode);
             call.SetHeader("x-amz-object-lock-retain-until-date", FormatIsoTime(version.RetainUntilMs));
         }
 
-        call.SetHeader(
-            "x-amz-object-lock-legal-hold",
-            version.HasLegalHold && call.IsAllowed("GetObjectLegalHold")
-                ? version.LegalHold
-                    ? "ON"
-                    : "OFF"
-                : null
-        );
+        if (version.HasLegalHold && call.IsAllowed("GetObjectLegalHold"))
+        {
+            call.SetHeader("x-amz-object-lock-legal-hold", version.LegalHold ? "ON" : "OFF");
+        }
     }
+
+    /// <summary>Returns the headers that parameters such as response-content-type ask for.</summary>
+    private static List<Pair> ParseHeaderOverrides(S3Call call)
+    {
+        List<Pair> overrides = [];
+        foreach (string name in ObjectAttributes.ContentHeaders)
+        {
+            string? value = call.Request.GetQuery($"response-{name}");
+            if (value is null)
+            {
+                continue;
+            }
+
+            Require(
+                call.User is not null && IsValidHeaderValue(value),
+                InvalidRequest,
+                "Only a signed request can override headers, and only with valid values."
+            );
+            overrides.Add(new Pair { Name = name, Value = ToHeaderValue(value) });
+        }
+
+        return overrides;
+    }
+
+    /// <summary>The bytes of an object that a read returns.</summary>
+    /// <param name="Part">The part that they form, if one of a multipart object was selected by its number.</param>
+    private readonly record struct Selection(long Offset, long Length, Blob? Part = null);
+
+    /// <summary>One entry of a DeleteObjects request.</summary>
+    /// <param name="Index">Its position in the request, and that of its result in the response.</param>
+    private readonly record struct Deletion(int Index, string Key, string? VersionId, Preconditions Conditions);
 }

@@ -30,12 +30,13 @@ internal static class ObjectAttributes
     /// <summary>Authorizes the creation of an object, and returns the attributes that the request gives it.</summary>
     public static async Task<ObjectRecord> FromRequestAsync(S3Call call)
     {
-        (S3Request request, BucketConfig config, string bucketOwner) = (
-            call.Request,
-            call.Config,
-            call.Config.Record.Owner
-        );
-        call.NewTags = request["x-amz-tagging"] is { } tags ? TagSet.FromHeader(tags) : call.NewTags;
+        S3Request request = call.Request;
+        string? tagging = request["x-amz-tagging"];
+        if (tagging is not null)
+        {
+            call.NewTags = TagSet.FromHeader(tagging);
+        }
+
         call.IsUpload = true;
         call.Authorize("PutObject", AccessControlList.Write);
         Require(
@@ -44,45 +45,28 @@ internal static class ObjectAttributes
             $"The only storage class is {StorageClass}."
         );
 
-        bool isGift = request["x-amz-acl"] == "bucket-owner-full-control",
-            isEnforced = config.Ownership == BucketConfig.OwnerEnforced;
-        string owner =
-            isEnforced || (isGift && config.Ownership == BucketConfig.OwnerPreferred)
-                ? bucketOwner
-                : call.User ?? bucketOwner;
-        List<Pair>? grants = AccessControlList.FromHeaders(request, owner, bucketOwner);
-        Require(
-            !isEnforced || grants is null || isGift || (call.User == bucketOwner && request["x-amz-acl"] == "private"),
-            AccessControlListNotSupported,
-            "The bucket does not allow ACLs."
-        );
-
-        // Headers must not get around a policy that denies the separate operations.
-        Require(
-            grants is null || call.IsNotDenied("PutObjectAcl"),
-            AccessDenied,
-            "Access denied: s3:PutObjectAcl is not allowed."
-        );
-        Require(
-            call.NewTags.Length == 0 || call.IsNotDenied("PutObjectTagging"),
-            AccessDenied,
-            "Access denied: s3:PutObjectTagging is not allowed."
-        );
-        Require(
-            grants?.Any(AccessControlList.IsPublic) != true || call.IsAllowed("PutObjectAcl", AccessControlList.Write),
-            AccessDenied,
-            "Access denied: s3:PutObjectAcl is not allowed."
-        );
-        ObjectRecord result = new()
+        string owner = ChooseOwner(call);
+        List<Pair>? grants = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
+        if (grants is not null)
         {
-            Owner = owner,
-            Tags = { call.NewTags },
-            Headers = { GetStoredHeaders(request) },
-            Grants =
-            {
-                grants is null ? AccessControlList.CreatePrivate(owner) : await call.ResolveGrantsAsync(grants),
-            },
-        };
+            RequireAclSupported(call);
+        }
+
+        AuthorizeAclAndTags(call, grants);
+
+        ObjectRecord result = new() { Owner = owner };
+        result.Tags.Add(call.NewTags);
+        result.Headers.Add(GetStoredHeaders(request));
+        if (grants is null)
+        {
+            result.Grants.Add(AccessControlList.CreatePrivate(owner));
+        }
+        else
+        {
+            List<Pair> resolved = await call.ResolveGrantsAsync(grants);
+            result.Grants.Add(resolved);
+        }
+
         ReadObjectLock(call, result);
         result.Encryption = await ObjectEncryption.ChooseAsync(call);
         return result;
@@ -93,115 +77,234 @@ internal static class ObjectAttributes
     /// </summary>
     public static ObjectRecord ApplyDefaultRetention(S3Call call, ObjectRecord created)
     {
-        if (created.RetentionMode == "" && call.Config.DefaultRetention is var (mode, durationMs))
+        BucketConfig.RetentionPeriod? retention = call.Config.DefaultRetention;
+        if (created.RetentionMode == "" && retention is not null)
         {
-            (created.RetentionMode, created.RetainUntilMs) = (mode, call.NowMs + durationMs);
+            created.RetentionMode = retention.Mode;
+            created.RetainUntilMs = call.NowMs + retention.DurationMs;
         }
 
         return created;
     }
 
-    public static bool ParseFlag(S3Request request, string header) =>
-        request[header] is { } text
-        && (
-            bool.TryParse(text, out bool value)
-                ? value
-                : throw new S3Exception(InvalidArgument, $"{header} must be true or false.")
-        );
+    /// <summary>Parses a header that is true or false. A missing header is false.</summary>
+    public static bool ParseFlag(S3Request request, string header)
+    {
+        string? text = request[header];
+        if (text is null)
+        {
+            return false;
+        }
+
+        if (!bool.TryParse(text, out bool value))
+        {
+            throw new S3Exception(InvalidArgument, $"{header} must be true or false.");
+        }
+
+        return value;
+    }
 
     /// <summary>Sets the headers that responses to both reads and writes of an object have.</summary>
     public static void DescribeVersion(S3Call call, ObjectRecord version)
     {
         call.SetHeader("etag", $"\"{version.Etag}\"");
-        call.SetVersion(version.IsNull && call.Request.Method is ("PUT" or "POST") ? null : version);
-        (long? expiry, string id) = call
-            .Config.Lifecycle.Select(rule => (Time: rule.GetExpiry(call.Key, version, LifecycleRule.DayMs), rule.Id))
-            .Where(static rule => rule.Time is not null)
-            .DefaultIfEmpty()
-            .MinBy(static rule => rule.Time);
-        if (expiry is not null && version.NoncurrentMs == 0)
+
+        bool hasWrittenNullVersion = version.IsNull && call.Request.Method is ("PUT" or "POST");
+        if (!hasWrittenNullVersion)
         {
-            call.SetHeader(
-                "x-amz-expiration",
-                $"expiry-date=\"{FormatHttpTime(expiry.Value)}\", rule-id=\"{Uri.EscapeDataString(id)}\""
-            );
+            call.SetVersion(version);
+        }
+
+        bool isCurrent = version.NoncurrentMs == 0;
+        if (isCurrent)
+        {
+            DescribeExpiration(call, version);
         }
     }
 
-    public static string FormatChecksum(ObjectRecord version) =>
-        version.Checksum.Value.ToBase64() + (version.Checksum.IsComposite ? $"-{version.Parts}" : "");
+    /// <summary>Formats the checksum of an object. A composite one ends with the number of parts.</summary>
+    public static string FormatChecksum(ObjectRecord version)
+    {
+        string value = version.Checksum.Value.ToBase64();
+        return version.Checksum.IsComposite ? $"{value}-{version.Parts}" : value;
+    }
 
     public static string GetChecksumType(ChecksumRecord checksum) => checksum.IsComposite ? "COMPOSITE" : "FULL_OBJECT";
 
     /// <param name="part">The part whose checksum is wanted instead of the object's.</param>
     public static void SetChecksumHeaders(S3Call call, ObjectRecord version, Blob? part = null)
     {
-        if (version.Checksum is { } checksum)
+        ChecksumRecord? checksum = version.Checksum;
+        if (checksum is null)
         {
-            call.SetHeader(
-                S3Checksum.GetHeader(checksum.Algorithm),
-                part?.Checksum.ToBase64() ?? FormatChecksum(version)
-            );
-            call.SetHeader("x-amz-checksum-type", GetChecksumType(checksum));
+            return;
         }
+
+        string value = part is null ? FormatChecksum(version) : part.Checksum.ToBase64();
+        call.SetHeader(S3Checksum.GetHeader(checksum.Algorithm), value);
+        call.SetHeader("x-amz-checksum-type", GetChecksumType(checksum));
     }
 
-    public static XElement[] DescribeChecksum(ObjectRecord version) =>
-        version.Checksum is not { } checksum
-            ? []
-            :
-            [
-                Element($"Checksum{checksum.Algorithm}", FormatChecksum(version)),
-                Element("ChecksumType", GetChecksumType(checksum)),
-            ];
+    public static XElement[] DescribeChecksum(ObjectRecord version)
+    {
+        ChecksumRecord? checksum = version.Checksum;
+        if (checksum is null)
+        {
+            return [];
+        }
 
-    public static XElement[] DescribeAlgorithm(ChecksumRecord? checksum) =>
-        checksum is null
-            ? []
-            : [Element("ChecksumAlgorithm", checksum.Algorithm), Element("ChecksumType", GetChecksumType(checksum))];
+        XElement value = Element($"Checksum{checksum.Algorithm}", FormatChecksum(version));
+        return [value, Element("ChecksumType", GetChecksumType(checksum))];
+    }
+
+    public static XElement[] DescribeAlgorithm(ChecksumRecord? checksum)
+    {
+        if (checksum is null)
+        {
+            return [];
+        }
+
+        return [Element("ChecksumAlgorithm", checksum.Algorithm), Element("ChecksumType", GetChecksumType(checksum))];
+    }
 
     public static void RequireObjectLock(S3Call call) =>
         Require(call.Config.HasObjectLock, InvalidRequest, "The bucket does not have object lock.");
 
+    /// <summary>Returns the owner of a new object, according to the bucket's ownership controls.</summary>
+    private static string ChooseOwner(S3Call call)
+    {
+        string bucketOwner = call.Config.Record.Owner;
+        bool belongsToBucketOwner = call.Config.Ownership switch
+        {
+            BucketConfig.OwnerEnforced => true,
+            BucketConfig.OwnerPreferred => call.Request["x-amz-acl"] == "bucket-owner-full-control",
+            _ => false,
+        };
+        if (belongsToBucketOwner)
+        {
+            return bucketOwner;
+        }
+
+        return call.User ?? bucketOwner;
+    }
+
+    /// <summary>
+    /// A bucket whose ACLs are disabled accepts only the canned ACLs that give its owner sole control.
+    /// </summary>
+    private static void RequireAclSupported(S3Call call)
+    {
+        if (call.Config.Ownership != BucketConfig.OwnerEnforced)
+        {
+            return;
+        }
+
+        string? cannedAcl = call.Request["x-amz-acl"];
+        bool isPrivateToOwner = cannedAcl == "private" && call.User == call.Config.Record.Owner;
+        Require(
+            cannedAcl == "bucket-owner-full-control" || isPrivateToOwner,
+            AccessControlListNotSupported,
+            "The bucket does not allow ACLs."
+        );
+    }
+
+    /// <summary>
+    /// Authorizes the ACL and the tags of a new object. Setting them in the headers of an upload must not get around a
+    /// policy that denies the separate operations.
+    /// </summary>
+    /// <param name="grants">Null if the request does not set an ACL.</param>
+    private static void AuthorizeAclAndTags(S3Call call, List<Pair>? grants)
+    {
+        if (grants is not null)
+        {
+            call.RequireNotDenied("PutObjectAcl");
+        }
+
+        if (call.NewTags.Length > 0)
+        {
+            call.RequireNotDenied("PutObjectTagging");
+        }
+
+        if (grants is not null && grants.Any(AccessControlList.IsPublic))
+        {
+            call.Authorize("PutObjectAcl", AccessControlList.Write);
+        }
+    }
+
+    /// <summary>Reports the lifecycle rule that expires a current object first, if any rule does.</summary>
+    private static void DescribeExpiration(S3Call call, ObjectRecord version)
+    {
+        LifecycleRule? earliestRule = null;
+        long earliestMs = long.MaxValue;
+        foreach (LifecycleRule rule in call.Config.Lifecycle)
+        {
+            long? expiryMs = rule.GetExpiry(call.Key, version, LifecycleRule.DayMs);
+            if (expiryMs is not null && expiryMs < earliestMs)
+            {
+                earliestRule = rule;
+                earliestMs = expiryMs.Value;
+            }
+        }
+
+        if (earliestRule is not null)
+        {
+            string date = FormatHttpTime(earliestMs);
+            string id = Uri.EscapeDataString(earliestRule.Id);
+            call.SetHeader("x-amz-expiration", $"expiry-date=\"{date}\", rule-id=\"{id}\"");
+        }
+    }
+
     private static List<Pair> GetStoredHeaders(S3Request request)
     {
-        List<Pair> headers =
-        [
-            .. from header in request.Headers
-            where IsStoredHeader(header.Key)
-            let value = header.Key != "content-encoding"
-            || !header.Value.Contains("aws-chunked", StringComparison.Ordinal)
-                ? header.Value
-                : string.Join(
-                    ", ",
-                    header
-                        .Value.Split(',', StringSplitOptions.TrimEntries)
-                        .Where(static coding => coding != "aws-chunked")
-                )
-            where value.Length > 0 || header.Key != "content-encoding"
-            select new Pair { Name = header.Key, Value = value },
-        ];
+        List<Pair> headers = [];
+        foreach ((string name, string value) in request.Headers)
+        {
+            if (name == "content-encoding")
+            {
+                string encoding = RemoveAwsChunked(value);
+                if (encoding != "")
+                {
+                    headers.Add(new Pair { Name = name, Value = encoding });
+                }
+            }
+            else if (IsStoredHeader(name))
+            {
+                headers.Add(new Pair { Name = name, Value = value });
+            }
+        }
+
+        int totalBytes = headers.Sum(static header => header.Name.Length + header.Value.Length);
+        Require(totalBytes <= MaxHeaderBytes, MetadataTooLarge, "The metadata is larger than 8 KiB.");
         Require(
-            headers.Sum(static h => h.Name.Length + h.Value.Length) <= MaxHeaderBytes,
-            MetadataTooLarge,
-            "The metadata is larger than 8 KiB."
-        );
-        Require(
-            headers.All(static h =>
-                IsValidHeaderValue(h.Value)
-                && h.Name.All(static c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c))
-            ),
+            headers.All(static header => IsValidHeaderValue(header.Value) && IsValidHeaderName(header.Name)),
             InvalidArgument,
             "The metadata contains a character that is not allowed in a header."
         );
         return headers;
     }
 
+    /// <summary>
+    /// Removes aws-chunked from a Content-Encoding, because the data is stored without that encoding.
+    /// </summary>
+    private static string RemoveAwsChunked(string encoding)
+    {
+        if (!encoding.Contains("aws-chunked", StringComparison.Ordinal))
+        {
+            return encoding;
+        }
+
+        string[] codings = encoding.Split(',', StringSplitOptions.TrimEntries);
+        return string.Join(", ", codings.Where(static coding => coding != "aws-chunked"));
+    }
+
+    private static bool IsValidHeaderName(string name) =>
+        name.All(static c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c));
+
+    /// <summary>Authorizes the retention and the legal hold in the headers, and applies them to a new object.</summary>
     private static void ReadObjectLock(S3Call call, ObjectRecord result)
     {
-        string? mode = call.Request["x-amz-object-lock-mode"],
-            until = call.Request["x-amz-object-lock-retain-until-date"];
-        if ((mode ?? until) is not null)
+        string? mode = call.Request["x-amz-object-lock-mode"];
+        string? until = call.Request["x-amz-object-lock-retain-until-date"];
+        if (mode is not null || until is not null)
         {
             RequireObjectLock(call);
             call.Authorize("PutObjectRetention");
@@ -210,7 +313,9 @@ internal static class ObjectAttributes
                 InvalidArgument,
                 "The object lock mode is missing or invalid."
             );
-            (result.RetentionMode, result.RetainUntilMs) = (mode, TryParseIsoTime(until) ?? 0);
+
+            result.RetentionMode = mode;
+            result.RetainUntilMs = TryParseIsoTime(until) ?? 0;
             Require(
                 result.RetainUntilMs > call.NowMs,
                 InvalidArgument,
@@ -218,7 +323,8 @@ internal static class ObjectAttributes
             );
         }
 
-        if (call.Request["x-amz-object-lock-legal-hold"] is { } hold)
+        string? hold = call.Request["x-amz-object-lock-legal-hold"];
+        if (hold is not null)
         {
             RequireObjectLock(call);
             call.Authorize("PutObjectLegalHold");

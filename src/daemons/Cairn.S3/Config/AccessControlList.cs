@@ -25,34 +25,35 @@ internal static class AccessControlList
 
     public static bool IsPublic(this Pair grant) => grant.Name is AllUsers or AuthenticatedUsers;
 
+    /// <summary>Whether any of the grants gives a permission to a user.</summary>
     /// <param name="user">Null if the request is anonymous.</param>
-    public static bool Allows(IEnumerable<Pair> grants, string? user, string permission, bool ignorePublic) =>
-        grants.Any(grant =>
-            (grant.Value == permission || grant.Value == FullControl)
-            && (
-                grant.Name == user
-                || (!ignorePublic && (grant.Name == AllUsers || (grant.Name == AuthenticatedUsers && user is not null)))
-            )
-        );
+    public static bool Allows(IEnumerable<Pair> grants, string? user, string permission, bool ignorePublic)
+    {
+        foreach (Pair grant in grants)
+        {
+            bool hasPermission = grant.Value == permission || grant.Value == FullControl;
+            if (hasPermission && IncludesUser(grant.Name, user, ignorePublic))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     public static List<Pair> CreatePrivate(string owner) => [Grant(owner, FullControl)];
 
     /// <returns>Null if the request has neither a canned ACL nor grants in its headers.</returns>
     public static List<Pair>? FromHeaders(S3Request request, string owner, string bucketOwner)
     {
-        List<Pair> grants =
-        [
-            .. from permission in Permissions
-            from grantee in request[$"x-amz-grant-{permission.Replace('_', '-').ToLowerInvariant()}"]?.Split(',') ?? []
-            let field = grantee.Split('=', 2, StringSplitOptions.TrimEntries)
-            select Grant(ParseGrantee(field[0].ToLowerInvariant(), field[^1].Trim('"')), permission),
-        ];
+        List<Pair> grants = ParseGrantHeaders(request);
         Require(grants.Count <= MaxGrants, MalformedACLError, $"An ACL can have {MaxGrants} grants.");
         Require(
             grants.Count == 0 || request["x-amz-acl"] is null,
             InvalidRequest,
             "A canned ACL cannot be combined with grants."
         );
+
         Pair own = Grant(owner, FullControl);
         return request["x-amz-acl"] switch
         {
@@ -69,56 +70,82 @@ internal static class AccessControlList
 
     public static List<Pair> FromXml(XElement policy, string owner)
     {
-        Require(
-            (policy.Find("Owner").FindText("ID") ?? owner) == owner,
-            AccessDenied,
-            "An ACL cannot change the owner."
-        );
-        List<Pair> grants =
-        [
-            .. from grant in policy
-                .Allow("Owner", "AccessControlList")
-                .Find("AccessControlList")
-                ?.Allow("Grant")
-                .Elements()
-                ?? []
-            let field = grant
-                .Get("Grantee")
-                .Elements()
-                .FirstOrDefault(static e => e.Name != "DisplayName" && e.Value.Length > 0)
-            select Grant(
-                ParseGrantee(field?.Name.LocalName.ToLowerInvariant(), field?.Value ?? ""),
-                grant.GetChoice("Permission", Permissions)
-            ),
-        ];
+        string? claimedOwner = policy.Find("Owner").FindText("ID");
+        Require(claimedOwner is null || claimedOwner == owner, AccessDenied, "An ACL cannot change the owner.");
+
+        XElement? list = policy.Allow("Owner", "AccessControlList").Find("AccessControlList");
+        if (list is null)
+        {
+            return [];
+        }
+
+        List<Pair> grants = [.. list.Allow("Grant").Elements().Select(ParseGrant)];
         Require(grants.Count <= MaxGrants, MalformedACLError, $"An ACL can have {MaxGrants} grants.");
         return grants;
     }
 
     /// <param name="describe">Returns the ID and the display name of a user.</param>
-    public static XElement ToXml(string owner, IEnumerable<Pair> grants, Func<string, XElement[]> describe) =>
-        Element(
+    public static XElement ToXml(string owner, IEnumerable<Pair> grants, Func<string, XElement[]> describe)
+    {
+        IEnumerable<Pair> groupsFirst = grants.OrderBy(static grant => !grant.IsGroup());
+        return Element(
             "AccessControlPolicy",
             Element("Owner", describe(owner)),
-            Element(
-                "AccessControlList",
-                grants
-                    .OrderBy(static grant => !grant.IsGroup())
-                    .Select(grant =>
-                        Element(
-                            "Grant",
-                            Element(
-                                "Grantee",
-                                new XAttribute("type", grant.IsGroup() ? "Group" : "CanonicalUser"),
-                                grant.IsGroup() ? Element("URI", grant.Name) : describe(grant.Name)
-                            ),
-                            Element("Permission", grant.Value)
-                        )
-                    )
-            )
+            Element("AccessControlList", groupsFirst.Select(grant => FormatGrant(grant, describe)))
         );
+    }
 
     private static Pair Grant(string grantee, string permission) => new() { Name = grantee, Value = permission };
+
+    private static bool IncludesUser(string grantee, string? user, bool ignorePublic)
+    {
+        if (grantee == user)
+        {
+            return true;
+        }
+
+        if (ignorePublic)
+        {
+            return false;
+        }
+
+        return grantee == AllUsers || (grantee == AuthenticatedUsers && user is not null);
+    }
+
+    /// <summary>Parses headers such as <c>x-amz-grant-read: id="alice", id="bob"</c>.</summary>
+    private static List<Pair> ParseGrantHeaders(S3Request request)
+    {
+        List<Pair> grants = [];
+        foreach (string permission in Permissions)
+        {
+            string suffix = permission.Replace('_', '-').ToLowerInvariant();
+            string[] items = request[$"x-amz-grant-{suffix}"]?.Split(',') ?? [];
+            foreach (string item in items)
+            {
+                string[] parts = item.Split('=', 2, StringSplitOptions.TrimEntries);
+                string grantee = ParseGrantee(kind: parts[0].ToLowerInvariant(), value: parts[^1].Trim('"'));
+                grants.Add(Grant(grantee, permission));
+            }
+        }
+
+        return grants;
+    }
+
+    private static Pair ParseGrant(XElement grant)
+    {
+        IEnumerable<XElement> fields = grant.Get("Grantee").Elements();
+        XElement? identifier = fields.FirstOrDefault(static e => e.Name != "DisplayName" && e.Value.Length > 0);
+        string grantee = ParseGrantee(identifier?.Name.LocalName.ToLowerInvariant(), identifier?.Value ?? "");
+        return Grant(grantee, grant.GetChoice("Permission", Permissions));
+    }
+
+    private static XElement FormatGrant(Pair grant, Func<string, XElement[]> describe)
+    {
+        XElement grantee = grant.IsGroup()
+            ? Element("Grantee", new XAttribute("type", "Group"), Element("URI", grant.Name))
+            : Element("Grantee", new XAttribute("type", "CanonicalUser"), describe(grant.Name));
+        return Element("Grant", grantee, Element("Permission", grant.Value));
+    }
 
     private static string ParseGrantee(string? kind, string value) =>
         kind switch

@@ -17,7 +17,10 @@ internal sealed class BucketConfig
     public const string OwnerEnforced = "BucketOwnerEnforced";
     public const string OwnerPreferred = "BucketOwnerPreferred";
 
-    /// <summary>By subresource.</summary>
+    private const int MaxRetentionDays = 36_500;
+    private const int MaxRetentionYears = 100;
+
+    /// <summary>The kinds of documents, by the subresource that selects them.</summary>
     public static readonly Dictionary<string, DocumentKind> Kinds = new()
     {
         ["cors"] = new("CORSConfiguration", "BucketCORS", NoSuchCORSConfiguration),
@@ -44,50 +47,52 @@ internal sealed class BucketConfig
 
     private static readonly ConditionalWeakTable<BucketRecord, BucketConfig> Parsed = [];
 
-    private readonly bool _restrictsPolicy;
-
     public BucketConfig(BucketRecord record)
     {
-        XElement? Read(string name) =>
-            record.Documents.TryGetValue(name, out string? xml)
-                ? ParseXml(Encoding.UTF8.GetBytes(xml), Kinds[name].Root!)
-                : null;
         Record = record;
-        Policy = record.Documents.TryGetValue("policy", out string? json) ? new(json) : null;
-        Cors = Read("cors") is { } cors ? CorsRule.ParseAll(cors) : [];
-        Lifecycle = Read("lifecycle") is { } lifecycle ? LifecycleRule.ParseAll(lifecycle) : [];
-        Ownership = Read("ownershipControls")
-            ?.Allow("Rule")
-            .Get("Rule")
-            .GetChoice("ObjectOwnership", OwnerEnforced, OwnerPreferred, "ObjectWriter");
-        _ = Read("tagging") is { } tagging ? TagSet.FromXml(tagging, TagSet.MaxForBucket) : null;
+        Policy = record.Documents.TryGetValue("policy", out string? json) ? new BucketPolicy(json) : null;
 
-        XElement? block = Read("publicAccessBlock")
-            ?.Allow("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets");
-        (BlocksPublicAcls, IgnoresPublicAcls) = (block.IsTrue("BlockPublicAcls"), block.IsTrue("IgnorePublicAcls"));
-        (BlocksPublicPolicy, _restrictsPolicy) = (
-            block.IsTrue("BlockPublicPolicy"),
-            block.IsTrue("RestrictPublicBuckets") && Policy?.IsPublic == true
-        );
+        XElement? cors = ReadDocument("cors");
+        Cors = cors is null ? [] : CorsRule.ParseAll(cors);
 
-        XElement? encryption = Read("encryption")
-            ?.Allow("Rule")
-            .Get("Rule")
-            .Allow("ApplyServerSideEncryptionByDefault", "BucketKeyEnabled")
-            .Get("ApplyServerSideEncryptionByDefault");
-        IsEncrypted = encryption is not null;
-        Require(
-            (encryption?.Get("SSEAlgorithm").Value ?? "AES256") == "AES256",
-            NotImplemented,
-            "Only AES256 (SSE-S3) is supported."
-        );
-        encryption?.Allow("SSEAlgorithm");
+        XElement? lifecycle = ReadDocument("lifecycle");
+        Lifecycle = lifecycle is null ? [] : LifecycleRule.ParseAll(lifecycle);
 
-        XElement? objectLock = Read("object-lock")?.Allow("ObjectLockEnabled", "Rule");
-        HasObjectLock = objectLock?.GetChoice("ObjectLockEnabled", "Enabled") is not null;
-        DefaultRetention = objectLock.Find("Rule")?.Get("DefaultRetention") is { } retention
-            ? ParseRetention(retention)
-            : null;
+        XElement? ownershipRule = ReadDocument("ownershipControls")?.Allow("Rule").Get("Rule");
+        Ownership = ownershipRule?.GetChoice("ObjectOwnership", OwnerEnforced, OwnerPreferred, "ObjectWriter");
+
+        // The tags of a bucket have no effect, so they are parsed only to validate them.
+        XElement? tagging = ReadDocument("tagging");
+        if (tagging is not null)
+        {
+            TagSet.FromXml(tagging, TagSet.MaxForBucket);
+        }
+
+        XElement? block = ReadDocument("publicAccessBlock");
+        block?.Allow("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets");
+        BlocksPublicAcls = block.IsTrue("BlockPublicAcls");
+        IgnoresPublicAcls = block.IsTrue("IgnorePublicAcls");
+        BlocksPublicPolicy = block.IsTrue("BlockPublicPolicy");
+        RestrictsPolicy = block.IsTrue("RestrictPublicBuckets") && Policy?.IsPublic == true;
+
+        XElement? encryption = ReadDocument("encryption");
+        if (encryption is not null)
+        {
+            CheckEncryption(encryption);
+            IsEncrypted = true;
+        }
+
+        XElement? objectLock = ReadDocument("object-lock");
+        if (objectLock is not null)
+        {
+            objectLock.Allow("ObjectLockEnabled", "Rule");
+            objectLock.GetChoice("ObjectLockEnabled", "Enabled");
+            HasObjectLock = true;
+
+            XElement? retention = objectLock.Find("Rule")?.Get("DefaultRetention");
+            DefaultRetention = retention is null ? null : ParseRetention(retention);
+        }
+
         Require(
             !HasObjectLock || record.Versioning == Versioning.Enabled,
             InvalidBucketState,
@@ -116,15 +121,22 @@ internal sealed class BucketConfig
 
     public bool BlocksPublicPolicy { get; }
 
+    /// <summary>
+    /// Whether the policy allows nothing to anyone but the owner, because it is public and RestrictPublicBuckets is
+    /// set.
+    /// </summary>
+    public bool RestrictsPolicy { get; }
+
     /// <summary>Whether objects are encrypted with SSE-S3 by default.</summary>
     public bool IsEncrypted { get; }
 
     public bool HasObjectLock { get; }
 
-    public (string Mode, long DurationMs)? DefaultRetention { get; }
+    public RetentionPeriod? DefaultRetention { get; }
 
-    /// <summary>Returns the configuration of a record that does not change.</summary>
-    public static BucketConfig Of(BucketRecord record) => Parsed.GetValue(record, static r => new(r));
+    /// <summary>Returns the configuration of a record. The result is cached, so the record must not change.</summary>
+    public static BucketConfig Of(BucketRecord record) =>
+        Parsed.GetValue(record, static record => new BucketConfig(record));
 
     public string GetOwner(ObjectRecord version) => Ownership == OwnerEnforced ? Record.Owner : version.Owner;
 
@@ -138,37 +150,80 @@ internal sealed class BucketConfig
         bool isBucketOwner = request.User == Record.Owner;
 
         // The owner can always repair the policy.
-        bool? decision =
-            isBucketOwner && request.Action.EndsWith("BucketPolicy", StringComparison.Ordinal)
-                ? true
-                : Policy?.Evaluate(request);
-        return decision != false
-            && (
-                (decision == true && (isBucketOwner || !_restrictsPolicy))
-                || request.User == (version is null ? Record.Owner : GetOwner(version))
-                || (
-                    permission is not null
-                    && Ownership != OwnerEnforced
-                    && AccessControlList.Allows(
-                        version?.Grants ?? Record.Grants,
-                        request.User,
-                        permission,
-                        IgnoresPublicAcls
-                    )
-                )
-            );
+        bool isPolicyRepair = isBucketOwner && request.Action.EndsWith("BucketPolicy", StringComparison.Ordinal);
+        if (isPolicyRepair)
+        {
+            return true;
+        }
+
+        bool? policyAllows = Policy?.Evaluate(request);
+        if (policyAllows == false)
+        {
+            return false;
+        }
+
+        if (policyAllows == true && (isBucketOwner || !RestrictsPolicy))
+        {
+            return true;
+        }
+
+        string owner = version is null ? Record.Owner : GetOwner(version);
+        if (request.User == owner)
+        {
+            return true;
+        }
+
+        if (permission is null || Ownership == OwnerEnforced)
+        {
+            return false;
+        }
+
+        IEnumerable<Pair> grants = version?.Grants ?? Record.Grants;
+        return AccessControlList.Allows(grants, request.User, permission, IgnoresPublicAcls);
     }
 
-    private static (string, long) ParseRetention(XElement xml)
+    private static void CheckEncryption(XElement configuration)
     {
-        (long? days, long? years) = (xml.Allow("Mode", "Days", "Years").FindNumber("Days"), xml.FindNumber("Years"));
-        string mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
-        Require(days is null != years is null, MalformedXML, "A default retention has either days or years.");
-        Require(
-            days is > 0 and <= 36_500 || years is > 0 and <= 100,
-            InvalidRetentionPeriod,
-            "A retention period is 1 day to 100 years."
-        );
-        return (mode, (days ?? ((years * 365) + ((years + 3) / 4))).GetValueOrDefault() * LifecycleRule.DayMs);
+        XElement rule = configuration.Allow("Rule").Get("Rule");
+        rule.Allow("ApplyServerSideEncryptionByDefault", "BucketKeyEnabled");
+
+        XElement settings = rule.Get("ApplyServerSideEncryptionByDefault");
+        Require(settings.Get("SSEAlgorithm").Value == "AES256", NotImplemented, "Only AES256 (SSE-S3) is supported.");
+        settings.Allow("SSEAlgorithm");
     }
+
+    private static RetentionPeriod ParseRetention(XElement xml)
+    {
+        xml.Allow("Mode", "Days", "Years");
+        long? days = xml.FindNumber("Days");
+        long? years = xml.FindNumber("Years");
+        string mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
+        Require(days.HasValue != years.HasValue, MalformedXML, "A default retention has either days or years.");
+
+        bool isInRange = days is (> 0 and <= MaxRetentionDays) || years is (> 0 and <= MaxRetentionYears);
+        Require(isInRange, InvalidRetentionPeriod, "A retention period is 1 day to 100 years.");
+
+        long totalDays = days ?? CountDays(years!.Value);
+        return new RetentionPeriod(mode, totalDays * LifecycleRule.DayMs);
+    }
+
+    /// <summary>Returns the largest number of days that a number of consecutive years can have.</summary>
+    private static long CountDays(long years)
+    {
+        long leapDays = (years + 3) / 4;
+        return (years * 365) + leapDays;
+    }
+
+    /// <returns>Null if the bucket has no such document.</returns>
+    private XElement? ReadDocument(string name)
+    {
+        if (!Record.Documents.TryGetValue(name, out string? xml))
+        {
+            return null;
+        }
+
+        return ParseXml(Encoding.UTF8.GetBytes(xml), Kinds[name].Root!);
+    }
+
+    public sealed record RetentionPeriod(string Mode, long DurationMs);
 }

@@ -21,40 +21,42 @@ internal sealed class BucketPolicy
     private const int MaxLength = 20 << 10;
     private const string ResourcePrefix = "arn:aws:s3:::";
 
-    /// <summary>Includes actions that are not implemented, because common policies name them.</summary>
-    private static readonly string[] KnownActions =
-    [
-        .. """
-            +AccelerateConfiguration +AnalyticsConfiguration +BucketAcl +BucketCORS +BucketLogging +BucketNotification
-            +BucketObjectLockConfiguration +BucketOwnershipControls +BucketPolicy +BucketPublicAccessBlock +BucketRequestPayment +BucketTagging
-            +BucketVersioning +BucketWebsite +EncryptionConfiguration +IntelligentTieringConfiguration +InventoryConfiguration
-            +LifecycleConfiguration +MetricsConfiguration +Object +ObjectAcl +ObjectLegalHold +ObjectRetention +ObjectTagging +ObjectVersionAcl
-            +ObjectVersionTagging +ReplicationConfiguration AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket
-            DeleteBucketPolicy DeleteBucketWebsite DeleteObject DeleteObjectTagging DeleteObjectVersion DeleteObjectVersionTagging
-            GetBucketLocation GetBucketPolicyStatus GetObjectAttributes GetObjectTorrent GetObjectVersion GetObjectVersionAttributes
-            GetObjectVersionForReplication GetObjectVersionTorrent ListAllMyBuckets ListBucket ListBucketMultipartUploads ListBucketVersions
-            ListMultipartUploadParts ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags RestoreObject
-            """.Split([' ', '\n']).SelectMany(static name =>
-            name is ['+', .. var noun] ? [$"s3:Get{noun}", $"s3:Put{noun}"] : (string[])[$"s3:{name}"]
-        ),
-    ];
+    /// <summary>
+    /// The actions that a policy can name, where +Noun stands for both GetNoun and PutNoun. The list includes actions
+    /// that are not implemented, because common policies name them.
+    /// </summary>
+    private const string ActionList = """
+        +AccelerateConfiguration +AnalyticsConfiguration +BucketAcl +BucketCORS +BucketLogging +BucketNotification
+        +BucketObjectLockConfiguration +BucketOwnershipControls +BucketPolicy +BucketPublicAccessBlock
+        +BucketRequestPayment +BucketTagging +BucketVersioning +BucketWebsite +EncryptionConfiguration
+        +IntelligentTieringConfiguration +InventoryConfiguration +LifecycleConfiguration +MetricsConfiguration +Object
+        +ObjectAcl +ObjectLegalHold +ObjectRetention +ObjectTagging +ObjectVersionAcl +ObjectVersionTagging
+        +ReplicationConfiguration AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket
+        DeleteBucketPolicy DeleteBucketWebsite DeleteObject DeleteObjectTagging DeleteObjectVersion
+        DeleteObjectVersionTagging GetBucketLocation GetBucketPolicyStatus GetObjectAttributes GetObjectTorrent
+        GetObjectVersion GetObjectVersionAttributes GetObjectVersionForReplication GetObjectVersionTorrent
+        ListAllMyBuckets ListBucket ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts
+        ObjectOwnerOverrideToBucketOwner ReplicateDelete ReplicateObject ReplicateTags RestoreObject
+        """;
+
+    private static readonly string[] KnownActions = [.. ActionList.Split([' ', '\n']).SelectMany(ExpandAction)];
 
     private readonly Statement[] _statements;
 
     public BucketPolicy(string json)
     {
         Require(json.Length <= MaxLength, MalformedPolicy, "A policy can have 20 KiB.");
+        bool hasUnknownVariable = PolicyCondition.Expand(json, user: "").Contains("${", StringComparison.Ordinal);
         Require(
-            !PolicyCondition.Expand(json, "").Contains("${", StringComparison.Ordinal),
+            !hasUnknownVariable,
             MalformedPolicy,
             "Only the policy variables ${aws:username} and ${aws:userid} are supported."
         );
+
         try
         {
-            using JsonDocument document = JsonDocument.Parse(
-                json,
-                new JsonDocumentOptions { AllowDuplicateProperties = false }
-            );
+            JsonDocumentOptions options = new() { AllowDuplicateProperties = false };
+            using JsonDocument document = JsonDocument.Parse(json, options);
             JsonElement root = Allow(document.RootElement, "Version", "Id", "Statement");
             _statements = [.. GetItems(root.GetProperty("Statement")).Select(ParseStatement)];
         }
@@ -68,23 +70,20 @@ internal sealed class BucketPolicy
     }
 
     /// <summary>Whether it allows something to anyone.</summary>
-    public bool IsPublic =>
-        _statements.Any(static s =>
-            s.IsAllow && s.Principals.Patterns.Contains("*") && !s.Conditions.Any(static c => c.IsRestrictive)
-        );
+    public bool IsPublic => _statements.Any(static statement => statement.IsPublic);
 
-    /// <returns>False for an explicit denial, and null if no statement applies.</returns>
+    /// <returns>
+    /// False if a statement denies the request, true if one allows it and none denies it, and null if none applies.
+    /// </returns>
     public bool? Evaluate(PolicyRequest request)
     {
-        Statement[] applying = Array.FindAll(_statements, s =>
-            s.Principals.Matches(name => name == "*" || name == request.User)
-            && s.Actions.Matches(pattern => IsLike($"s3:{request.Action}", pattern, ignoreCase: true))
-            && s.Resources.Matches(pattern =>
-                IsLike(ResourcePrefix + request.Resource, PolicyCondition.Expand(pattern, request.User))
-            )
-            && s.Conditions.All(condition => condition.Holds(request))
-        );
-        return applying.Length == 0 ? null : applying.All(static s => s.IsAllow);
+        Statement[] applying = Array.FindAll(_statements, statement => statement.AppliesTo(request));
+        if (applying.Length == 0)
+        {
+            return null;
+        }
+
+        return applying.All(static statement => statement.IsAllow);
     }
 
     /// <summary>
@@ -109,11 +108,32 @@ internal sealed class BucketPolicy
         }
     }
 
-    private static JsonElement Allow(JsonElement element, params string[] names) =>
-        element.EnumerateObject().Select(static p => p.Name).Except(names).FirstOrDefault() is { } unknown
-            ? throw new S3Exception(MalformedPolicy, $"The element {unknown} is not supported.")
-            : element;
+    private static string[] ExpandAction(string entry)
+    {
+        if (!entry.StartsWith('+'))
+        {
+            return [$"s3:{entry}"];
+        }
 
+        string noun = entry[1..];
+        return [$"s3:Get{noun}", $"s3:Put{noun}"];
+    }
+
+    /// <summary>Refuses an object that has any property other than these.</summary>
+    private static JsonElement Allow(JsonElement element, params string[] names)
+    {
+        foreach (JsonProperty property in element.EnumerateObject())
+        {
+            if (!names.Contains(property.Name))
+            {
+                throw new S3Exception(MalformedPolicy, $"The element {property.Name} is not supported.");
+            }
+        }
+
+        return element;
+    }
+
+    /// <summary>Returns the items of an array. A single value can take the place of an array.</summary>
     private static JsonElement[] GetItems(JsonElement element) =>
         element.ValueKind == JsonValueKind.Array ? [.. element.EnumerateArray()] : [element];
 
@@ -135,27 +155,19 @@ internal sealed class BucketPolicy
             "Condition"
         );
         string? effect = json.GetProperty("Effect").GetString();
-        Statement statement = new(
-            effect == "Allow",
-            ParseSelector(json, "Principal", static e =>
-                GetTexts(e.ValueKind == JsonValueKind.Object ? Allow(e, "AWS").GetProperty("AWS") : e)
-                    .Select(ParsePrincipal)
-            ),
-            ParseSelector(json, "Action", GetTexts),
-            ParseSelector(json, "Resource", GetTexts),
-            json.TryGetProperty("Condition", out JsonElement conditions)
-                ?
-                [
-                    .. conditions
-                        .EnumerateObject()
-                        .SelectMany(static c =>
-                            c.Value.EnumerateObject()
-                                .Select(key => new PolicyCondition(c.Name, key.Name, GetTexts(key.Value)))
-                        ),
-                ]
-                : []
-        );
+        Selector principals = ParseSelector(json, "Principal", ParsePrincipals);
+        Selector actions = ParseSelector(json, "Action", GetTexts);
+        Selector resources = ParseSelector(json, "Resource", GetTexts);
+        PolicyCondition[] conditions = ParseConditions(json);
         Require(effect is "Allow" or "Deny", MalformedPolicy, "The effect must be Allow or Deny.");
+
+        Statement statement = new(IsAllow: effect == "Allow", principals, actions, resources, conditions);
+        CheckStatement(statement);
+        return statement;
+    }
+
+    private static void CheckStatement(Statement statement)
+    {
         Require(
             !statement.IsAllow || !statement.Principals.IsNegated,
             MalformedPolicy,
@@ -163,27 +175,51 @@ internal sealed class BucketPolicy
         );
 
         // A misspelled action, or a tag that is never available, would silently disable a Deny.
-        string? unknown = statement.Actions.Patterns.FirstOrDefault(static a =>
-            !KnownActions.Any(known => IsLike(known, a, true))
-        );
+        string? unknown = statement.Actions.Patterns.FirstOrDefault(static pattern => !MatchesKnownAction(pattern));
         Require(unknown is null, MalformedPolicy, $"The action {unknown} does not exist.");
+
+        bool needsExistingObject = statement.Conditions.Any(static condition => condition.NeedsExistingObject);
+        bool namesDeletion = !statement.Actions.IsNegated && statement.Actions.Patterns.Any(IsDeletion);
         Require(
-            !statement.Conditions.Any(static c => c.NeedsExistingObject)
-                || statement.Actions.IsNegated
-                || !statement.Actions.Patterns.Any(static a =>
-                    a.ToLowerInvariant() is "s3:deleteobject" or "s3:deleteobjectversion"
-                ),
+            !(needsExistingObject && namesDeletion),
             MalformedPolicy,
             "s3:ExistingObjectTag does not apply to deletions."
         );
+
         Require(
-            statement.Resources.Patterns.All(static r => r == "*" || r.HasPrefix(ResourcePrefix)),
+            statement.Resources.Patterns.All(static pattern => pattern == "*" || pattern.HasPrefix(ResourcePrefix)),
             MalformedPolicy,
             $"A resource must start with {ResourcePrefix}."
         );
-        return statement;
     }
 
+    private static bool MatchesKnownAction(string pattern) =>
+        KnownActions.Any(known => IsLike(known, pattern, ignoreCase: true));
+
+    private static bool IsDeletion(string action) =>
+        action.ToLowerInvariant() is "s3:deleteobject" or "s3:deleteobjectversion";
+
+    /// <summary>Parses the Condition element, which has the form {"OPERATOR": {"KEY": VALUES}}.</summary>
+    private static PolicyCondition[] ParseConditions(JsonElement statement)
+    {
+        if (!statement.TryGetProperty("Condition", out JsonElement operators))
+        {
+            return [];
+        }
+
+        List<PolicyCondition> conditions = [];
+        foreach (JsonProperty comparison in operators.EnumerateObject())
+        {
+            foreach (JsonProperty key in comparison.Value.EnumerateObject())
+            {
+                conditions.Add(new PolicyCondition(comparison.Name, key.Name, GetTexts(key.Value)));
+            }
+        }
+
+        return [.. conditions];
+    }
+
+    /// <summary>Parses an element such as Action, or its negation, NotAction.</summary>
     private static Selector ParseSelector(
         JsonElement statement,
         string name,
@@ -196,19 +232,44 @@ internal sealed class BucketPolicy
             MalformedPolicy,
             $"A statement cannot have both {name} and Not{name}."
         );
-        return new([.. parse(isNegated ? negated : statement.GetProperty(name))], isNegated);
+
+        JsonElement patterns = isNegated ? negated : statement.GetProperty(name);
+        return new Selector([.. parse(patterns)], isNegated);
     }
 
-    private static string ParsePrincipal(string text) =>
-        text.Split(':') switch
-        {
-            [var name] when name == "*" || !name.Contains('*', StringComparison.Ordinal) => name,
-            ["arn", "aws", "iam", "", var account, "root"] when account != "*" => account,
-            ["arn", "aws", "iam", "", "", var user]
-                when user.HasPrefix("user/") && !user.Contains('*', StringComparison.Ordinal) => user["user/".Length..],
-            _ => throw new S3Exception(MalformedPolicy, "A principal must be * or arn:aws:iam:::user/NAME."),
-        };
+    private static IEnumerable<string> ParsePrincipals(JsonElement element)
+    {
+        JsonElement names =
+            element.ValueKind == JsonValueKind.Object ? Allow(element, "AWS").GetProperty("AWS") : element;
+        return GetTexts(names).Select(ParsePrincipal);
+    }
 
+    /// <returns>The name of a user, or * for everyone.</returns>
+    private static string ParsePrincipal(string text)
+    {
+        string[] parts = text.Split(':');
+        bool hasWildcard = text.Contains('*', StringComparison.Ordinal);
+        if (text == "*" || (parts.Length == 1 && !hasWildcard))
+        {
+            return text;
+        }
+
+        if (parts is ["arn", "aws", "iam", "", var account, "root"] && account != "*")
+        {
+            return account;
+        }
+
+        if (parts is ["arn", "aws", "iam", "", "", var user] && user.HasPrefix("user/") && !hasWildcard)
+        {
+            return user["user/".Length..];
+        }
+
+        throw new S3Exception(MalformedPolicy, "A principal must be * or arn:aws:iam:::user/NAME.");
+    }
+
+    /// <summary>
+    /// The principals, actions or resources that a statement applies to or, if negated, does not apply to.
+    /// </summary>
     private sealed record Selector(string[] Patterns, bool IsNegated)
     {
         public bool Matches(Func<string, bool> isMatch) => Patterns.Any(isMatch) != IsNegated;
@@ -220,5 +281,33 @@ internal sealed class BucketPolicy
         Selector Actions,
         Selector Resources,
         PolicyCondition[] Conditions
-    );
+    )
+    {
+        public bool IsPublic =>
+            IsAllow
+            && Principals.Patterns.Contains("*")
+            && !Conditions.Any(static condition => condition.IsRestrictive);
+
+        public bool AppliesTo(PolicyRequest request)
+        {
+            if (!Principals.Matches(name => name == "*" || name == request.User))
+            {
+                return false;
+            }
+
+            string action = $"s3:{request.Action}";
+            if (!Actions.Matches(pattern => IsLike(action, pattern, ignoreCase: true)))
+            {
+                return false;
+            }
+
+            string resource = ResourcePrefix + request.Resource;
+            if (!Resources.Matches(pattern => IsLike(resource, PolicyCondition.Expand(pattern, request.User))))
+            {
+                return false;
+            }
+
+            return Conditions.All(condition => condition.Holds(request));
+        }
+    }
 }

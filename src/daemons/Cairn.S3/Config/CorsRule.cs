@@ -9,10 +9,13 @@ internal sealed record CorsRule(
     long? MaxAgeSeconds
 )
 {
+    private const int MaxRules = 100;
+    private const int MaxPatternLength = 512;
+
     public static CorsRule[] ParseAll(XElement configuration)
     {
         CorsRule[] rules = [.. configuration.Allow("CORSRule").Elements().Select(Parse)];
-        Require(rules.Length is > 0 and <= 100, MalformedXML, "A CORS configuration has 1 to 100 rules.");
+        Require(rules.Length is > 0 and <= MaxRules, MalformedXML, "A CORS configuration has 1 to 100 rules.");
         return rules;
     }
 
@@ -23,34 +26,38 @@ internal sealed record CorsRule(
 
     private static CorsRule Parse(XElement xml)
     {
-        string[] GetAll(string name) => [.. xml.Elements(name).Select(static e => e.Value)];
         xml.Allow("ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds");
         CorsRule rule = new(
-            GetAll("AllowedOrigin"),
-            GetAll("AllowedMethod"),
-            GetAll("AllowedHeader"),
-            GetAll("ExposeHeader"),
+            GetTexts(xml, "AllowedOrigin"),
+            GetTexts(xml, "AllowedMethod"),
+            GetTexts(xml, "AllowedHeader"),
+            GetTexts(xml, "ExposeHeader"),
             xml.FindNumber("MaxAgeSeconds")
         );
+
         Require(
             rule.Origins.Length > 0 && rule.Methods.Length > 0,
             MalformedXML,
             "A CORS rule needs an origin and a method."
         );
         Require(
-            rule.Methods.All(static m => m is "GET" or "PUT" or "POST" or "DELETE" or "HEAD"),
+            rule.Methods.All(static method => method is "GET" or "PUT" or "POST" or "DELETE" or "HEAD"),
             InvalidRequest,
             "A CORS rule has an invalid method."
         );
         Require(
-            rule.Origins.Concat(rule.Headers)
-                .Concat(rule.Exposed)
-                .All(static text =>
-                    text.Length <= 512 && text.Count('*') <= 1 && text.All(static c => c is > ' ' and <= '~')
-                ),
+            rule.Origins.Concat(rule.Headers).Concat(rule.Exposed).All(IsValidPattern),
             InvalidRequest,
             "An origin or a header in a CORS rule has up to 512 printable characters, and at most one wildcard."
         );
         return rule;
+    }
+
+    private static string[] GetTexts(XElement xml, string name) => [.. xml.Elements(name).Select(static e => e.Value)];
+
+    private static bool IsValidPattern(string text)
+    {
+        bool isPrintable = text.All(static c => c is > ' ' and <= '~');
+        return isPrintable && text.Length <= MaxPatternLength && text.Count('*') <= 1;
     }
 }

@@ -6,14 +6,26 @@ internal sealed class LifecycleRule
 {
     public const long DayMs = 86_400_000;
 
+    private const int MaxRules = 1000;
+    private const int MaxIdLength = 255;
+    private const int MaxPrefixLength = 1024;
+    private const int MaxDays = 365_000;
+
+    // The filter, apart from the prefix.
     private readonly Pair[] _tags;
     private readonly long? _largerThan;
     private readonly long? _smallerThan;
+
+    // The action Expiration.
     private readonly long? _days;
     private readonly long? _dateMs;
     private readonly bool _removesMarkers;
+
+    // The action NoncurrentVersionExpiration.
     private readonly long? _noncurrentDays;
     private readonly long _keptVersions;
+
+    // The action AbortIncompleteMultipartUpload.
     private readonly long? _uploadDays;
 
     private LifecycleRule(XElement xml)
@@ -32,42 +44,138 @@ internal sealed class LifecycleRule
             "NoncurrentVersionExpiration",
             "AbortIncompleteMultipartUpload"
         );
-        XElement? outer = xml.Find("Filter")
-            ?.Allow("And", "Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan");
-        Require(
-            outer is null || xml.Find("Prefix") is null,
-            MalformedXML,
-            "A rule cannot have both a prefix and a filter."
-        );
-        Require(
-            outer.Find("And") is null || outer!.Elements().Count() == 1,
-            MalformedXML,
-            "And must be the only element of a filter."
-        );
-        XElement? filter = outer.Find("And")?.Allow("Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan")
-            ?? outer;
+        XElement? filter = FindFilter(xml);
         XElement? expiration = xml.Find("Expiration")?.Allow("Days", "Date", "ExpiredObjectDeleteMarker");
-        XElement? noncurrent = xml.Find("NoncurrentVersionExpiration")
-            ?.Allow("NoncurrentDays", "NewerNoncurrentVersions");
-        (Id, IsEnabled) = (xml.FindText("ID") ?? "", xml.GetChoice("Status", "Enabled", "Disabled") == "Enabled");
+        XElement? noncurrent = xml.Find("NoncurrentVersionExpiration");
+        noncurrent?.Allow("NoncurrentDays", "NewerNoncurrentVersions");
+
+        Id = xml.FindText("ID") ?? "";
+        IsEnabled = xml.GetChoice("Status", "Enabled", "Disabled") == "Enabled";
+
+        // A rule without a filter can have the prefix as its own child.
         Prefix = (filter ?? xml).FindText("Prefix") ?? "";
         _tags = TagSet.FromElements(filter?.Elements("Tag") ?? [], TagSet.MaxForObject);
-        (_largerThan, _smallerThan) = (
-            filter.FindNumber("ObjectSizeGreaterThan"),
-            filter.FindNumber("ObjectSizeLessThan")
-        );
-        (_days, _dateMs) = (expiration.FindNumber("Days"), TryParseIsoTime(expiration.FindText("Date")));
-        _removesMarkers = expiration.IsTrue("ExpiredObjectDeleteMarker");
-        (_noncurrentDays, _keptVersions) = (
-            noncurrent.FindNumber("NoncurrentDays"),
-            noncurrent.FindNumber("NewerNoncurrentVersions") ?? 0
-        );
-        _uploadDays = xml.Find("AbortIncompleteMultipartUpload")
-            ?.Allow("DaysAfterInitiation")
-            .FindNumber("DaysAfterInitiation");
+        _largerThan = filter.FindNumber("ObjectSizeGreaterThan");
+        _smallerThan = filter.FindNumber("ObjectSizeLessThan");
 
+        _days = expiration.FindNumber("Days");
+        _dateMs = TryParseIsoTime(expiration.FindText("Date"));
+        _removesMarkers = expiration.IsTrue("ExpiredObjectDeleteMarker");
+
+        _noncurrentDays = noncurrent.FindNumber("NoncurrentDays");
+        _keptVersions = noncurrent.FindNumber("NewerNoncurrentVersions") ?? 0;
+
+        XElement? abort = xml.Find("AbortIncompleteMultipartUpload")?.Allow("DaysAfterInitiation");
+        _uploadDays = abort.FindNumber("DaysAfterInitiation");
+
+        Validate(expiration, noncurrent);
+    }
+
+    public string Id { get; }
+
+    public bool IsEnabled { get; }
+
+    public string Prefix { get; }
+
+    public bool ExpiresVersions =>
+        _removesMarkers || _days is not null || _dateMs is not null || _noncurrentDays is not null;
+
+    /// <returns>The rules that are enabled.</returns>
+    public static LifecycleRule[] ParseAll(XElement configuration)
+    {
+        IEnumerable<XElement> elements = configuration.Allow("Rule").Elements();
+        LifecycleRule[] rules = [.. elements.Select(static xml => new LifecycleRule(xml))];
+        Require(rules.Length is > 0 and <= MaxRules, MalformedXML, "A lifecycle configuration has 1 to 1,000 rules.");
         Require(
-            Id.Length <= 255 && Prefix.Length <= 1024,
+            rules.DistinctBy(static rule => rule.Id).Count() == rules.Length,
+            InvalidArgument,
+            "The ID of a rule is repeated."
+        );
+        return Array.FindAll(rules, static rule => rule.IsEnabled);
+    }
+
+    /// <summary>Returns when a current object expires, or null if this rule does not expire it.</summary>
+    public long? GetExpiry(string key, ObjectRecord version, long dayMs)
+    {
+        if (!Selects(key, version))
+        {
+            return null;
+        }
+
+        return _dateMs ?? AddDays(version.ModifiedMs, _days, dayMs);
+    }
+
+    /// <summary>Returns when an incomplete upload is aborted, or null if this rule does not abort it.</summary>
+    public long? GetAbortTime(string key, long initiatedMs, long dayMs) =>
+        key.HasPrefix(Prefix) ? AddDays(initiatedMs, _uploadDays, dayMs) : null;
+
+    /// <summary>Whether this rule expires a version by now.</summary>
+    /// <param name="newer">The number of noncurrent versions that are newer than this one.</param>
+    public bool IsDue(string key, VersionState state, int newer, long nowMs, long dayMs)
+    {
+        ObjectRecord version = state.Version;
+        if (!state.IsLatest)
+        {
+            bool isEligible = Selects(key, version) && newer >= _keptVersions;
+            return isEligible && AddDays(version.NoncurrentMs, _noncurrentDays, dayMs) <= nowMs;
+        }
+
+        if (version.IsDeleteMarker)
+        {
+            // Removing a marker that hides older versions would make one of them current again.
+            if (!state.IsOnly)
+            {
+                return false;
+            }
+
+            if (_removesMarkers)
+            {
+                return key.HasPrefix(Prefix);
+            }
+        }
+
+        return GetExpiry(key, version, dayMs) <= nowMs;
+    }
+
+    /// <summary>
+    /// Returns the element that contains the conditions of the filter, which is Filter or its child And.
+    /// </summary>
+    private static XElement? FindFilter(XElement rule)
+    {
+        XElement? filter = rule.Find("Filter");
+        if (filter is null)
+        {
+            return null;
+        }
+
+        filter.Allow("And", "Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan");
+        Require(rule.Find("Prefix") is null, MalformedXML, "A rule cannot have both a prefix and a filter.");
+
+        XElement? conjunction = filter.Find("And");
+        if (conjunction is null)
+        {
+            return filter;
+        }
+
+        Require(filter.Elements().Count() == 1, MalformedXML, "And must be the only element of a filter.");
+        return conjunction.Allow("Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan");
+    }
+
+    private static bool IsValidDays(long? days) => days is null or (> 0 and <= MaxDays);
+
+    /// <summary>
+    /// Adds days to a time, and rounds up to midnight UTC, as S3 does. Without days, the result is null.
+    /// </summary>
+    private static long? AddDays(long timeMs, long? days, long dayMs)
+    {
+        long firstDay = (timeMs + dayMs - 1) / dayMs;
+        return (firstDay + days) * dayMs;
+    }
+
+    private void Validate(XElement? expiration, XElement? noncurrent)
+    {
+        Require(
+            Id.Length <= MaxIdLength && Prefix.Length <= MaxPrefixLength,
             InvalidArgument,
             "The ID or the prefix of a rule is too long."
         );
@@ -77,8 +185,7 @@ internal sealed class LifecycleRule
             "A date must be at midnight UTC, in ISO 8601."
         );
         Require(
-            ((long?[])[_days, _noncurrentDays, _uploadDays]).All(static days => days is null or (> 0 and <= 365_000))
-                && _keptVersions >= 0,
+            IsValidDays(_days) && IsValidDays(_noncurrentDays) && IsValidDays(_uploadDays) && _keptVersions >= 0,
             InvalidArgument,
             "A number of days must be between 1 and 365,000, and a number of versions cannot be negative."
         );
@@ -88,69 +195,22 @@ internal sealed class LifecycleRule
             MalformedXML,
             "NoncurrentVersionExpiration needs NoncurrentDays."
         );
-        Require(
-            !(_removesMarkers || _uploadDays is not null)
-                || (_tags.Length == 0 && (_largerThan ?? _smallerThan) is null),
-            InvalidRequest,
-            "A rule for delete markers or uploads can filter only by prefix."
-        );
-        Require(
-            expiration is { HasElements: true } || (_noncurrentDays ?? _uploadDays) is not null,
-            InvalidRequest,
-            "A rule needs an action."
-        );
-    }
 
-    public string Id { get; }
-
-    public bool IsEnabled { get; }
-
-    public string Prefix { get; }
-
-    public bool ExpiresVersions => _removesMarkers || (_days ?? _dateMs ?? _noncurrentDays) is not null;
-
-    /// <returns>The rules that are enabled.</returns>
-    public static LifecycleRule[] ParseAll(XElement configuration)
-    {
-        LifecycleRule[] rules =
-        [
-            .. configuration.Allow("Rule").Elements().Select(static xml => new LifecycleRule(xml)),
-        ];
-        Require(rules.Length is > 0 and <= 1000, MalformedXML, "A lifecycle configuration has 1 to 1,000 rules.");
-        Require(
-            rules.DistinctBy(static rule => rule.Id).Count() == rules.Length,
-            InvalidArgument,
-            "The ID of a rule is repeated."
-        );
-        return Array.FindAll(rules, static rule => rule.IsEnabled);
-    }
-
-    /// <summary>Returns when a current object expires.</summary>
-    public long? GetExpiry(string key, ObjectRecord version, long dayMs) =>
-        Selects(key, version) ? _dateMs ?? AddDays(version.ModifiedMs, _days, dayMs) : null;
-
-    public long? GetAbortTime(string key, long initiatedMs, long dayMs) =>
-        key.HasPrefix(Prefix) ? AddDays(initiatedMs, _uploadDays, dayMs) : null;
-
-    /// <param name="newer">The number of noncurrent versions that are newer than this one.</param>
-    public bool IsDue(string key, VersionState state, int newer, long nowMs, long dayMs) =>
-        state switch
+        if (_removesMarkers || _uploadDays is not null)
         {
-            { IsLatest: false, Version: var version } => Selects(key, version)
-                && newer >= _keptVersions
-                && AddDays(version.NoncurrentMs, _noncurrentDays, dayMs) <= nowMs,
-            { Version.IsDeleteMarker: true } => state.IsOnly
-                && (_removesMarkers ? key.HasPrefix(Prefix) : GetExpiry(key, state.Version, dayMs) <= nowMs),
-            _ => GetExpiry(key, state.Version, dayMs) <= nowMs,
-        };
+            bool hasOnlyPrefix = _tags.Length == 0 && _largerThan is null && _smallerThan is null;
+            Require(hasOnlyPrefix, InvalidRequest, "A rule for delete markers or uploads can filter only by prefix.");
+        }
 
-    /// <summary>Rounds up to midnight UTC, as S3 does.</summary>
-    private static long? AddDays(long timeMs, long? days, long dayMs) =>
-        (((timeMs + dayMs - 1) / dayMs) + days) * dayMs;
+        bool hasAction = expiration is { HasElements: true } || _noncurrentDays is not null || _uploadDays is not null;
+        Require(hasAction, InvalidRequest, "A rule needs an action.");
+    }
 
-    private bool Selects(string key, ObjectRecord version) =>
-        key.HasPrefix(Prefix)
-        && _tags.All(version.Tags.Contains)
-        && !(version.Size <= _largerThan)
-        && !(version.Size >= _smallerThan);
+    /// <summary>Whether a version passes the filter.</summary>
+    private bool Selects(string key, ObjectRecord version)
+    {
+        bool isLargeEnough = _largerThan is null || version.Size > _largerThan;
+        bool isSmallEnough = _smallerThan is null || version.Size < _smallerThan;
+        return key.HasPrefix(Prefix) && _tags.All(version.Tags.Contains) && isLargeEnough && isSmallEnough;
+    }
 }

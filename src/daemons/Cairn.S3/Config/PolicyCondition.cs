@@ -7,29 +7,43 @@ namespace Cairn.S3.Config;
 /// <remarks>Source: IAM User Guide, "IAM JSON policy elements: Condition operators".</remarks>
 internal sealed class PolicyCondition
 {
+    /// <summary>The actions that have the key, where "*" stands for all.</summary>
     private readonly string[] _actions;
+
     private readonly string _key;
+
+    /// <summary>The operator without its quantifier, Not and IfExists, such as StringEquals.</summary>
     private readonly string _operator;
+
     private readonly string[] _values;
     private readonly bool _isNegated;
     private readonly bool _ifExists;
+
+    /// <summary>ForAnyValue, ForAllValues or an empty string.</summary>
     private readonly string _quantifier;
 
+    /// <summary>
+    /// Parses an operator's name, such as ForAnyValue:StringNotEqualsIfExists, and checks the values.
+    /// </summary>
     public PolicyCondition(string name, string key, string[] values)
     {
+        _key = key;
+        _values = values;
+
         string[] parts = name.Split(':', 2);
-        (_key, _values, _quantifier) = (key, values, parts.Length == 2 ? parts[0] : "");
+        _quantifier = parts.Length == 2 ? parts[0] : "";
         _ifExists = name.EndsWith("IfExists", StringComparison.Ordinal);
         _isNegated = name.Contains("Not", StringComparison.Ordinal);
-        _operator = parts[^1][..^(_ifExists ? "IfExists".Length : 0)].Replace("Not", "", StringComparison.Ordinal);
+        string comparison = _ifExists ? parts[^1][..^"IfExists".Length] : parts[^1];
+        _operator = comparison.Replace("Not", "", StringComparison.Ordinal);
 
         // A key that is never set would silently disable a Deny.
         _actions = ConditionKeys.FindActions(key)
             ?? throw new S3Exception(MalformedPolicy, $"The condition key {key} is not supported.");
+
+        bool isKnownQuantifier = _quantifier is "" or "ForAnyValue" or "ForAllValues";
         Require(
-            _quantifier is "" or "ForAnyValue" or "ForAllValues"
-                && values.Length > 0
-                && values.All(value => Compare(value, value, "") is not null),
+            isKnownQuantifier && values.Length > 0 && values.All(IsValidValue),
             MalformedPolicy,
             $"The operator {name} is not supported, or a value is invalid for it."
         );
@@ -40,20 +54,30 @@ internal sealed class PolicyCondition
     public bool NeedsExistingObject => _key.StartsWith("s3:ExistingObjectTag/", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Whether it admits only certain users or networks, which keeps a statement from being public.</summary>
-    public bool IsRestrictive =>
-        !_isNegated
-        && !_ifExists
-        && _quantifier != "ForAllValues"
-        && (_operator, _key.ToLowerInvariant()) switch
+    public bool IsRestrictive
+    {
+        get
         {
-            ("IpAddress", "aws:sourceip") => _values.All(static value =>
-                ParseNetwork(value)?.PrefixLength >= (value.Contains(':') ? 32 : 8)
-            ),
-            ("StringEquals", "aws:userid" or "aws:username") => !_values.Any(static value =>
-                value.Contains('$', StringComparison.Ordinal)
-            ),
-            _ => false,
-        };
+            if (_isNegated || _ifExists || _quantifier == "ForAllValues")
+            {
+                return false;
+            }
+
+            string key = _key.ToLowerInvariant();
+            if (_operator == "IpAddress" && key == "aws:sourceip")
+            {
+                return _values.All(IsNarrowNetwork);
+            }
+
+            if (_operator == "StringEquals" && key is ("aws:userid" or "aws:username"))
+            {
+                // A policy variable stands for the name of any user who makes the request.
+                return !_values.Any(static value => value.Contains('$', StringComparison.Ordinal));
+            }
+
+            return false;
+        }
+    }
 
     /// <summary>Replaces the policy variables. For an anonymous request, they match nothing.</summary>
     public static string Expand(string pattern, string? user) =>
@@ -68,61 +92,126 @@ internal sealed class PolicyCondition
     {
         bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
         string[] actual = hasKey ? request.GetValues(_key) : [];
-        bool Matches(string value) =>
-            _values.Any(expected => Compare(value, expected, request.User) == true) != _isNegated;
-        return _operator == "Null" ? Matches(actual.Length == 0 ? "true" : "false")
-            : actual.Length == 0 ? _ifExists || _quantifier == "ForAllValues" || (_isNegated && _quantifier == "")
-            : _quantifier == "ForAllValues" || (_isNegated && _quantifier == "") ? actual.All(Matches)
-            : actual.Any(Matches);
+        if (_operator == "Null")
+        {
+            string isAbsent = actual.Length == 0 ? "true" : "false";
+            return Matches(isAbsent, request.User);
+        }
+
+        // A plain negated operator requires that no value is listed, so it also holds if the key is absent.
+        bool needsAll = _quantifier == "ForAllValues" || (_isNegated && _quantifier == "");
+        if (actual.Length == 0)
+        {
+            return _ifExists || needsAll;
+        }
+
+        return needsAll
+            ? actual.All(value => Matches(value, request.User))
+            : actual.Any(value => Matches(value, request.User));
     }
 
-    private static IPNetwork? ParseNetwork(string text) =>
-        IPNetwork.TryParse(text, out IPNetwork network) ? network
-        : IPAddress.TryParse(text, out IPAddress? address)
-            ? new IPNetwork(address, 8 * address.GetAddressBytes().Length)
-        : null;
+    /// <summary>Whether a network is at most a /8 in IPv4, or a /32 in IPv6.</summary>
+    private static bool IsNarrowNetwork(string text)
+    {
+        int minPrefixLength = text.Contains(':') ? 32 : 8;
+        return ParseNetwork(text)?.PrefixLength >= minPrefixLength;
+    }
+
+    /// <summary>Parses a network in CIDR notation, or a single address.</summary>
+    private static IPNetwork? ParseNetwork(string text)
+    {
+        if (IPNetwork.TryParse(text, out IPNetwork network))
+        {
+            return network;
+        }
+
+        if (IPAddress.TryParse(text, out IPAddress? address))
+        {
+            return new IPNetwork(address, prefixLength: 8 * address.GetAddressBytes().Length);
+        }
+
+        return null;
+    }
 
     private static decimal? ParseDecimal(string text) =>
         decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal value) ? value : null;
 
-    private static decimal? ParseDate(string text) => TryParseIsoTime(text) / 1000m ?? ParseDecimal(text);
+    /// <summary>Parses a date in ISO 8601 or in seconds since the Unix epoch, and returns the seconds.</summary>
+    private static decimal? ParseDate(string text)
+    {
+        long? timeMs = TryParseIsoTime(text);
+        return timeMs is null ? ParseDecimal(text) : timeMs / 1000m;
+    }
 
-    private static bool? CompareOrdered(string relation, decimal? actual, decimal? expected) =>
-        expected is null
-            ? null
-            : relation switch
-            {
-                "Equals" => actual == expected,
-                "LessThan" => actual < expected,
-                "LessThanEquals" => actual <= expected,
-                "GreaterThan" => actual > expected,
-                "GreaterThanEquals" => actual >= expected,
-                _ => null,
-            };
+    private static bool? CompareOrdered(string relation, decimal? actual, decimal? expected)
+    {
+        if (expected is null)
+        {
+            return null;
+        }
+
+        return relation switch
+        {
+            "Equals" => actual == expected,
+            "LessThan" => actual < expected,
+            "LessThanEquals" => actual <= expected,
+            "GreaterThan" => actual > expected,
+            "GreaterThanEquals" => actual >= expected,
+            _ => null,
+        };
+    }
+
+    private static bool? CompareBooleans(string actual, string expected)
+    {
+        if (!bool.TryParse(expected, out _))
+        {
+            return null;
+        }
+
+        return actual.Equals(expected, StringComparison.OrdinalIgnoreCase);
+    }
+
+    private static bool? CompareAddress(string actual, string expected)
+    {
+        IPNetwork? network = ParseNetwork(expected);
+        if (network is null)
+        {
+            return null;
+        }
+
+        return IPAddress.TryParse(actual, out IPAddress? address) && network.Value.Contains(address);
+    }
+
+    private bool IsValidValue(string value) => Compare(value, value, user: "") is not null;
+
+    /// <summary>Whether one value from the request satisfies the operator, including its negation.</summary>
+    private bool Matches(string actual, string? user)
+    {
+        bool isListed = _values.Any(expected => Compare(actual, expected, user) == true);
+        return _isNegated ? !isListed : isListed;
+    }
 
     /// <returns>Null if the operator or the expected value is invalid.</returns>
-    private bool? Compare(string actual, string expected, string? user) =>
-        _operator switch
+    private bool? Compare(string actual, string expected, string? user)
+    {
+        if (_operator.HasPrefix("Numeric"))
+        {
+            return CompareOrdered(_operator["Numeric".Length..], ParseDecimal(actual), ParseDecimal(expected));
+        }
+
+        if (_operator.HasPrefix("Date"))
+        {
+            return CompareOrdered(_operator["Date".Length..], ParseDate(actual), ParseDate(expected));
+        }
+
+        return _operator switch
         {
             "StringEquals" => actual == Expand(expected, user),
             "StringEqualsIgnoreCase" => actual.Equals(Expand(expected, user), StringComparison.OrdinalIgnoreCase),
             "StringLike" => IsLike(actual, Expand(expected, user)),
-            "Bool" or "Null" => bool.TryParse(expected, out _)
-                ? actual.Equals(expected, StringComparison.OrdinalIgnoreCase)
-                : null,
-            "IpAddress" => ParseNetwork(expected) is { } network
-                ? IPAddress.TryParse(actual, out IPAddress? ip) && network.Contains(ip)
-                : null,
-            _ when _operator.HasPrefix("Numeric") => CompareOrdered(
-                _operator["Numeric".Length..],
-                ParseDecimal(actual),
-                ParseDecimal(expected)
-            ),
-            _ when _operator.HasPrefix("Date") => CompareOrdered(
-                _operator["Date".Length..],
-                ParseDate(actual),
-                ParseDate(expected)
-            ),
+            "Bool" or "Null" => CompareBooleans(actual, expected),
+            "IpAddress" => CompareAddress(actual, expected),
             _ => null,
         };
+    }
 }

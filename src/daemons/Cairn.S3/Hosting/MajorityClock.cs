@@ -9,17 +9,32 @@ internal sealed class MajorityClock(TimeProvider time)
     /// <summary>Within this difference, the host's clock is preferred, because a monitor's reply takes time.</summary>
     private const long ToleranceMs = 10_000;
 
+    /// <summary>A host's clock that is further off than this is reported as a problem.</summary>
+    private const long MaxHealthySkewMs = 60_000;
+
     private readonly long _started = time.GetTimestamp();
+
+    /// <summary>The agreed time at which this clock was created, or 0 until the first update.</summary>
     private long _offsetMs;
 
     public bool IsSet => Volatile.Read(ref _offsetMs) != 0;
 
     public long NowMs => Volatile.Read(ref _offsetMs) + ElapsedMs;
 
-    public string? Problem =>
-        Math.Abs(HostMs - NowMs) <= 60_000
-            ? null
-            : $"the host's clock shows {FormatIsoTime(HostMs)}, but the cluster's time is {FormatIsoTime(NowMs)}; check its time service";
+    /// <summary>A description of what is wrong with the host's clock, or null if it is close enough.</summary>
+    public string? Problem
+    {
+        get
+        {
+            if (Math.Abs(HostMs - NowMs) <= MaxHealthySkewMs)
+            {
+                return null;
+            }
+
+            return $"the host's clock shows {FormatIsoTime(HostMs)}, "
+                + $"but the cluster's time is {FormatIsoTime(NowMs)}; check its time service";
+        }
+    }
 
     private long HostMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -28,15 +43,24 @@ internal sealed class MajorityClock(TimeProvider time)
     /// <param name="monitors">The present time of each monitor that has answered.</param>
     public void Update(IReadOnlyList<DateTimeOffset> monitors)
     {
-        long[] others = [.. monitors.Select(static t => t.ToUnixTimeMilliseconds()).Order()];
-        if (others.Length > 0)
+        if (monitors.Count == 0)
         {
-            (long host, long previous) = (HostMs, IsSet ? NowMs : others[(others.Length - 1) / 2]);
-            long[] all = [.. others.Append(host).Order()];
-
-            // In a tie, the side whose clocks have not jumped wins.
-            long median = all[((all.Length - 1) / 2)..((all.Length / 2) + 1)].MinBy(ms => Math.Abs(ms - previous));
-            Volatile.Write(ref _offsetMs, (Math.Abs(median - host) <= ToleranceMs ? host : median) - ElapsedMs);
+            return;
         }
+
+        long[] monitorsMs = [.. monitors.Select(static t => t.ToUnixTimeMilliseconds()).Order()];
+        long hostMs = HostMs;
+        long previousMs = IsSet ? NowMs : GetLowerMedian(monitorsMs);
+
+        // An even number of clocks has two medians. The side whose clocks have not jumped wins that tie.
+        long[] allMs = [.. monitorsMs.Append(hostMs).Order()];
+        long lowerMs = GetLowerMedian(allMs);
+        long upperMs = allMs[allMs.Length / 2];
+        long medianMs = Math.Abs(lowerMs - previousMs) <= Math.Abs(upperMs - previousMs) ? lowerMs : upperMs;
+
+        long agreedMs = Math.Abs(medianMs - hostMs) <= ToleranceMs ? hostMs : medianMs;
+        Volatile.Write(ref _offsetMs, agreedMs - ElapsedMs);
     }
+
+    private static long GetLowerMedian(long[] sorted) => sorted[(sorted.Length - 1) / 2];
 }

@@ -8,18 +8,31 @@ using Cairn.Common;
 namespace Cairn.S3.Hosting;
 
 /// <summary>The keys of SSE-S3. They are secrets in the monitors, so that no OSD has both a key and the data.</summary>
+/// <remarks>
+/// The catalog names the key for new objects. A gateway stores a new key in the monitors before it names it in the
+/// catalog, so a crash in between leaves only a key that nothing uses.
+/// </remarks>
 internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : IDisposable
 {
+    private const int KeyBytes = 32;
+
     private readonly ConcurrentDictionary<string, byte[]> _keys = new();
+
+    /// <summary>Allows one connection to the monitors at a time, and guards <see cref="_created"/>.</summary>
     private readonly SemaphoreSlim _connection = new(1);
+
+    /// <summary>The name of the last key that this gateway has tried to store.</summary>
     private string? _created;
 
-    public async Task<byte[]> GetAsync(string name, CancellationToken token) =>
-        _keys.GetValueOrDefault(name)
-        ?? await RunAsync(
-            async secrets => _keys.GetValueOrDefault(name) ?? (_keys[name] = await secrets.GetAsync(name, token)),
-            token
-        );
+    public async Task<byte[]> GetAsync(string name, CancellationToken token)
+    {
+        if (_keys.TryGetValue(name, out byte[]? key))
+        {
+            return key;
+        }
+
+        return await RunAsync(secrets => LoadAsync(secrets, name, token), token);
+    }
 
     /// <summary>
     /// Drops the keys that the monitors have lost, because no other gateway could read what is encrypted with them.
@@ -27,7 +40,13 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
     public async Task RefreshAsync(SecretAdmin secrets, CancellationToken token)
     {
         string[] cached = [.. _keys.Keys];
-        foreach (string lost in cached.Length == 0 ? [] : cached.Except(await secrets.ListAsync(token)))
+        if (cached.Length == 0)
+        {
+            return;
+        }
+
+        IReadOnlyList<string> stored = await secrets.ListAsync(token);
+        foreach (string lost in cached.Except(stored))
         {
             _keys.TryRemove(lost, out _);
         }
@@ -40,15 +59,15 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
     {
         try
         {
-            return (await view.GetSettingsAsync(token)).MasterKey is var name && _keys.ContainsKey(name)
-                ? name
-                : await RunAsync(secrets => FindOrCreateAsync(secrets, token), token);
+            SettingsRecord settings = await view.GetSettingsAsync(token);
+            if (_keys.ContainsKey(settings.MasterKey))
+            {
+                return settings.MasterKey;
+            }
+
+            return await RunAsync(secrets => FindOrCreateAsync(secrets, token), token);
         }
-        catch (AdminException e)
-            when (!e.IsTransient
-                && !e.IsCancellation
-                && e.Reason is not (ErrorCode.PermissionDenied or ErrorCode.CertificateRejected)
-            )
+        catch (AdminException e) when (IsRefusalToStore(e))
         {
             throw new S3Exception(
                 InvalidRequest,
@@ -59,33 +78,79 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
 
     public void Dispose() => _connection.Dispose();
 
-    private async Task<string> FindOrCreateAsync(SecretAdmin secrets, CancellationToken token)
+    private static bool IsRefusalToStore(AdminException e)
     {
-        // In this order, because another gateway stores its key before it names it in the catalog.
-        string current = (await (await catalog.GetViewAsync()).GetSettingsAsync(token)).MasterKey;
-        IReadOnlyList<string> stored = _keys.ContainsKey(current) ? [current] : await secrets.ListAsync(token);
-        if (!stored.Contains(current))
-        {
-            // Each gateway uses a name of its own, so none can overwrite a key that is in use. The catalog decides
-            // which one wins.
-            if (_created is null || !stored.Contains(_created))
-            {
-                await secrets.PutAsync(
-                    _created = $"sse-s3/{Guid.NewGuid():N}",
-                    RandomNumberGenerator.GetBytes(32),
-                    token
-                );
-            }
+        bool isGatewayRejected = e.Reason is ErrorCode.PermissionDenied or ErrorCode.CertificateRejected;
+        return !e.IsTransient && !e.IsCancellation && !isGatewayRejected;
+    }
 
-            current = (
-                await catalog.ConfigureAsync(s => s.MasterKey = s.MasterKey == current ? _created : s.MasterKey, token)
-            ).MasterKey;
+    /// <summary>Fetches a key into the cache, unless another request has done that while this one waited.</summary>
+    private async Task<byte[]> LoadAsync(SecretAdmin secrets, string name, CancellationToken token)
+    {
+        if (_keys.TryGetValue(name, out byte[]? cached))
+        {
+            return cached;
         }
 
-        _keys[current] = _keys.GetValueOrDefault(current) ?? await secrets.GetAsync(current, token);
+        byte[] key = await secrets.GetAsync(name, token);
+        _keys[name] = key;
+        return key;
+    }
+
+    /// <returns>The name of the current key, which is then in the cache.</returns>
+    private async Task<string> FindOrCreateAsync(SecretAdmin secrets, CancellationToken token)
+    {
+        // The catalog is read before the secrets are listed, because another gateway stores its key before it names it
+        // in the catalog.
+        S3CatalogView view = await catalog.GetViewAsync();
+        SettingsRecord settings = await view.GetSettingsAsync(token);
+        string current = settings.MasterKey;
+        if (!_keys.ContainsKey(current))
+        {
+            IReadOnlyList<string> stored = await secrets.ListAsync(token);
+            if (!stored.Contains(current))
+            {
+                current = await ReplaceAsync(secrets, current, stored, token);
+            }
+        }
+
+        await LoadAsync(secrets, current, token);
         return current;
     }
 
+    /// <summary>
+    /// Stores a new key, and makes it current unless another gateway has replaced the missing one first.
+    /// </summary>
+    /// <returns>The name of the key that is current afterward.</returns>
+    private async Task<string> ReplaceAsync(
+        SecretAdmin secrets,
+        string missing,
+        IReadOnlyList<string> stored,
+        CancellationToken token
+    )
+    {
+        // Each gateway uses a name of its own, so none can overwrite a key that is in use. The catalog decides which
+        // one wins.
+        if (_created is null || !stored.Contains(_created))
+        {
+            _created = $"sse-s3/{Guid.NewGuid():N}";
+            byte[] key = RandomNumberGenerator.GetBytes(KeyBytes);
+            await secrets.PutAsync(_created, key, token);
+        }
+
+        SettingsRecord updated = await catalog.ConfigureAsync(NameCreatedKey, token);
+        return updated.MasterKey;
+
+        void NameCreatedKey(SettingsRecord settings)
+        {
+            if (settings.MasterKey == missing)
+            {
+                settings.MasterKey = _created;
+            }
+        }
+    }
+
+    /// <summary>Connects to the monitors for one piece of work.</summary>
     private async Task<T> RunAsync<T>(Func<SecretAdmin, Task<T>> work, CancellationToken token)
     {
         await _connection.WaitAsync(token);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Cairn.Admin;
 using Cairn.Client;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.S3.Hosting;
@@ -10,20 +11,23 @@ namespace Cairn.S3.Hosting;
 internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interval, TimeProvider time, ILogger logger)
 {
     private const int MaxProblems = 6;
+    private const int MaxReportIntervalSeconds = 20;
+    private const int MinLifetimeSeconds = 5;
 
-    private readonly ConcurrentDictionary<string, (long Timestamp, string Reason)> _problems = new();
+    /// <summary>The latest failure of each activity.</summary>
+    private readonly ConcurrentDictionary<string, Problem> _problems = new();
 
-    /// <summary>
-    /// Ignores outages, which the monitors report themselves, and work on what has just been removed.
-    /// </summary>
+    /// <summary>Records that an activity has failed, unless the failure is harmless.</summary>
     public void Add(string what, Exception failure)
     {
-        bool isHarmless =
-            failure is S3Exception { HttpStatus: 404 }
-            || (failure is not NoSpaceException and CairnException cause && (cause.IsTransient || cause.MayBeApplied));
-        if (!isHarmless && (_problems.Count < MaxProblems || _problems.ContainsKey(what)))
+        if (IsHarmless(failure))
         {
-            _problems[what] = (time.GetTimestamp(), failure.Message);
+            return;
+        }
+
+        if (_problems.Count < MaxProblems || _problems.ContainsKey(what))
+        {
+            _problems[what] = new Problem(time.GetTimestamp(), failure.Message);
         }
     }
 
@@ -32,28 +36,27 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
     /// </param>
     public async Task RunAsync(Func<CairnAdmin, Task<string?[]>> check, CancellationToken stopping)
     {
-        using PeriodicTimer timer = new(TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, 20)), time);
-        TimeSpan lifetime = TimeSpan.FromSeconds(Math.Max(2 * interval.TotalSeconds, 5));
-        for (bool wasHealthy = true; await timer.WaitForNextTickAsync(stopping); )
+        TimeSpan period = TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, MaxReportIntervalSeconds));
+        using PeriodicTimer timer = new(period, time);
+        bool wasHealthy = true;
+        while (await timer.WaitForNextTickAsync(stopping))
         {
-            _problems
-                .Where(p => time.GetElapsedTime(p.Value.Timestamp) > lifetime)
-                .ToList()
-                .ForEach(p => _problems.TryRemove(p));
+            RemoveExpired();
             try
             {
                 await using CairnAdmin admin = connect();
-                string[] problems =
-                [
-                    .. (await check(admin)).OfType<string>(),
-                    .. _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}"),
-                ];
-                await (
-                    wasHealthy && problems.Length == 0
-                        ? Task.CompletedTask
-                        : admin.Cluster.ReportProblemsAsync(problems, stopping)
-                );
-                wasHealthy = problems.Length == 0;
+                string?[] lasting = await check(admin);
+                IEnumerable<string> recurring = _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}");
+                string[] problems = [.. lasting.OfType<string>(), .. recurring];
+
+                // An empty list is sent once, to withdraw the previous report.
+                bool isHealthy = problems.Length == 0;
+                if (!isHealthy || !wasHealthy)
+                {
+                    await admin.Cluster.ReportProblemsAsync(problems, stopping);
+                }
+
+                wasHealthy = isHealthy;
             }
             catch (CairnException e) when (!stopping.IsCancellationRequested)
             {
@@ -61,4 +64,34 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
             }
         }
     }
+
+    /// <summary>
+    /// Whether a failure comes from an outage, which the monitors report themselves, or from work on something that
+    /// has just been removed.
+    /// </summary>
+    private static bool IsHarmless(Exception failure) =>
+        failure switch
+        {
+            S3Exception refusal => refusal.HttpStatus == StatusCodes.Status404NotFound,
+            NoSpaceException => false,
+            CairnException cause => cause.IsTransient || cause.MayBeApplied,
+            _ => false,
+        };
+
+    /// <summary>Removes the problems that have not recurred for two intervals.</summary>
+    private void RemoveExpired()
+    {
+        TimeSpan lifetime = TimeSpan.FromSeconds(Math.Max(2 * interval.TotalSeconds, MinLifetimeSeconds));
+        KeyValuePair<string, Problem>[] expired =
+        [
+            .. _problems.Where(p => time.GetElapsedTime(p.Value.Timestamp) > lifetime),
+        ];
+        foreach (KeyValuePair<string, Problem> entry in expired)
+        {
+            // This overload also compares the value, so a problem that has just recurred is kept.
+            _problems.TryRemove(entry);
+        }
+    }
+
+    private readonly record struct Problem(long Timestamp, string Reason);
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using System.Net;
 using System.Text;
 using Cairn.Admin;
@@ -23,6 +24,10 @@ namespace Cairn.S3.Hosting;
 /// <summary>The command line of <c>cairn-s3</c>.</summary>
 internal static class S3CommandLine
 {
+    private const int DefaultHttpPort = 7480;
+    private const int MaxReadBufferBytes = 128 << 10;
+    private const int MaxRequestLineBytes = 16 << 10;
+
     private static readonly Option<string> Conf = CreateConfOption();
     private static readonly Option<string> Tls = CreateTlsOption(S3Admin.Client);
     private static readonly Option<IPEndPoint[]> Http = CreateAddressOption(
@@ -94,7 +99,9 @@ internal static class S3CommandLine
         };
         root.Validators.Add(static result =>
         {
-            if (result.GetResult(Https) is null != result.GetResult(Certificate) is null)
+            bool hasHttps = result.GetResult(Https) is not null;
+            bool hasCertificate = result.GetResult(Certificate) is not null;
+            if (hasHttps != hasCertificate)
             {
                 result.AddError("--https and --cert must be used together.");
             }
@@ -119,18 +126,16 @@ internal static class S3CommandLine
         // Only the client follows new keys, CAs and monitors, and records them. Each of the rare calls to the monitors
         // starts from those.
         CairnAdmin Connect() => new(cluster);
+
+        TimeSpan garbageDelay = parsed.GetValue(GarbageDelay);
+        TimeSpan day = parsed.GetValue(Day);
         S3Metrics metrics = new();
         MajorityClock clock = new(time);
-        ProblemReporter problems = new(
-            Connect,
-            S3MaintenanceLoop.GetInterval(parsed.GetValue(GarbageDelay), parsed.GetValue(Day)),
-            time,
-            logger
-        );
+        ProblemReporter problems = new(Connect, S3MaintenanceLoop.GetInterval(garbageDelay, day), time, logger);
         BucketOptions options = new()
         {
-            GarbageDelay = parsed.GetValue(GarbageDelay),
-            PendingTimeout = parsed.GetValue(Day),
+            GarbageDelay = garbageDelay,
+            PendingTimeout = day,
             GetNowMs = () => clock.NowMs,
             OnDeferred = (what, e) =>
             {
@@ -139,111 +144,167 @@ internal static class S3CommandLine
                 logger.Deferred(what, e.Message);
             },
         };
+
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
+        await SetClockAsync(clock, Connect, time, logger, stopping);
+
+        string[] domains = parsed.GetValue(Domains) ?? [];
+        bool logsAccess = !parsed.GetValue(Quiet);
+        using MasterKeys keys = new(Connect, store.Catalog);
+        using S3Gateway gateway = new(store, keys, metrics, problems, domains, logsAccess, time, logger);
+
+        ServerCertificate? certificate = LoadCertificate(parsed, logger);
+        await using WebApplication server = CreateServer(parsed, certificate, time);
+        server.Run(gateway.ServeAsync);
+        await server.StartAsync(stopping);
+        foreach (string url in server.Urls.ToList())
+        {
+            logger.Listening(url);
+        }
+
+        S3MaintenanceLoop maintenance = new(store, options, (long)day.TotalMilliseconds, time, logger);
+        List<Task> tasks =
+        [
+            server.WaitForShutdownAsync(stopping),
+            problems.RunAsync(CheckAsync, stopping),
+            maintenance.RunAsync(stopping),
+        ];
+        foreach (IPEndPoint address in parsed.GetValue(Metrics) ?? [])
+        {
+            tasks.Add(ServeMetricsAsync(address, metrics, time, logger, stopping));
+        }
+
+        await Task.WhenAll(tasks);
+
+        async Task<string?[]> CheckAsync(CairnAdmin admin)
+        {
+            IReadOnlyList<DateTimeOffset> monitorTimes = await admin.S3.GetMonitorTimesAsync(stopping);
+            clock.Update(monitorTimes);
+            await keys.RefreshAsync(admin.Secrets, stopping);
+            return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+        }
+    }
+
+    /// <summary>Asks the monitors for the time until enough of them answer.</summary>
+    private static async Task SetClockAsync(
+        MajorityClock clock,
+        Func<CairnAdmin> connect,
+        TimeProvider time,
+        ILogger logger,
+        CancellationToken stopping
+    )
+    {
         while (!clock.IsSet)
         {
-            await using CairnAdmin admin = Connect();
-            clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
+            await using CairnAdmin admin = connect();
+            IReadOnlyList<DateTimeOffset> monitorTimes = await admin.S3.GetMonitorTimesAsync(stopping);
+            clock.Update(monitorTimes);
             if (!clock.IsSet)
             {
                 logger.Deferred("get the time", "most monitors in mon_host do not answer");
                 await Task.Delay(TimeSpan.FromSeconds(2), time, stopping);
             }
         }
+    }
 
-        using MasterKeys keys = new(Connect, store.Catalog);
-        using S3Gateway gateway = new(
-            store,
-            keys,
-            metrics,
-            problems,
-            parsed.GetValue(Domains) ?? [],
-            !parsed.GetValue(Quiet),
-            time,
-            logger
-        );
-        ServerCertificate? certificate = parsed.GetValue(Certificate) is { } path
-            ? new(path, parsed.GetValue(Key) ?? path, logger)
-            : null;
-        await using WebApplication server = CreateServer(parsed, certificate, time);
-        server.Run(gateway.ServeAsync);
-        await server.StartAsync(stopping);
-        server.Urls.ToList().ForEach(logger.Listening);
-        await Task.WhenAll([
-            server.WaitForShutdownAsync(stopping),
-            problems.RunAsync(CheckAsync, stopping),
-            new S3MaintenanceLoop(store, options, (long)parsed.GetValue(Day).TotalMilliseconds, time, logger).RunAsync(
-                stopping
-            ),
-            .. (parsed.GetValue(Metrics) ?? []).Select(address =>
-                ServeMetricsAsync(address, metrics, time, logger, stopping)
-            ),
-        ]);
-
-        async Task<string?[]> CheckAsync(CairnAdmin admin)
+    /// <returns>Null if the gateway does not serve HTTPS.</returns>
+    private static ServerCertificate? LoadCertificate(ParseResult parsed, ILogger logger)
+    {
+        string? path = parsed.GetValue(Certificate);
+        if (path is null)
         {
-            clock.Update(await admin.S3.GetMonitorTimesAsync(stopping));
-            await keys.RefreshAsync(admin.Secrets, stopping);
-            return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+            return null;
         }
+
+        string keyPath = parsed.GetValue(Key) ?? path;
+        return new ServerCertificate(path, keyPath, logger);
     }
 
     private static WebApplication CreateServer(ParseResult parsed, ServerCertificate? certificate, TimeProvider time)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
+        WebApplicationOptions options = new() { ApplicationName = "cairn" };
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(options);
         DaemonHost.AddLogging(builder.Logging, time);
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(8));
-        builder
-            .WebHost.UseKestrelCore()
-            .UseKestrelHttpsConfiguration()
-            .UseSockets(static sockets => sockets.MaxReadBufferSize = 128 << 10);
+
+        builder.WebHost.UseKestrelCore();
+        builder.WebHost.UseKestrelHttpsConfiguration();
+        builder.WebHost.UseSockets(static sockets => sockets.MaxReadBufferSize = MaxReadBufferBytes);
         builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(new SocketBufferPool());
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
-            kestrel.AddServerHeader = false;
-            kestrel.RequestHeaderEncodingSelector = kestrel.ResponseHeaderEncodingSelector = static _ =>
-                Encoding.Latin1;
-            (kestrel.Limits.MaxRequestBodySize, kestrel.Limits.MaxConcurrentConnections) = (
-                null,
-                Math.Max(1, parsed.GetValue(Connections))
-            );
-            (kestrel.Limits.MaxRequestLineSize, kestrel.Limits.RequestHeadersTimeout) = (
-                16 << 10,
-                TimeSpan.FromSeconds(10)
-            );
-            kestrel.Limits.MinRequestBodyDataRate = kestrel.Limits.MinResponseDataRate = new(
-                1024,
-                TimeSpan.FromSeconds(20)
-            );
-            kestrel.ConfigureEndpointDefaults(static listen => listen.Protocols = HttpProtocols.Http1);
-            Array.ForEach(
-                parsed.GetValue(Http) is [_, ..] given ? given
-                    : certificate is null ? [new(IPAddress.Loopback, 7480)]
-                    : [],
-                kestrel.Listen
-            );
-            Array.ForEach(parsed.GetValue(Https) ?? [], address =>
-                kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls))
-            );
+            ConfigureHttp(kestrel, parsed.GetValue(Connections));
+            ConfigureEndpoints(kestrel, parsed, certificate);
         });
+
         WebApplication server = builder.Build();
-        if (parsed.GetValue(Proxies) is [_, ..] proxies)
+        System.Net.IPNetwork[] proxies = parsed.GetValue(Proxies) ?? [];
+        if (proxies.Length > 0)
         {
-            ForwardedHeadersOptions forwarded = new()
-            {
-                ForwardedHeaders = ForwardedHeaders.XForwardedFor | ForwardedHeaders.XForwardedProto,
-            };
-            forwarded.KnownProxies.Clear();
-            forwarded.KnownIPNetworks.Clear();
-            Array.ForEach(proxies, forwarded.KnownIPNetworks.Add);
-            server.UseForwardedHeaders(forwarded);
+            TrustProxies(server, proxies);
         }
 
         return server;
+    }
+
+    private static void ConfigureHttp(KestrelServerOptions kestrel, int maxConnections)
+    {
+        kestrel.AddServerHeader = false;
+        kestrel.ResponseHeaderEncodingSelector = static _ => Encoding.Latin1;
+        kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
+
+        kestrel.Limits.MaxRequestBodySize = null;
+        kestrel.Limits.MaxConcurrentConnections = Math.Max(1, maxConnections);
+        kestrel.Limits.MaxRequestLineSize = MaxRequestLineBytes;
+        kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
+
+        MinDataRate minRate = new(bytesPerSecond: 1024, gracePeriod: TimeSpan.FromSeconds(20));
+        kestrel.Limits.MinResponseDataRate = minRate;
+        kestrel.Limits.MinRequestBodyDataRate = minRate;
+    }
+
+    private static void ConfigureEndpoints(
+        KestrelServerOptions kestrel,
+        ParseResult parsed,
+        ServerCertificate? certificate
+    )
+    {
+        kestrel.ConfigureEndpointDefaults(static listen => listen.Protocols = HttpProtocols.Http1);
+
+        IPEndPoint[] httpAddresses = parsed.GetValue(Http) ?? [];
+        if (httpAddresses.Length == 0 && certificate is null)
+        {
+            httpAddresses = [new IPEndPoint(IPAddress.Loopback, DefaultHttpPort)];
+        }
+
+        foreach (IPEndPoint address in httpAddresses)
+        {
+            kestrel.Listen(address);
+        }
+
+        foreach (IPEndPoint address in parsed.GetValue(Https) ?? [])
+        {
+            kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls));
+        }
+    }
+
+    /// <summary>Accepts the client's address and scheme from proxies in these networks, and from no others.</summary>
+    private static void TrustProxies(WebApplication server, System.Net.IPNetwork[] networks)
+    {
+        ForwardedHeadersOptions forwarded = new()
+        {
+            ForwardedHeaders = ForwardedHeaders.XForwardedFor | ForwardedHeaders.XForwardedProto,
+        };
+        forwarded.KnownProxies.Clear();
+        forwarded.KnownIPNetworks.Clear();
+        foreach (System.Net.IPNetwork network in networks)
+        {
+            forwarded.KnownIPNetworks.Add(network);
+        }
+
+        server.UseForwardedHeaders(forwarded);
     }
 
     private static Task ServeMetricsAsync(
@@ -256,6 +317,7 @@ internal static class S3CommandLine
     {
         HostPort listen = new($"{address.Address}", address.Port);
         string host = Dns.GetHostName();
+
         Task<MetricsReply> Collect(CancellationToken _)
         {
             MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
@@ -280,17 +342,18 @@ internal static class S3CommandLine
             Description = description,
             Hidden = isHidden,
             DefaultValueFactory = _ => QuantityParser.ParseDuration(value)!.Value,
-            CustomParser = result =>
-            {
-                TimeSpan? parsed = QuantityParser.ParseDuration(result.Tokens[0].Value);
-                if (!(parsed > TimeSpan.Zero))
-                {
-                    result.AddError(
-                        $"Invalid {name} '{result.Tokens[0].Value}': expected a duration such as 30s or 7d."
-                    );
-                }
-
-                return parsed ?? default;
-            },
+            CustomParser = result => ParseDuration(name, result),
         };
+
+    private static TimeSpan ParseDuration(string optionName, ArgumentResult result)
+    {
+        string text = result.Tokens[0].Value;
+        TimeSpan duration = QuantityParser.ParseDuration(text) ?? TimeSpan.Zero;
+        if (duration <= TimeSpan.Zero)
+        {
+            result.AddError($"Invalid {optionName} '{text}': expected a duration such as 30s or 7d.");
+        }
+
+        return duration;
+    }
 }

@@ -1,7 +1,10 @@
+using System.Net;
 using System.Security.Cryptography;
+using Cairn.Buckets.Catalog;
 using Cairn.Client;
 using Cairn.Hosting.Listening;
 using Cairn.S3.Api;
+using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
@@ -22,7 +25,10 @@ internal sealed class S3Gateway(
 ) : IDisposable
 {
     private readonly LogRateLimiter _failures = new();
+
+    /// <summary>The random prefix of this gateway's request IDs.</summary>
     private readonly string _instance = RandomNumberGenerator.GetHexString(8);
+
     private long _requests;
 
     public BucketStore Store => store;
@@ -33,106 +39,133 @@ internal sealed class S3Gateway(
 
     public LargeRequestLimiter LargeRequests { get; } = new();
 
-    public static string? GetClientAddress(HttpContext http) =>
-        (
-            http.Connection.RemoteIpAddress is { IsIPv4MappedToIPv6: true } mapped
-                ? mapped.MapToIPv4()
-                : http.Connection.RemoteIpAddress
-        )?.ToString();
+    public static string? GetClientAddress(HttpContext http)
+    {
+        IPAddress? address = http.Connection.RemoteIpAddress;
+        if (address is { IsIPv4MappedToIPv6: true })
+        {
+            address = address.MapToIPv4();
+        }
 
+        return address?.ToString();
+    }
+
+    /// <summary>
+    /// Serves one request: authenticates it, selects its operation, opens its bucket, and runs the operation, which
+    /// authorizes itself. Every failure becomes an S3 error.
+    /// </summary>
     public async Task ServeAsync(HttpContext http)
     {
         long started = time.GetTimestamp();
-        string id = $"{_instance}{Interlocked.Increment(ref _requests):X8}";
+        long number = Interlocked.Increment(ref _requests);
+        string id = $"{_instance}{number:X8}";
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        (S3Call? call, S3Exception? failure, string name) = (null, null, "-");
+        S3Call? call = null;
+        S3Exception? failure = null;
+        string operationName = "-";
+
         metrics.Start();
         http.Response.Headers["x-amz-request-id"] = id;
-        http.Response.OnStarting(() =>
-        {
-            // A client that was never asked to continue may or may not send its body, so the connection cannot be used
-            // again.
-            http.Response.Headers.Connection =
-                http.Request.Headers.Expect.Count > 0 && call?.HasReadBody != true ? "close" : default;
-            return Task.CompletedTask;
-        });
+        http.Response.OnStarting(() => SetConnectionHeader(http, call));
         try
         {
-            S3Request request = new(
-                http.Request.Method,
-                target,
-                http.Request.Headers.ToDictionary(
-                    static h => h.Key.ToLowerInvariant(),
-                    static h => string.Join(',', (IEnumerable<string?>)h.Value)
-                ),
-                domains
-            );
-            RequestSignature? signature =
-                request.Method == "OPTIONS" ? null : RequestSignature.Parse(request, store.NowMs);
-            call = new(http, request, this, await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted));
+            S3Request request = ParseRequest(http.Request, target);
+            bool isPreflight = request.Method == "OPTIONS";
+            RequestSignature? signature = isPreflight ? null : RequestSignature.Parse(request, store.NowMs);
+
+            S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
+            call = new S3Call(http, request, this, view);
             await call.AuthenticateAsync(signature);
+
             request.HoistQuery();
             S3Operation operation = S3Router.Route(request);
-            name = operation.Name;
-            await (request.Bucket == "" || name == "CreateBucket" ? Task.CompletedTask : call.OpenAsync());
+            operationName = operation.Name;
+            if (request.Bucket != "" && operationName != "CreateBucket")
+            {
+                await call.OpenAsync();
+            }
+
             BucketApi.ApplyCors(call);
-            http.Response.StatusCode = request.Method == "DELETE" ? 204 : 200;
+            http.Response.StatusCode =
+                request.Method == "DELETE" ? StatusCodes.Status204NoContent : StatusCodes.Status200OK;
             await call.RunAsync(operation);
         }
         catch (Exception e)
         {
-            failure = Translate(e, id);
-            await WriteErrorAsync(http, failure, id, isXmlStarted: name != "GetObject" && call?.BytesSent == 0);
+            failure = Translate(e);
+            ReportFailure(e, failure, id);
+            bool isXmlStarted = operationName != "GetObject" && call?.BytesSent == 0;
+            await WriteErrorAsync(http, failure, id, isXmlStarted);
         }
         finally
         {
             call?.Dispose();
-            TimeSpan elapsed = time.GetElapsedTime(started);
-            metrics.Finish(
-                name,
-                failure?.HttpStatus >= 500 || http.RequestAborted.IsCancellationRequested,
-                call?.BytesReceived + call?.BytesSent ?? 0,
-                elapsed
-            );
-            if (logsAccess)
-            {
-                // The query is omitted, because that of a presigned URL is a credential.
-                logger.Access(
-                    GetClientAddress(http),
-                    call?.User ?? "-",
-                    name,
-                    call is null ? "-" : EscapePath($"/{call.Request.Bucket}/{call.Key}"),
-                    failure?.HttpStatus ?? http.Response.StatusCode,
-                    failure?.Error.ToString() ?? "-",
-                    call?.BytesReceived ?? 0,
-                    call?.BytesSent ?? 0,
-                    elapsed.TotalMilliseconds,
-                    id
-                );
-            }
+            RecordOutcome(http, call, operationName, failure, id, time.GetElapsedTime(started));
         }
     }
 
     public void Dispose() => LargeRequests.Dispose();
 
+    private static Task SetConnectionHeader(HttpContext http, S3Call? call)
+    {
+        // A client that was never asked to continue may or may not send its body, so the connection cannot be used
+        // again.
+        bool mayStillSendBody = http.Request.Headers.Expect.Count > 0 && call?.HasReadBody != true;
+        http.Response.Headers.Connection = mayStillSendBody ? "close" : default;
+        return Task.CompletedTask;
+    }
+
+    private static bool IsServerError(S3Exception? failure) =>
+        failure?.HttpStatus >= StatusCodes.Status500InternalServerError;
+
+    /// <summary>Converts any exception to the error that the client gets.</summary>
+    private static S3Exception Translate(Exception e)
+    {
+        if (e is S3Exception refusal)
+        {
+            return refusal;
+        }
+
+        if (e is BadHttpRequestException { StatusCode: StatusCodes.Status408RequestTimeout })
+        {
+            return new S3Exception(RequestTimeout, "The body was not received in time.");
+        }
+
+        if (e is NoSpaceException)
+        {
+            return new S3Exception(InsufficientCapacity, "The cluster or its pool is full.");
+        }
+
+        if (e is CairnException cause && (cause.IsTransient || cause.MayBeApplied))
+        {
+            return new S3Exception(
+                ServiceUnavailable,
+                "The cluster did not respond in time. A write may still take effect."
+            );
+        }
+
+        bool isFromCluster = e is CairnException or InvalidProtocolBufferException;
+        if (!isFromCluster && e is (IOException or OperationCanceledException))
+        {
+            return new S3Exception(IncompleteBody, "The request ended before its body did.");
+        }
+
+        return new S3Exception(InternalError, "The request failed. The gateway's log has the reason.");
+    }
+
     /// <param name="isXmlStarted">Whether a response that has started consists only of white space so far.</param>
     private static async Task WriteErrorAsync(HttpContext http, S3Exception failure, string id, bool isXmlStarted)
     {
-        if (http.Response.HasStarted && (!isXmlStarted || http.Response.ContentLength is not null))
+        if (!http.Response.HasStarted)
+        {
+            http.Response.StatusCode = failure.HttpStatus;
+            RemoveObjectHeaders(http.Response.Headers, failure);
+        }
+        else if (!isXmlStarted || http.Response.ContentLength is not null)
         {
             // Only a broken connection shows the client that the data is incomplete.
             http.Abort();
             return;
-        }
-
-        if (!http.Response.HasStarted)
-        {
-            http.Response.StatusCode = failure.HttpStatus;
-            http.Response.Headers.Keys.Where(name =>
-                    name is "ETag" or "Last-Modified" || (name == "Content-Range" && failure.Error != InvalidRange)
-                )
-                .ToList()
-                .ForEach(name => http.Response.Headers.Remove(name));
         }
 
         XElement error = Element(
@@ -144,30 +177,79 @@ internal sealed class S3Gateway(
         await S3Call.WriteAsync(http.Response, FormatXml(error), "application/xml", Declaration);
     }
 
-    private S3Exception Translate(Exception e, string id)
+    /// <summary>Removes the headers that describe an object, because an error is sent in its place.</summary>
+    private static void RemoveObjectHeaders(IHeaderDictionary headers, S3Exception failure)
     {
-        S3Exception failure = e switch
+        headers.Remove("ETag");
+        headers.Remove("Last-Modified");
+        if (failure.Error != InvalidRange)
         {
-            S3Exception refused => refused,
-            BadHttpRequestException { StatusCode: 408 } => new(RequestTimeout, "The body was not received in time."),
-            NoSpaceException => new(InsufficientCapacity, "The cluster or its pool is full."),
-            CairnException { IsTransient: true } or CairnException { MayBeApplied: true } => new(
-                ServiceUnavailable,
-                "The cluster did not respond in time. A write may still take effect."
-            ),
-            not (CairnException or Google.Protobuf.InvalidProtocolBufferException)
-            and (IOException or OperationCanceledException) => new(
-                IncompleteBody,
-                "The request ended before its body did."
-            ),
-            _ => new(InternalError, "The request failed. The gateway's log has the reason."),
-        };
-        if (failure != e && failure.HttpStatus >= 500 && _failures.TryAcquire(time))
+            headers.Remove("Content-Range");
+        }
+    }
+
+    private S3Request ParseRequest(HttpRequest request, string target)
+    {
+        Dictionary<string, string> headers = request.Headers.ToDictionary(
+            static header => header.Key.ToLowerInvariant(),
+            static header => string.Join(',', (IEnumerable<string?>)header.Value)
+        );
+        return new S3Request(request.Method, target, headers, domains);
+    }
+
+    /// <summary>
+    /// Logs an exception that has caused a server error, and reports it to the cluster, at a limited rate.
+    /// </summary>
+    private void ReportFailure(Exception cause, S3Exception failure, string id)
+    {
+        if (cause is S3Exception || !IsServerError(failure))
         {
-            logger.RequestFailed(id, e is CairnException ? e.Message : e.ToString());
-            problems.Add("serve a request", e);
+            return;
         }
 
-        return failure;
+        if (_failures.TryAcquire(time))
+        {
+            string reason = cause is CairnException ? cause.Message : cause.ToString();
+            logger.RequestFailed(id, reason);
+            problems.Add("serve a request", cause);
+        }
+    }
+
+    /// <summary>Adds a finished request to the metrics and to the access log.</summary>
+    private void RecordOutcome(
+        HttpContext http,
+        S3Call? call,
+        string operationName,
+        S3Exception? failure,
+        string id,
+        TimeSpan elapsed
+    )
+    {
+        long received = call?.BytesReceived ?? 0;
+        long sent = call?.BytesSent ?? 0;
+        bool hasFailed = IsServerError(failure) || http.RequestAborted.IsCancellationRequested;
+        metrics.Finish(operationName, hasFailed, received + sent, elapsed);
+        if (!logsAccess)
+        {
+            return;
+        }
+
+        // The query is omitted, because that of a presigned URL is a credential.
+        string path = call is null ? "-" : EscapePath($"/{call.Request.Bucket}/{call.Key}");
+        string user = call?.User ?? "-";
+        int status = failure?.HttpStatus ?? http.Response.StatusCode;
+        string error = failure?.Error.ToString() ?? "-";
+        logger.Access(
+            GetClientAddress(http),
+            user,
+            operationName,
+            path,
+            status,
+            error,
+            received,
+            sent,
+            elapsed.TotalMilliseconds,
+            id
+        );
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Catalog;
 using Cairn.Client;
 using Cairn.S3.Config;
 using Microsoft.Extensions.Logging;
@@ -6,6 +7,10 @@ namespace Cairn.S3.Hosting;
 
 /// <summary>Collects garbage and applies lifecycle rules, in one gateway at a time.</summary>
 /// <param name="dayMs">The length of a day in lifecycle rules. They are applied four times a day.</param>
+/// <remarks>
+/// Lifecycle rules are applied by listing each bucket. The time of a pass is recorded only after it has finished, so a
+/// pass that is interrupted is repeated from the start.
+/// </remarks>
 internal sealed class S3MaintenanceLoop(
     BucketStore store,
     BucketOptions options,
@@ -14,18 +19,29 @@ internal sealed class S3MaintenanceLoop(
     ILogger logger
 )
 {
+    /// <summary>The name under which the time of the last lifecycle pass is stored.</summary>
     private const string LastLifecycle = "lifecycle";
+
+    private const int PassesPerPeriod = 4;
+    private const int MinIntervalMs = 100;
+    private const int MaxIntervalMs = 300_000;
+    private const int PageSize = 1000;
+    private const int MaxParallelKeys = 8;
 
     private readonly BucketMaintenance _maintenance = new(store);
 
-    public static TimeSpan GetInterval(TimeSpan garbageDelay, TimeSpan day) =>
-        TimeSpan.FromMilliseconds(
-            Math.Clamp(Math.Min(garbageDelay.TotalMilliseconds, day.TotalMilliseconds) / 4, 100, 300_000)
-        );
+    /// <summary>Returns the time between two passes.</summary>
+    public static TimeSpan GetInterval(TimeSpan garbageDelay, TimeSpan day)
+    {
+        double periodMs = Math.Min(garbageDelay.TotalMilliseconds, day.TotalMilliseconds);
+        double intervalMs = Math.Clamp(periodMs / PassesPerPeriod, MinIntervalMs, MaxIntervalMs);
+        return TimeSpan.FromMilliseconds(intervalMs);
+    }
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        using PeriodicTimer timer = new(GetInterval(options.GarbageDelay, TimeSpan.FromMilliseconds(dayMs)), time);
+        TimeSpan interval = GetInterval(options.GarbageDelay, TimeSpan.FromMilliseconds(dayMs));
+        using PeriodicTimer timer = new(interval, time);
         do
         {
             try
@@ -42,100 +58,191 @@ internal sealed class S3MaintenanceLoop(
     private async Task RunPassAsync(CancellationToken token)
     {
         long nowMs = await _maintenance.AdvanceClockAsync(token);
-        bool isLifecycleDue = Math.Abs(nowMs - await _maintenance.ReadTimeAsync(LastLifecycle, token)) >= dayMs / 4;
-        await _maintenance.RunAsync(
-            nowMs,
-            isLifecycleDue ? bucket => ApplyLifecycleAsync(bucket, nowMs, token) : null,
-            token
-        );
-        await (isLifecycleDue ? _maintenance.WriteTimeAsync(LastLifecycle, nowMs, token) : Task.CompletedTask);
+        long lastLifecycleMs = await _maintenance.ReadTimeAsync(LastLifecycle, token);
+        bool isLifecycleDue = Math.Abs(nowMs - lastLifecycleMs) >= dayMs / PassesPerPeriod;
+        if (!isLifecycleDue)
+        {
+            await _maintenance.RunAsync(nowMs, null, token);
+            return;
+        }
+
+        await _maintenance.RunAsync(nowMs, bucket => ApplyLifecycleAsync(bucket.Record, nowMs, token), token);
+        await _maintenance.WriteTimeAsync(LastLifecycle, nowMs, token);
     }
 
-    private async Task ApplyLifecycleAsync(Bucket bucket, long nowMs, CancellationToken token)
+    private async Task ApplyLifecycleAsync(BucketRecord bucket, long nowMs, CancellationToken token)
     {
-        long count = 0;
-        foreach (ListingKind kind in (ListingKind[])[ListingKind.Uploads, ListingKind.Versions])
+        long uploads = await ExpireListingAsync(bucket, ListingKind.Uploads, nowMs, token);
+        long versions = await ExpireListingAsync(bucket, ListingKind.Versions, nowMs, token);
+        if (uploads + versions > 0)
         {
-            (string Key, int Newer) history = ("", 0);
-            for (ListingQuery? query = new(kind, 1000); query is not null; )
-            {
-                // A pass over a large bucket takes long, and must stop when a rule is removed.
-                BucketRecord? current = await (await store.Catalog.GetViewAsync()).FindBucketAsync(
-                    bucket.Record.Name,
-                    token
-                );
-                LifecycleRule[] rules = current?.Id == bucket.Record.Id ? BucketConfig.Of(current).Lifecycle : [];
-                if (!rules.Any(rule => kind == ListingKind.Uploads || rule.ExpiresVersions))
-                {
-                    break;
-                }
-
-                bucket = store.Open(current!);
-                BucketListing page = await bucket.ListAsync(query, token);
-                List<(ListedItem Item, int Newer)> items = [];
-                foreach (ListedItem item in page.Items)
-                {
-                    history = (item.Key, item.Key == history.Key ? history.Newer : 0);
-                    items.Add((item, item.IsLatest ? 0 : history.Newer++));
-                }
-
-                await Parallel.ForEachAsync(
-                    items.GroupBy(static next => next.Item.Key),
-                    new ParallelOptions { MaxDegreeOfParallelism = 8, CancellationToken = token },
-                    async (versions, _) =>
-                    {
-                        // The oldest first, so that a delete marker is alone by the time it is examined.
-                        foreach ((ListedItem item, int newer) in versions.Reverse())
-                        {
-                            Interlocked.Add(
-                                ref count,
-                                await ExpireAsync(bucket, rules, item, newer, nowMs, token) ? 1 : 0
-                            );
-                        }
-                    }
-                );
-                query = page.IsTruncated
-                    ? query with
-                    {
-                        AfterKey = page.Items[^1].Key,
-                        AfterId = page.Items[^1].Object!.Id,
-                    }
-                    : null;
-            }
-        }
-
-        if (count > 0)
-        {
-            logger.Expired(bucket.Record.Name, count);
+            logger.Expired(bucket.Name, uploads + versions);
         }
     }
 
-    private async Task<bool> ExpireAsync(
-        Bucket bucket,
-        LifecycleRule[] rules,
-        ListedItem item,
-        int newer,
+    /// <summary>Applies the rules to all uploads or to all versions of a bucket, one page at a time.</summary>
+    /// <returns>The number of uploads or versions that were removed.</returns>
+    private async Task<long> ExpireListingAsync(
+        BucketRecord original,
+        ListingKind kind,
         long nowMs,
         CancellationToken token
     )
     {
-        ObjectRecord listed = item.Object!;
-        bool IsDue(VersionState state) => rules.Any(rule => rule.IsDue(item.Key, state, newer, nowMs, dayMs));
-        if (item.Initiator == "")
+        long count = 0;
+        NoncurrentCounter counter = new();
+        ListingQuery query = new(kind, PageSize);
+        while (true)
         {
-            return IsDue(new(listed, item.IsLatest, IsOnly: true))
-                && await bucket.ExpireAsync(item.Key, listed.Id, nowMs, IsDue, token);
+            // A pass over a large bucket takes long, and must stop when a rule is removed.
+            S3CatalogView view = await store.Catalog.GetViewAsync();
+            BucketRecord? current = await view.FindBucketAsync(original.Name, token);
+            if (current is null || current.Id != original.Id)
+            {
+                return count;
+            }
+
+            LifecycleRule[] rules = BucketConfig.Of(current).Lifecycle;
+            bool hasRules =
+                kind == ListingKind.Uploads ? rules.Length > 0 : rules.Any(static rule => rule.ExpiresVersions);
+            if (!hasRules)
+            {
+                return count;
+            }
+
+            Bucket bucket = store.Open(current);
+            BucketListing page = await bucket.ListAsync(query, token);
+            List<Candidate> candidates = counter.Rank(page.Items);
+            count += await ExpirePageAsync(bucket, rules, candidates, nowMs, token);
+            if (!page.IsTruncated)
+            {
+                return count;
+            }
+
+            ListedItem last = page.Items[^1];
+            query = query with { AfterKey = last.Key, AfterId = last.Object!.Id };
+        }
+    }
+
+    /// <returns>The number of uploads or versions that were removed.</returns>
+    private async Task<long> ExpirePageAsync(
+        Bucket bucket,
+        LifecycleRule[] rules,
+        List<Candidate> candidates,
+        long nowMs,
+        CancellationToken token
+    )
+    {
+        long count = 0;
+        ParallelOptions parallel = new() { MaxDegreeOfParallelism = MaxParallelKeys, CancellationToken = token };
+        await Parallel.ForEachAsync(
+            candidates.GroupBy(static candidate => candidate.Item.Key),
+            parallel,
+            ExpireKeyAsync
+        );
+        return count;
+
+        async ValueTask ExpireKeyAsync(IEnumerable<Candidate> ofOneKey, CancellationToken _)
+        {
+            // The oldest version is expired first, so that a delete marker is alone by the time it is examined.
+            foreach (Candidate candidate in ofOneKey.Reverse())
+            {
+                bool isUpload = candidate.Item.Initiator != "";
+                bool isRemoved = isUpload
+                    ? await AbortUploadIfDueAsync(bucket, rules, candidate.Item, nowMs, token)
+                    : await ExpireVersionIfDueAsync(bucket, rules, candidate, nowMs, token);
+                if (isRemoved)
+                {
+                    Interlocked.Increment(ref count);
+                }
+            }
+        }
+    }
+
+    /// <returns>Whether the version was deleted.</returns>
+    private async Task<bool> ExpireVersionIfDueAsync(
+        Bucket bucket,
+        LifecycleRule[] rules,
+        Candidate candidate,
+        long nowMs,
+        CancellationToken token
+    )
+    {
+        // The listing does not show whether a delete marker is alone, so this first check assumes that it is. The
+        // bucket repeats the check on the actual state of the key.
+        ListedItem item = candidate.Item;
+        ObjectRecord version = item.Object!;
+        if (!IsDue(new VersionState(version, item.IsLatest, IsOnly: true)))
+        {
+            return false;
+        }
+
+        return await bucket.ExpireAsync(item.Key, version.Id, nowMs, IsDue, token);
+
+        bool IsDue(VersionState state) => rules.Any(rule => rule.IsDue(item.Key, state, candidate.Newer, nowMs, dayMs));
+    }
+
+    /// <returns>False if the upload is not due, or turns out not to exist.</returns>
+    private async Task<bool> AbortUploadIfDueAsync(
+        Bucket bucket,
+        LifecycleRule[] rules,
+        ListedItem upload,
+        long nowMs,
+        CancellationToken token
+    )
+    {
+        ObjectRecord template = upload.Object!;
+        bool isDue = rules.Any(rule => rule.GetAbortTime(upload.Key, template.ModifiedMs, dayMs) <= nowMs);
+        if (!isDue)
+        {
+            return false;
         }
 
         try
         {
-            bool isDue = rules.Any(rule => rule.GetAbortTime(item.Key, listed.ModifiedMs, dayMs) <= nowMs);
-            await (isDue ? bucket.Uploads.AbortIfOpenAsync(item.Key, listed.Id, token) : Task.CompletedTask);
-            return isDue;
+            await bucket.Uploads.AbortIfOpenAsync(upload.Key, template.Id, token);
+            return true;
         }
         catch (S3Exception e) when (e.Error == NoSuchUpload)
         {
             return false;
+        }
+    }
+
+    /// <summary>A listed version or upload.</summary>
+    /// <param name="Newer">The number of noncurrent versions of its key that are newer than it.</param>
+    private readonly record struct Candidate(ListedItem Item, int Newer);
+
+    /// <summary>Counts the noncurrent versions of each key, which are listed newest first and can span pages.</summary>
+    private sealed class NoncurrentCounter
+    {
+        private string _key = "";
+        private int _count;
+
+        /// <summary>Pairs each item of the next page with the number of noncurrent versions that precede it.</summary>
+        public List<Candidate> Rank(IReadOnlyList<ListedItem> items)
+        {
+            List<Candidate> candidates = [];
+            foreach (ListedItem item in items)
+            {
+                if (item.Key != _key)
+                {
+                    _key = item.Key;
+                    _count = 0;
+                }
+
+                if (item.IsLatest)
+                {
+                    candidates.Add(new Candidate(item, Newer: 0));
+                }
+                else
+                {
+                    candidates.Add(new Candidate(item, Newer: _count));
+                    _count++;
+                }
+            }
+
+            return candidates;
         }
     }
 }

@@ -19,9 +19,12 @@ internal sealed class S3Metrics
         ["DeleteBucket"] = "del_bucket",
     };
 
-    private readonly Dictionary<string, (long Count, long Bytes, double Seconds)> _operations = Names
+    /// <summary>
+    /// The totals by RGW's name of the operation. Its lock also guards the finished and failed counts.
+    /// </summary>
+    private readonly Dictionary<string, Totals> _operations = Names
         .Values.Distinct()
-        .ToDictionary(static name => name, static _ => (0L, 0L, 0.0));
+        .ToDictionary(static name => name, static _ => new Totals());
 
     private long _started;
     private long _finished;
@@ -36,11 +39,18 @@ internal sealed class S3Metrics
     {
         lock (_operations)
         {
-            (_finished, _failed) = (_finished + 1, _failed + (hasFailed ? 1 : 0));
+            _finished++;
+            if (hasFailed)
+            {
+                _failed++;
+            }
+
             if (Names.TryGetValue(operation, out string? name))
             {
-                (long count, long total, double seconds) = _operations[name];
-                _operations[name] = (count + 1, total + bytes, seconds + elapsed.TotalSeconds);
+                Totals totals = _operations[name];
+                totals.Count++;
+                totals.Bytes += bytes;
+                totals.Seconds += elapsed.TotalSeconds;
             }
         }
     }
@@ -49,37 +59,45 @@ internal sealed class S3Metrics
     {
         lock (_operations)
         {
+            const string FailedHelp = "Requests that failed in the gateway or the cluster, or were aborted.";
+            long active = Interlocked.Read(ref _started) - _finished;
+            long deferred = Interlocked.Read(ref _deferred);
             page.AddCounter("ceph_rgw_req", "Requests.").Add(_finished);
-            page.AddCounter(
-                    "ceph_rgw_failed_req",
-                    "Requests that failed in the gateway or the cluster, or were aborted."
-                )
-                .Add(_failed);
-            page.AddGauge("ceph_rgw_qactive", "Requests in progress.").Add(Interlocked.Read(ref _started) - _finished);
-            page.AddCounter("cairn_s3_maintenance_errors_total", "Failures of background work.")
-                .Add(Interlocked.Read(ref _deferred));
-            foreach ((string name, (long count, long bytes, double seconds)) in _operations)
+            page.AddCounter("ceph_rgw_failed_req", FailedHelp).Add(_failed);
+            page.AddGauge("ceph_rgw_qactive", "Requests in progress.").Add(active);
+            page.AddCounter("cairn_s3_maintenance_errors_total", "Failures of background work.").Add(deferred);
+
+            foreach ((string name, Totals totals) in _operations)
             {
-                // Ceph 19 renamed the metrics of reads and writes.
-                string old = $"ceph_rgw_{name[..3]}";
-                (string Count, string Bytes, string Latency) current = (
-                    $"ceph_rgw_op_{name}_ops",
-                    $"ceph_rgw_op_{name}_bytes",
-                    $"ceph_rgw_op_{name}_lat"
-                );
-                foreach (
-                    var names in name is "get_obj" or "put_obj"
-                        ? [current, (old, $"{old}_b", $"{old}_initial_lat")]
-                        : new[] { current }
-                )
+                string prefix = $"ceph_rgw_op_{name}";
+                AddOperation(page, name, totals, new MetricNames($"{prefix}_ops", $"{prefix}_bytes", $"{prefix}_lat"));
+
+                // Ceph 19 renamed the metrics of reads and writes, so those are also exported under their old names.
+                if (name is "get_obj" or "put_obj")
                 {
-                    page.AddCounter(names.Count, $"Requests of the kind {name}.").Add(count);
-                    page.AddCounter(names.Bytes, "Bytes in the bodies of these requests and their responses.")
-                        .Add(bytes);
-                    page.AddSummary(names.Latency, "Duration of these requests, in seconds.")
-                        .AddSummary(seconds, count);
+                    string old = name == "get_obj" ? "ceph_rgw_get" : "ceph_rgw_put";
+                    AddOperation(page, name, totals, new MetricNames(old, $"{old}_b", $"{old}_initial_lat"));
                 }
             }
         }
+    }
+
+    private static void AddOperation(MetricPage page, string operation, Totals totals, MetricNames names)
+    {
+        page.AddCounter(names.Count, $"Requests of the kind {operation}.").Add(totals.Count);
+        page.AddCounter(names.Bytes, "Bytes in the bodies of these requests and their responses.").Add(totals.Bytes);
+        page.AddSummary(names.Latency, "Duration of these requests, in seconds.")
+            .AddSummary(totals.Seconds, totals.Count);
+    }
+
+    private readonly record struct MetricNames(string Count, string Bytes, string Latency);
+
+    private sealed class Totals
+    {
+        public long Count { get; set; }
+
+        public long Bytes { get; set; }
+
+        public double Seconds { get; set; }
     }
 }

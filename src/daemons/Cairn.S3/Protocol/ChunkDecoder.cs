@@ -8,6 +8,10 @@ namespace Cairn.S3.Protocol;
 /// Decodes a body in the aws-chunked encoding. It returns data before the chunk's signature has been verified, so that
 /// a chunk of any size needs no buffer. Nothing may be committed until <see cref="Finish"/> has succeeded.
 /// </summary>
+/// <remarks>
+/// Each chunk is a header line with its length and possibly its signature, then the data, and then an empty line. A
+/// header with the length 0 ends the data, and everything after it is the trailer.
+/// </remarks>
 /// <param name="signer">Null if the chunks are not signed.</param>
 /// <param name="trailer">The name of the trailing header, if one was announced.</param>
 internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisposable
@@ -19,7 +23,10 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     private readonly IncrementalHash? _hash = signer is null
         ? null
         : IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+
+    /// <summary>The part of the current line, or of the trailer, that has been received.</summary>
     private readonly StringBuilder _text = new();
+
     private State _state;
     private long _remaining;
     private string _signature = "";
@@ -35,103 +42,150 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     /// <summary>Decodes until the input is used up or the output is full.</summary>
     public (int Consumed, int Written) Decode(ReadOnlySpan<byte> input, Span<byte> output)
     {
-        int consumed = 0,
-            written = 0;
-        while (consumed < input.Length && (_state != State.Data || written < output.Length))
+        int consumed = 0;
+        int written = 0;
+        while (consumed < input.Length)
         {
-            if (_state == State.Data)
+            if (_state != State.Data)
             {
-                ReadOnlySpan<byte> data = input.Slice(
-                    consumed,
-                    (int)Math.Min(_remaining, Math.Min(input.Length - consumed, output.Length - written))
-                );
-                data.CopyTo(output[written..]);
-                _hash?.AppendData(data);
-                (consumed, written, _remaining) = (
-                    consumed + data.Length,
-                    written + data.Length,
-                    _remaining - data.Length
-                );
-                _state = _remaining == 0 ? State.EndOfData : _state;
+                AcceptText((char)input[consumed]);
+                consumed++;
                 continue;
             }
 
-            Require(
-                _text.Append((char)input[consumed++]).Length <= MaxTextLength,
-                InvalidRequest,
-                "A chunk header or the trailer is too long."
-            );
-            if (_state != State.Trailer && _text[^1] == '\n')
+            if (written == output.Length)
             {
-                AcceptLine(_text.ToString());
-                _text.Clear();
+                break;
             }
+
+            int length = CopyData(input[consumed..], output[written..]);
+            consumed += length;
+            written += length;
         }
 
         return (consumed, written);
     }
 
     /// <summary>Checks the end of the body.</summary>
-    /// <returns>The value of the trailing header.</returns>
+    /// <returns>The value of the trailing header, or null if none was announced.</returns>
     public string? Finish()
     {
         Require(_state == State.Trailer, IncompleteBody, "The body ends before its last chunk.");
 
-        // Clients disagree about the line ends, and about empty lines between the fields.
-        string[][] fields =
-        [
-            .. _text
-                .ToString()
-                .Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-                .Select(static line => line.Split(':', 2, StringSplitOptions.TrimEntries)),
-        ];
-        string[] expected =
-            trailer is null ? []
-            : signer is null ? [trailer]
-            : [trailer, TrailerSignature];
+        TrailerField[] fields = ParseTrailer(_text.ToString());
         Require(
-            fields.Select(static field => field.Length == 2 ? field[0].ToLowerInvariant() : "").SequenceEqual(expected),
+            fields.Select(static field => field.Name).SequenceEqual(GetExpectedTrailerNames()),
             MalformedTrailerError,
             "The trailer is not the one that x-amz-trailer announced."
         );
-        if (expected.Length == 2)
+        if (trailer is null)
         {
-            signer!.VerifyTrailer($"{trailer}:{fields[0][1]}\n", fields[1][1]);
+            return null;
         }
 
-        return trailer is null ? null : fields[0][1];
+        string value = fields[0].Value;
+        signer?.VerifyTrailer($"{trailer}:{value}\n", signature: fields[1].Value);
+        return value;
     }
 
     public void Dispose() => _hash?.Dispose();
 
-    private void AcceptLine(string line)
+    private static TrailerField[] ParseTrailer(string text)
     {
+        // Clients disagree about the line ends, and about empty lines between the fields.
+        string[] lines = text.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        return Array.ConvertAll(lines, ParseTrailerField);
+    }
+
+    /// <summary>Parses NAME:VALUE. A line without a colon gets an empty name, which is never expected.</summary>
+    private static TrailerField ParseTrailerField(string line)
+    {
+        string[] parts = line.Split(':', 2, StringSplitOptions.TrimEntries);
+        return parts.Length == 2 ? new TrailerField(parts[0].ToLowerInvariant(), parts[1]) : new TrailerField("", "");
+    }
+
+    private string[] GetExpectedTrailerNames()
+    {
+        if (trailer is null)
+        {
+            return [];
+        }
+
+        return signer is null ? [trailer] : [trailer, TrailerSignature];
+    }
+
+    /// <summary>Copies as much of the current chunk as is available and fits.</summary>
+    /// <returns>The number of bytes that were copied.</returns>
+    private int CopyData(ReadOnlySpan<byte> input, Span<byte> output)
+    {
+        int available = Math.Min(input.Length, output.Length);
+        int length = (int)Math.Min(_remaining, available);
+        ReadOnlySpan<byte> data = input[..length];
+        data.CopyTo(output);
+        _hash?.AppendData(data);
+
+        _remaining -= length;
+        if (_remaining == 0)
+        {
+            _state = State.EndOfData;
+        }
+
+        return length;
+    }
+
+    /// <summary>Accepts one character of a chunk header, of the line end after the data, or of the trailer.</summary>
+    private void AcceptText(char character)
+    {
+        _text.Append(character);
+        Require(_text.Length <= MaxTextLength, InvalidRequest, "A chunk header or the trailer is too long.");
+        if (_state == State.Trailer || character != '\n')
+        {
+            return;
+        }
+
+        string line = _text.ToString();
         if (_state == State.Header)
         {
-            string[] fields = line.EndsWith("\r\n", StringComparison.Ordinal) ? line[..^2].Split(SignatureField) : [];
-            Require(
-                fields.Length == (signer is null ? 1 : 2)
-                    && long.TryParse(
-                        fields[0],
-                        NumberStyles.AllowHexSpecifier,
-                        CultureInfo.InvariantCulture,
-                        out _remaining
-                    )
-                    && _remaining >= 0,
-                InvalidRequest,
-                "A chunk header is invalid."
-            );
-            (_signature, _state) = (fields[^1], _remaining > 0 ? State.Data : State.Trailer);
+            AcceptHeader(line);
         }
         else
         {
-            Require(line == "\r\n", IncompleteBody, "A chunk is longer than its header says.");
-            _state = State.Header;
+            AcceptEndOfData(line);
         }
 
-        if (_state != State.Data)
-        {
-            signer?.VerifyChunk(_hash!.GetHashAndReset(), _signature);
-        }
+        _text.Clear();
     }
+
+    private void AcceptHeader(string line)
+    {
+        string[] fields = line.EndsWith("\r\n", StringComparison.Ordinal) ? line[..^2].Split(SignatureField) : [];
+        int expectedFields = signer is null ? 1 : 2;
+        bool isValid =
+            fields.Length == expectedFields
+            && long.TryParse(fields[0], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out _remaining)
+            && _remaining >= 0;
+        Require(isValid, InvalidRequest, "A chunk header is invalid.");
+
+        _signature = fields[^1];
+        if (_remaining > 0)
+        {
+            _state = State.Data;
+            return;
+        }
+
+        // The last chunk has no data, but it has a signature like the others.
+        _state = State.Trailer;
+        VerifyChunk();
+    }
+
+    private void AcceptEndOfData(string line)
+    {
+        Require(line == "\r\n", IncompleteBody, "A chunk is longer than its header says.");
+        _state = State.Header;
+        VerifyChunk();
+    }
+
+    private void VerifyChunk() => signer?.VerifyChunk(_hash!.GetHashAndReset(), _signature);
+
+    private readonly record struct TrailerField(string Name, string Value);
 }

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Google.Protobuf;
 
 namespace Cairn.S3.Protocol;
@@ -5,71 +6,73 @@ namespace Cairn.S3.Protocol;
 /// <summary>Decodes a body, and checks it against everything that the headers claim about it.</summary>
 internal sealed class PayloadVerifier : IDisposable
 {
+    private const string DecodedLengthHeader = "x-amz-decoded-content-length";
+
+    /// <summary>The hashes that are computed over the decoded body, by algorithm.</summary>
     private readonly Dictionary<string, S3Checksum> _hashes = [];
+
+    /// <summary>Null unless the body is in the aws-chunked encoding.</summary>
     private readonly ChunkDecoder? _decoder;
-    private readonly byte[]? _md5;
-    private readonly string? _sha256;
+
+    private readonly byte[]? _expectedMd5;
+    private readonly string? _expectedSha256;
     private readonly string _algorithm;
-    private readonly string? _checksum;
+
+    /// <summary>The checksum in the headers. One in a trailer is known only at the end of the body.</summary>
+    private readonly string? _expectedChecksum;
 
     /// <param name="algorithm">The checksum that a multipart upload requires.</param>
     /// <param name="hasChecksum">False if a checksum in the headers is not that of the body.</param>
     public PayloadVerifier(S3Request request, ChunkSigner? signer, string? algorithm = null, bool hasChecksum = true)
     {
-        string form = request["x-amz-content-sha256"] ?? SignatureV4.UnsignedPayload;
-        string? trailer = request["x-amz-trailer"]?.ToLowerInvariant();
-        bool isSigned = form is "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" or "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
-        bool isChunked = isSigned || form == "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
-        _sha256 = isChunked || form == SignatureV4.UnsignedPayload ? null : form;
-        Require(
-            _sha256 is null || (form.Length == 64 && form.All(char.IsAsciiHexDigit)),
-            InvalidArgument,
-            "x-amz-content-sha256 is invalid."
-        );
+        // This header is either the SHA-256 of the body, or a keyword that says how the body is encoded and signed.
+        string contentSha256 = request["x-amz-content-sha256"] ?? SignatureV4.UnsignedPayload;
+        bool isSigned =
+            contentSha256 is "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" or "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
+        bool isChunked = isSigned || contentSha256 == "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
+        if (!isChunked && contentSha256 != SignatureV4.UnsignedPayload)
+        {
+            Require(IsSha256(contentSha256), InvalidArgument, "x-amz-content-sha256 is invalid.");
+            _expectedSha256 = contentSha256;
+        }
+
         Require(!isSigned || signer is not null, InvalidRequest, "Signed chunks need Signature Version 4.");
-        Require(
-            trailer is null
-                || (form.EndsWith("-TRAILER", StringComparison.Ordinal) && trailer.HasPrefix(S3Checksum.HeaderPrefix)),
-            InvalidRequest,
-            "x-amz-trailer must name a checksum, and x-amz-content-sha256 must announce a trailer."
-        );
-        Require(
-            isChunked || request["x-amz-decoded-content-length"] is null,
-            InvalidRequest,
-            "x-amz-content-sha256 does not announce chunks."
-        );
-        Length = isChunked
-            ? S3Request.ParseCount("x-amz-decoded-content-length", request["x-amz-decoded-content-length"])
-            : TryParseNumber(request["content-length"]);
-        _md5 = TryParseBase64(request["content-md5"]);
-        Require(
-            request["content-md5"] is null || _md5 is { Length: 16 },
-            InvalidDigest,
-            "Content-MD5 is not the Base64 of 16 bytes."
-        );
+        string? trailer = ParseTrailerName(request, contentSha256);
+        Length = isChunked ? ParseDecodedLength(request) : ParsePlainLength(request);
+        _expectedMd5 = ParseContentMd5(request);
 
-        (string? sent, _checksum) = hasChecksum ? S3Checksum.FindHeader(request) : default;
-        if (sent is not null && S3Checksum.HasPlaceholder(request, sent))
+        string? sentAlgorithm = null;
+        if (hasChecksum)
         {
-            _checksum = null;
+            (sentAlgorithm, _expectedChecksum) = FindChecksum(request);
         }
 
-        Require(sent is null || trailer is null, InvalidRequest, "A request can have only one checksum.");
-        sent ??= S3Checksum.ParseAlgorithm(trailer?[S3Checksum.HeaderPrefix.Length..]);
-        string? announced = hasChecksum ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"]) : null;
-        _algorithm = algorithm ?? sent ?? announced ?? S3Checksum.Default;
-        Require(
-            (sent ?? _algorithm) == _algorithm && (announced ?? _algorithm) == _algorithm,
-            InvalidRequest,
-            $"The checksum must be {_algorithm}."
-        );
-        IsChecksumRequested = (algorithm ?? sent ?? announced) is not null;
-        foreach (string name in (string[])["MD5", _algorithm, _sha256 is null ? "MD5" : "SHA256"])
+        if (trailer is not null)
         {
-            _hashes[name] = _hashes.GetValueOrDefault(name) ?? new(name);
+            Require(sentAlgorithm is null, InvalidRequest, "A request can have only one checksum.");
+            sentAlgorithm = S3Checksum.ParseAlgorithm(trailer[S3Checksum.HeaderPrefix.Length..]);
         }
 
-        _decoder = isChunked ? new(isSigned ? signer : null, trailer) : null;
+        string? announcedAlgorithm = hasChecksum
+            ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"])
+            : null;
+        string? requestedAlgorithm = algorithm ?? sentAlgorithm ?? announcedAlgorithm;
+        IsChecksumRequested = requestedAlgorithm is not null;
+        _algorithm = requestedAlgorithm ?? S3Checksum.Default;
+        RequireSameAlgorithm(sentAlgorithm);
+        RequireSameAlgorithm(announcedAlgorithm);
+
+        AddHash("MD5");
+        AddHash(_algorithm);
+        if (_expectedSha256 is not null)
+        {
+            AddHash("SHA256");
+        }
+
+        if (isChunked)
+        {
+            _decoder = new ChunkDecoder(isSigned ? signer : null, trailer);
+        }
     }
 
     /// <summary>The announced length of the decoded body.</summary>
@@ -79,23 +82,19 @@ internal sealed class PayloadVerifier : IDisposable
 
     public bool IsChecksumRequested { get; }
 
-    /// <summary>Set by <see cref="Finish"/>.</summary>
+    /// <summary>The MD5 of the body. It is null until <see cref="Finish"/> has succeeded.</summary>
     public byte[]? Md5 { get; private set; }
 
-    /// <summary>Set by <see cref="Finish"/>.</summary>
+    /// <summary>The checksum of the body. It is empty until <see cref="Finish"/> has succeeded.</summary>
     public ChecksumRecord Checksum { get; } = new();
 
     /// <inheritdoc cref="ChunkDecoder.Decode"/>
     public (int Consumed, int Written) Decode(ReadOnlySpan<byte> input, Span<byte> output)
     {
-        int length = Math.Min(input.Length, output.Length);
-        (int consumed, int written) = _decoder?.Decode(input, output) ?? (length, length);
-        input[..(_decoder is null ? length : 0)].CopyTo(output);
-        Require(
-            (Received += written) <= (Length ?? long.MaxValue),
-            IncompleteBody,
-            "The body is longer than announced."
-        );
+        (int consumed, int written) = _decoder is null ? Copy(input, output) : _decoder.Decode(input, output);
+        Received += written;
+        Require(Length is null || Received <= Length, IncompleteBody, "The body is longer than announced.");
+
         foreach (S3Checksum hash in _hashes.Values)
         {
             hash.Append(output[..written]);
@@ -107,33 +106,122 @@ internal sealed class PayloadVerifier : IDisposable
     /// <summary>Checks the body after its last byte.</summary>
     public void Finish()
     {
-        string? expected = _decoder?.Finish() ?? _checksum;
+        string? expectedChecksum = _decoder?.Finish() ?? _expectedChecksum;
         Dictionary<string, byte[]> actual = _hashes.ToDictionary(
             static hash => hash.Key,
             static hash => hash.Value.Finish()
         );
-        Require(Received == (Length ?? Received), IncompleteBody, "The body is shorter than announced.");
+        Require(Length is null || Received == Length, IncompleteBody, "The body is shorter than announced.");
+
+        if (_expectedSha256 is not null)
+        {
+            string sha256 = Convert.ToHexString(actual["SHA256"]);
+            Require(
+                _expectedSha256.Equals(sha256, StringComparison.OrdinalIgnoreCase),
+                XAmzContentSHA256Mismatch,
+                "The body does not match x-amz-content-sha256."
+            );
+        }
+
+        byte[] md5 = actual["MD5"];
         Require(
-            _sha256?.Equals(Convert.ToHexString(actual["SHA256"]), StringComparison.OrdinalIgnoreCase) != false,
-            XAmzContentSHA256Mismatch,
-            "The body does not match x-amz-content-sha256."
+            _expectedMd5 is null || _expectedMd5.SequenceEqual(md5),
+            BadDigest,
+            "The body does not match Content-MD5."
         );
-        Require(_md5?.SequenceEqual(actual["MD5"]) != false, BadDigest, "The body does not match Content-MD5.");
+
+        byte[] checksum = actual[_algorithm];
         Require(
-            expected is null || expected == Convert.ToBase64String(actual[_algorithm]),
+            expectedChecksum is null || expectedChecksum == Convert.ToBase64String(checksum),
             BadDigest,
             $"The body does not match its {_algorithm}."
         );
-        (Md5, Checksum.Algorithm, Checksum.Value) = (
-            actual["MD5"],
-            _algorithm,
-            ByteString.CopyFrom(actual[_algorithm])
-        );
+
+        Md5 = md5;
+        Checksum.Algorithm = _algorithm;
+        Checksum.Value = ByteString.CopyFrom(checksum);
     }
 
     public void Dispose()
     {
         _decoder?.Dispose();
-        _hashes.Values.ToList().ForEach(static hash => hash.Dispose());
+        foreach (S3Checksum hash in _hashes.Values)
+        {
+            hash.Dispose();
+        }
+    }
+
+    private static bool IsSha256(string text) =>
+        text.Length == 2 * SHA256.HashSizeInBytes && text.All(char.IsAsciiHexDigit);
+
+    /// <returns>The lowercase name of the header that will follow the body, or null if none will.</returns>
+    private static string? ParseTrailerName(S3Request request, string contentSha256)
+    {
+        string? trailer = request["x-amz-trailer"]?.ToLowerInvariant();
+        if (trailer is null)
+        {
+            return null;
+        }
+
+        bool isAnnounced = contentSha256.EndsWith("-TRAILER", StringComparison.Ordinal);
+        Require(
+            isAnnounced && trailer.HasPrefix(S3Checksum.HeaderPrefix),
+            InvalidRequest,
+            "x-amz-trailer must name a checksum, and x-amz-content-sha256 must announce a trailer."
+        );
+        return trailer;
+    }
+
+    private static long? ParseDecodedLength(S3Request request) =>
+        S3Request.ParseCount(DecodedLengthHeader, request[DecodedLengthHeader]);
+
+    private static long? ParsePlainLength(S3Request request)
+    {
+        Require(request[DecodedLengthHeader] is null, InvalidRequest, "x-amz-content-sha256 does not announce chunks.");
+        return TryParseNumber(request["content-length"]);
+    }
+
+    private static byte[]? ParseContentMd5(S3Request request)
+    {
+        string? header = request["content-md5"];
+        if (header is null)
+        {
+            return null;
+        }
+
+        byte[]? md5 = TryParseBase64(header);
+        Require(md5?.Length == MD5.HashSizeInBytes, InvalidDigest, "Content-MD5 is not the Base64 of 16 bytes.");
+        return md5;
+    }
+
+    /// <summary>Finds the checksum in the headers. A placeholder selects the algorithm, but has no value.</summary>
+    private static (string? Algorithm, string? Value) FindChecksum(S3Request request)
+    {
+        (string? algorithm, string? value) = S3Checksum.FindHeader(request);
+        bool isPlaceholder = algorithm is not null && S3Checksum.HasPlaceholder(request, algorithm);
+        return (algorithm, isPlaceholder ? null : value);
+    }
+
+    private static (int Consumed, int Written) Copy(ReadOnlySpan<byte> input, Span<byte> output)
+    {
+        int length = Math.Min(input.Length, output.Length);
+        input[..length].CopyTo(output);
+        return (length, length);
+    }
+
+    private void RequireSameAlgorithm(string? other)
+    {
+        if (other is not null && other != _algorithm)
+        {
+            throw new S3Exception(InvalidRequest, $"The checksum must be {_algorithm}.");
+        }
+    }
+
+    private void AddHash(string algorithm)
+    {
+        if (!_hashes.ContainsKey(algorithm))
+        {
+            _hashes[algorithm] = new S3Checksum(algorithm);
+        }
     }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 
 namespace Cairn.S3.Protocol;
@@ -10,24 +11,27 @@ internal static class PostPolicy
     /// <returns>Null if the form is anonymous.</returns>
     public static RequestSignature? GetSignature(Dictionary<string, string> fields)
     {
-        string Get(string name) =>
-            fields.GetValueOrDefault(name) ?? throw new S3Exception(InvalidArgument, $"The field {name} is missing.");
-        return fields.ContainsKey("x-amz-credential")
-            ? Get("x-amz-algorithm") == SignatureV4.Algorithm
-                ? SignatureV4.FromForm(
-                    Get("x-amz-credential"),
-                    Get("x-amz-date"),
-                    Get("x-amz-signature"),
-                    Get("policy")
-                )
-                : throw new S3Exception(InvalidArgument, "The signature algorithm is not supported.")
-            : fields.ContainsKey("awsaccesskeyid") || fields.ContainsKey("policy")
-                ? new SignatureV2(
-                    Get("awsaccesskeyid"),
-                    Get("signature"),
-                    System.Text.Encoding.UTF8.GetBytes(Get("policy"))
-                )
-                : null;
+        if (fields.ContainsKey("x-amz-credential"))
+        {
+            string algorithm = GetField(fields, "x-amz-algorithm");
+            Require(algorithm == SignatureV4.Algorithm, InvalidArgument, "The signature algorithm is not supported.");
+            return SignatureV4.FromForm(
+                GetField(fields, "x-amz-credential"),
+                GetField(fields, "x-amz-date"),
+                GetField(fields, "x-amz-signature"),
+                GetField(fields, "policy")
+            );
+        }
+
+        if (fields.ContainsKey("awsaccesskeyid") || fields.ContainsKey("policy"))
+        {
+            string accessKey = GetField(fields, "awsaccesskeyid");
+            string signature = GetField(fields, "signature");
+            string policy = GetField(fields, "policy");
+            return new SignatureV2(accessKey, signature, Encoding.UTF8.GetBytes(policy));
+        }
+
+        return null;
     }
 
     /// <summary>Checks that the policy has not expired, and that it allows every field.</summary>
@@ -35,48 +39,35 @@ internal static class PostPolicy
     public static (long Min, long Max) Check(Dictionary<string, string> fields, long nowMs)
     {
         HashSet<string> covered = ["policy", "signature", "awsaccesskeyid", "x-amz-signature"];
-        (long Min, long Max) lengths = (0, long.MaxValue);
+        long minLength = 0;
+        long maxLength = long.MaxValue;
         try
         {
-            using JsonDocument policy = JsonDocument.Parse(TryParseBase64(fields["policy"]) ?? []);
-            long expiration = TryParseIsoTime(policy.RootElement.GetProperty("expiration").GetString())
-                ?? throw new JsonException();
-            Require(nowMs < expiration, AccessDenied, "The policy has expired.");
-            foreach (JsonElement condition in policy.RootElement.GetProperty("conditions").EnumerateArray())
+            byte[] json = TryParseBase64(fields["policy"]) ?? [];
+            using JsonDocument policy = JsonDocument.Parse(json);
+            string? expiration = policy.RootElement.GetProperty("expiration").GetString();
+            long expirationMs = TryParseIsoTime(expiration) ?? throw new JsonException();
+            Require(nowMs < expirationMs, AccessDenied, "The policy has expired.");
+
+            foreach (JsonElement element in policy.RootElement.GetProperty("conditions").EnumerateArray())
             {
-                string[] terms =
-                    condition.ValueKind == JsonValueKind.Array
-                        ? [.. condition.EnumerateArray().Select(static term => term.ToString())]
-                        :
-                        [
-                            .. condition
-                                .EnumerateObject()
-                                .SelectMany(static p => (string[])["eq", $"${p.Name}", p.Value.ToString()]),
-                        ];
-                switch (
-                    terms.Length == 3 ? (terms[0].ToLowerInvariant(), terms[1].ToLowerInvariant(), terms[2]) : default
-                )
+                string[] terms = GetTerms(element);
+                string kind = terms[0].ToLowerInvariant();
+                if (kind == "content-length-range")
                 {
-                    case ("content-length-range", var from, var to)
-                        when TryParseNumber(from) is { } min && TryParseNumber(to) is { } max:
-                        lengths = (Math.Max(lengths.Min, min), Math.Min(lengths.Max, max));
-                        break;
-                    case (("eq" or "starts-with") and var kind, ['$', .. var name], var wanted):
-                        covered.Add(name);
-                        string value = fields.GetValueOrDefault(name) ?? "";
-                        string[] values =
-                            name == "content-type" && kind != "eq"
-                                ? value.Split(',', StringSplitOptions.TrimEntries)
-                                : [value];
-                        Require(
-                            values.All(v => kind == "eq" ? v == wanted : v.HasPrefix(wanted)),
-                            AccessDenied,
-                            $"The field {name} does not satisfy the policy."
-                        );
-                        break;
-                    default:
-                        throw new JsonException();
+                    minLength = Math.Max(minLength, ParseLength(terms[1]));
+                    maxLength = Math.Min(maxLength, ParseLength(terms[2]));
+                    continue;
                 }
+
+                string name = ParseFieldName(terms[1]);
+                covered.Add(name);
+                string value = fields.GetValueOrDefault(name) ?? "";
+                Require(
+                    IsSatisfied(kind, name, value, wanted: terms[2]),
+                    AccessDenied,
+                    $"The field {name} does not satisfy the policy."
+                );
             }
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException)
@@ -87,10 +78,70 @@ internal static class PostPolicy
             );
         }
 
-        string? extra = fields.Keys.FirstOrDefault(name =>
-            !covered.Contains(name) && !name.HasPrefix("x-ignore-") && !name.HasPrefix(S3Checksum.HeaderPrefix)
-        );
-        Require(extra is null, AccessDenied, $"The policy has no condition for the field {extra}.");
-        return lengths;
+        string? uncovered = fields.Keys.FirstOrDefault(name => !covered.Contains(name) && NeedsCondition(name));
+        Require(uncovered is null, AccessDenied, $"The policy has no condition for the field {uncovered}.");
+        return (minLength, maxLength);
+    }
+
+    private static string GetField(Dictionary<string, string> fields, string name) =>
+        fields.GetValueOrDefault(name) ?? throw new S3Exception(InvalidArgument, $"The field {name} is missing.");
+
+    private static bool NeedsCondition(string field) =>
+        !field.HasPrefix("x-ignore-") && !field.HasPrefix(S3Checksum.HeaderPrefix);
+
+    /// <summary>
+    /// Returns the three terms of a condition. The object {"name": "value"} is short for ["eq", "$name", "value"].
+    /// </summary>
+    private static string[] GetTerms(JsonElement condition)
+    {
+        List<string> terms = [];
+        if (condition.ValueKind == JsonValueKind.Array)
+        {
+            terms.AddRange(condition.EnumerateArray().Select(static term => term.ToString()));
+        }
+        else
+        {
+            foreach (JsonProperty property in condition.EnumerateObject())
+            {
+                terms.AddRange(["eq", $"${property.Name}", property.Value.ToString()]);
+            }
+        }
+
+        if (terms.Count != 3)
+        {
+            throw new JsonException();
+        }
+
+        return [.. terms];
+    }
+
+    private static long ParseLength(string term) => TryParseNumber(term) ?? throw new JsonException();
+
+    /// <summary>Converts a term such as $Content-Type to the lowercase name of the field.</summary>
+    private static string ParseFieldName(string term)
+    {
+        if (!term.StartsWith('$'))
+        {
+            throw new JsonException();
+        }
+
+        return term[1..].ToLowerInvariant();
+    }
+
+    private static bool IsSatisfied(string kind, string name, string value, string wanted)
+    {
+        if (kind == "eq")
+        {
+            return value == wanted;
+        }
+
+        if (kind != "starts-with")
+        {
+            throw new JsonException();
+        }
+
+        // A content type can be a list, and then each of its items must have the prefix.
+        string[] items = name == "content-type" ? value.Split(',', StringSplitOptions.TrimEntries) : [value];
+        return items.All(item => item.HasPrefix(wanted));
     }
 }

@@ -19,25 +19,21 @@ internal sealed record Preconditions(
     /// <param name="prefix">"x-amz-copy-source-" for the conditions on the source of a copy.</param>
     public static Preconditions Parse(S3Request request, string prefix = "")
     {
-        // HTTP lets a read ignore an invalid date. A write must not.
-        long? GetTime(string name) =>
-            request[name] is not { } text
-                ? null
-                : TryParseHttpTime(text)
-                    ?? TryParseIsoTime(text)
-                    ?? (
-                        request.Method is "GET" or "HEAD"
-                            ? null
-                            : throw new S3Exception(InvalidArgument, $"The date in {name} is invalid.")
-                    );
-        return new(
-            request[$"{prefix}if-match"],
-            request[$"{prefix}if-none-match"],
-            GetTime($"{prefix}if-modified-since"),
-            GetTime($"{prefix}if-unmodified-since"),
-            prefix == "" ? GetTime("x-amz-if-match-last-modified-time") : null,
-            prefix == "" ? S3Request.ParseCount("x-amz-if-match-size", request["x-amz-if-match-size"]) : null
-        );
+        long? modifiedSince = ParseTime(request, $"{prefix}if-modified-since");
+        long? unmodifiedSince = ParseTime(request, $"{prefix}if-unmodified-since");
+
+        // The source of a copy does not have the conditions on the exact time and size.
+        long? modifiedAt = null;
+        long? size = null;
+        if (prefix == "")
+        {
+            modifiedAt = ParseTime(request, "x-amz-if-match-last-modified-time");
+            size = S3Request.ParseCount("x-amz-if-match-size", request["x-amz-if-match-size"]);
+        }
+
+        string? ifMatch = request[$"{prefix}if-match"];
+        string? ifNoneMatch = request[$"{prefix}if-none-match"];
+        return new Preconditions(ifMatch, ifNoneMatch, modifiedSince, unmodifiedSince, modifiedAt, size);
     }
 
     /// <summary>Parses a Range header.</summary>
@@ -49,25 +45,60 @@ internal sealed record Preconditions(
             return null;
         }
 
-        (long? first, long? last) = (TryParseNumber(from), TryParseNumber(to));
-        (long Start, long End)? range =
-            from == "" && last is { } suffix ? (Math.Max(0, size - suffix), size)
-            : first is { } start && (to == "" || last >= start) ? (start, Math.Min(last ?? size, size - 1) + 1)
-            : null;
-        Require(range is not var (begin, end) || begin < end, InvalidRange, "The range is not satisfiable.");
-        return range is null ? null : (range.Value.Start, range.Value.End - range.Value.Start);
+        long? first = TryParseNumber(from);
+        long? last = TryParseNumber(to);
+        long start;
+        long end;
+        if (from == "" && last is not null)
+        {
+            // The form bytes=-N asks for the last N bytes.
+            start = Math.Max(0, size - last.Value);
+            end = size;
+        }
+        else if (first is not null && (to == "" || last >= first))
+        {
+            start = first.Value;
+            end = Math.Min(last ?? size, size - 1) + 1;
+        }
+        else
+        {
+            return null;
+        }
+
+        Require(start < end, InvalidRange, "The range is not satisfiable.");
+        return (start, end - start);
     }
 
+    /// <summary>
+    /// Evaluates the conditions. Times are compared in whole seconds, and a condition on the ETag overrides the
+    /// corresponding one on the date.
+    /// </summary>
     /// <returns>Whether the client's copy is out of date.</returns>
     /// <exception cref="S3Exception">A condition has failed.</exception>
     public bool IsModified(ObjectRecord version)
     {
-        long modified = version.ModifiedMs / 1000;
-        Check(IfMatch is null ? !(modified > UnmodifiedSince / 1000) : Matches(IfMatch, version));
-        Check((ModifiedAt / 1000 ?? modified) == modified && (Size ?? version.Size) == version.Size);
-        return IfNoneMatch is null ? !(modified <= ModifiedSince / 1000) : !Matches(IfNoneMatch, version);
+        long modifiedSeconds = version.ModifiedMs / 1000;
+        if (IfMatch is not null)
+        {
+            Check(Matches(IfMatch, version));
+        }
+        else if (UnmodifiedSince is not null)
+        {
+            Check(modifiedSeconds <= UnmodifiedSince / 1000);
+        }
+
+        Check(ModifiedAt is null || modifiedSeconds == ModifiedAt / 1000);
+        Check(Size is null || version.Size == Size);
+
+        if (IfNoneMatch is not null)
+        {
+            return !Matches(IfNoneMatch, version);
+        }
+
+        return ModifiedSince is null || modifiedSeconds > ModifiedSince / 1000;
     }
 
+    /// <summary>Requires every condition to hold, including those for which a GET would return 304.</summary>
     public void CheckExisting(ObjectRecord version) => Check(IsModified(version));
 
     /// <summary>Checks the version that a write replaces. A delete marker counts as no object.</summary>
@@ -79,17 +110,50 @@ internal sealed record Preconditions(
         }
         else
         {
-            Require(this is { IfMatch: null, ModifiedAt: null, Size: null }, NoSuchKey, "The key does not exist.");
+            bool needsObject = IfMatch is not null || ModifiedAt is not null || Size is not null;
+            Require(!needsObject, NoSuchKey, "The key does not exist.");
         }
+    }
+
+    private static long? ParseTime(S3Request request, string header)
+    {
+        string? text = request[header];
+        if (text is null)
+        {
+            return null;
+        }
+
+        // HTTP lets a read ignore an invalid date. A write must not.
+        long? timeMs = TryParseHttpTime(text) ?? TryParseIsoTime(text);
+        bool isRead = request.Method is "GET" or "HEAD";
+        if (timeMs is null && !isRead)
+        {
+            throw new S3Exception(InvalidArgument, $"The date in {header} is invalid.");
+        }
+
+        return timeMs;
     }
 
     private static void Check(bool holds) =>
         Require(holds, PreconditionFailed, "At least one of the preconditions did not hold.");
 
-    private static bool Matches(string list, ObjectRecord version) =>
-        list.Split(',', StringSplitOptions.TrimEntries)
-            .Any(tag =>
-                tag == "*"
-                || (!version.IsDeleteMarker && (tag.HasPrefix("W/") ? tag[2..] : tag).Trim('"') == version.Etag)
-            );
+    /// <summary>Whether a list of ETags contains * or the ETag of the version.</summary>
+    private static bool Matches(string list, ObjectRecord version)
+    {
+        foreach (string tag in list.Split(',', StringSplitOptions.TrimEntries))
+        {
+            if (tag == "*")
+            {
+                return true;
+            }
+
+            string strongTag = tag.HasPrefix("W/") ? tag[2..] : tag;
+            if (!version.IsDeleteMarker && strongTag.Trim('"') == version.Etag)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 }

@@ -17,30 +17,37 @@ internal abstract class RequestSignature(string accessKey)
 
     /// <summary>Parses the signature, and checks everything that does not need the secret key.</summary>
     /// <returns>Null if the request is anonymous.</returns>
-    public static RequestSignature? Parse(S3Request request, long nowMs) =>
-        (
-            request["authorization"],
-            request.Query.ContainsKey("X-Amz-Algorithm"),
-            request.Query.ContainsKey("AWSAccessKeyId")
-        ) switch
+    public static RequestSignature? Parse(S3Request request, long nowMs)
+    {
+        string? header = request["authorization"];
+        bool isPresignedV4 = request.Query.ContainsKey("X-Amz-Algorithm");
+        bool isPresignedV2 = request.Query.ContainsKey("AWSAccessKeyId");
+        bool hasSeveral = header is null ? isPresignedV4 && isPresignedV2 : isPresignedV4 || isPresignedV2;
+        Require(!hasSeveral, InvalidArgument, "A request can have only one signature.");
+
+        if (header is not null)
         {
-            (null, false, false) => null,
-            (null, true, false) => SignatureV4.FromQuery(request, nowMs),
-            (null, false, true) => SignatureV2.FromQuery(request, nowMs),
-            ({ } header, false, false) => header.HasPrefix($"{SignatureV4.Algorithm} ")
-                ? SignatureV4.FromHeader(request, header, nowMs)
-            : header.HasPrefix("AWS ") ? SignatureV2.FromHeader(request, header, nowMs)
-            : throw new S3Exception(
-                header.Length == 0 ? AccessDenied : InvalidArgument,
-                "The authorization type is not supported."
-            ),
-            _ => throw new S3Exception(InvalidArgument, "A request can have only one signature."),
-        };
+            return ParseHeader(request, header, nowMs);
+        }
+
+        if (isPresignedV4)
+        {
+            return SignatureV4.FromQuery(request, nowMs);
+        }
+
+        if (isPresignedV2)
+        {
+            return SignatureV2.FromQuery(request, nowMs);
+        }
+
+        return null;
+    }
 
     /// <returns>The signer of the body's chunks, if this kind of signature has one.</returns>
     /// <exception cref="S3Exception">The signature is wrong.</exception>
     public abstract ChunkSigner? Verify(string secret);
 
+    /// <summary>Compares signatures in constant time.</summary>
     public static bool AreEqual(string expected, string actual) =>
         CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(expected), Encoding.UTF8.GetBytes(actual));
 
@@ -51,14 +58,32 @@ internal abstract class RequestSignature(string accessKey)
             "The signature does not match. Check the secret key and the signing method."
         );
 
+    /// <summary>Requires the time of a request to be valid and close to the present, and returns it.</summary>
     protected static long CheckTime(long? timeMs, long nowMs)
     {
         Require(timeMs >= 0, AccessDenied, "A signed request needs a valid Date or x-amz-date header.");
         Require(
             Math.Abs(timeMs.Value - nowMs) <= MaxSkewMs,
             RequestTimeTooSkewed,
-            $"The time of the request differs by more than 15 minutes from the server's, which is {FormatIsoTime(nowMs)}."
+            "The time of the request differs by more than 15 minutes from the server's, "
+                + $"which is {FormatIsoTime(nowMs)}."
         );
         return timeMs.Value;
+    }
+
+    private static RequestSignature ParseHeader(S3Request request, string header, long nowMs)
+    {
+        if (header.HasPrefix($"{SignatureV4.Algorithm} "))
+        {
+            return SignatureV4.FromHeader(request, header, nowMs);
+        }
+
+        if (header.HasPrefix("AWS "))
+        {
+            return SignatureV2.FromHeader(request, header, nowMs);
+        }
+
+        S3Error error = header.Length == 0 ? AccessDenied : InvalidArgument;
+        throw new S3Exception(error, "The authorization type is not supported.");
     }
 }

@@ -28,9 +28,11 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         "XXHASH128",
     ];
 
-    private readonly IncrementalHash? _secure = algorithm is ['M' or 'S', ..]
-        ? IncrementalHash.CreateHash(new(algorithm))
-        : null;
+    // An algorithm uses exactly one of these two. The cryptographic ones are MD5 and the SHA family.
+    private readonly IncrementalHash? _secure =
+        algorithm.StartsWith('M') || algorithm.StartsWith('S')
+            ? IncrementalHash.CreateHash(new HashAlgorithmName(algorithm))
+            : null;
 
     private readonly NonCryptographicHashAlgorithm? _fast = algorithm switch
     {
@@ -49,28 +51,37 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
 
     public static string GetHeader(string algorithm) => HeaderPrefix + algorithm.ToLowerInvariant();
 
-    /// <returns>Null if the name is.</returns>
-    public static string? ParseAlgorithm(string? name) =>
-        name is null
-            ? null
-            : Array.Find(Algorithms, known => known.Equals(name, StringComparison.OrdinalIgnoreCase))
-                ?? throw new S3Exception(
-                    InvalidRequest,
-                    $"The checksum algorithm must be one of {string.Join(", ", Algorithms)}."
-                );
-
-    /// <summary>Finds the checksum in the headers.</summary>
-    public static (string? Algorithm, string? Value) FindHeader(S3Request request) =>
-        request
-            .Headers.Where(static h =>
-                h.Key.HasPrefix(HeaderPrefix) && h.Key[HeaderPrefix.Length..] is not ("algorithm" or "mode" or "type")
-            )
-            .ToArray() switch
+    /// <returns>The algorithm as it is spelled in <see cref="Algorithms"/>, or null if the name is null.</returns>
+    public static string? ParseAlgorithm(string? name)
+    {
+        if (name is null)
         {
-            [] => default,
-            [var only] => (ParseAlgorithm(only.Key[HeaderPrefix.Length..]), only.Value),
-            _ => throw new S3Exception(InvalidRequest, "A request can have only one checksum."),
-        };
+            return null;
+        }
+
+        string? algorithm = Array.Find(Algorithms, known => known.Equals(name, StringComparison.OrdinalIgnoreCase));
+        if (algorithm is null)
+        {
+            string choices = string.Join(", ", Algorithms);
+            throw new S3Exception(InvalidRequest, $"The checksum algorithm must be one of {choices}.");
+        }
+
+        return algorithm;
+    }
+
+    /// <summary>Finds the checksum in the headers. Both parts of the result are null if there is none.</summary>
+    public static (string? Algorithm, string? Value) FindHeader(S3Request request)
+    {
+        string[] names = [.. request.Headers.Keys.Where(IsValueHeader)];
+        if (names.Length == 0)
+        {
+            return (null, null);
+        }
+
+        Require(names.Length == 1, InvalidRequest, "A request can have only one checksum.");
+        string name = names[0];
+        return (ParseAlgorithm(name[HeaderPrefix.Length..]), request[name]);
+    }
 
     /// <summary>
     /// Whether an SDK has computed the checksum in a presigned URL without having the body. The AWS SDK for JavaScript
@@ -87,26 +98,13 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         return request.GetQuery(GetHeader(algorithm)) == Convert.ToBase64String(empty.Finish());
     }
 
-    /// <summary>Computes the checksum of an object from those of its parts.</summary>
+    /// <summary>
+    /// Computes the checksum of an object from those of its parts. A composite checksum is the checksum of the parts'
+    /// checksums. Otherwise the algorithm is a CRC, and the result is the CRC of the object's data.
+    /// </summary>
     public static ChecksumRecord Combine(string algorithm, bool isComposite, IReadOnlyList<Blob> parts)
     {
-        using S3Checksum composite = new(algorithm);
-        int bits = 8 * parts[0].Checksum.Length;
-        ulong crc = 0;
-        foreach (Blob part in parts)
-        {
-            composite.Append(part.Checksum.Span);
-            crc = isComposite
-                ? 0
-                : Shift(algorithm, bits, crc, part.Size)
-                    ^ (
-                        bits == 32
-                            ? BinaryPrimitives.ReadUInt32BigEndian(part.Checksum.Span)
-                            : BinaryPrimitives.ReadUInt64BigEndian(part.Checksum.Span)
-                    );
-        }
-
-        byte[] value = isComposite ? composite.Finish() : ToBytes(crc, bits);
+        byte[] value = isComposite ? HashChecksums(algorithm, parts) : ConcatenateCrcs(algorithm, parts);
         return new()
         {
             Algorithm = algorithm,
@@ -131,6 +129,37 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
 
     public void Dispose() => _secure?.Dispose();
 
+    /// <summary>Whether a header contains a checksum, as opposed to an option that has the same prefix.</summary>
+    private static bool IsValueHeader(string name) =>
+        name.HasPrefix(HeaderPrefix) && name[HeaderPrefix.Length..] is not ("algorithm" or "mode" or "type");
+
+    private static byte[] HashChecksums(string algorithm, IReadOnlyList<Blob> parts)
+    {
+        using S3Checksum composite = new(algorithm);
+        foreach (Blob part in parts)
+        {
+            composite.Append(part.Checksum.Span);
+        }
+
+        return composite.Finish();
+    }
+
+    private static byte[] ConcatenateCrcs(string algorithm, IReadOnlyList<Blob> parts)
+    {
+        int bits = 8 * parts[0].Checksum.Length;
+        ulong crc = 0;
+        foreach (Blob part in parts)
+        {
+            ulong partCrc =
+                bits == 32
+                    ? BinaryPrimitives.ReadUInt32BigEndian(part.Checksum.Span)
+                    : BinaryPrimitives.ReadUInt64BigEndian(part.Checksum.Span);
+            crc = Shift(algorithm, bits, crc, part.Size) ^ partCrc;
+        }
+
+        return ToBytes(crc, bits);
+    }
+
     private static byte[] ToBytes(ulong value, int bits)
     {
         byte[] bytes = new byte[8];
@@ -150,23 +179,43 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
             "CRC32C" => 0x82F63B78,
             _ => 0x9A6C9329AC4BC9B5,
         };
+
+        // In the reflected representation, the highest bit is x^0, and each shift to the right multiplies by x.
         ulong one = 1UL << (bits - 1);
-        for (ulong power = one >> 8; length > 0; length >>= 1, power = Multiply(power, power))
+
+        // This is exponentiation by squaring. It starts with x^8, which stands for one byte.
+        ulong power = one >> 8;
+        while (length > 0)
         {
-            crc = (length & 1) == 0 ? crc : Multiply(crc, power);
+            if ((length & 1) != 0)
+            {
+                crc = Multiply(crc, power, one, polynomial);
+            }
+
+            length >>= 1;
+            power = Multiply(power, power, one, polynomial);
         }
 
         return crc;
+    }
 
-        ulong Multiply(ulong a, ulong b)
+    /// <summary>Multiplies two reflected polynomials modulo a third.</summary>
+    /// <param name="one">The bit that stands for x^0.</param>
+    private static ulong Multiply(ulong left, ulong right, ulong one, ulong polynomial)
+    {
+        ulong product = 0;
+        for (ulong bit = one; bit != 0; bit >>= 1)
         {
-            ulong product = 0;
-            for (ulong bit = one; bit != 0; bit >>= 1, b = (b >> 1) ^ ((b & 1) * polynomial))
+            if ((left & bit) != 0)
             {
-                product ^= (a & bit) == 0 ? 0 : b;
+                product ^= right;
             }
 
-            return product;
+            // The next bit stands for the next power of x, so the other factor is multiplied by x and reduced.
+            ulong overflow = right & 1;
+            right = (right >> 1) ^ (overflow * polynomial);
         }
+
+        return product;
     }
 }

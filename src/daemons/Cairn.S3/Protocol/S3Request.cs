@@ -1,10 +1,13 @@
 using System.Text;
+using Cairn.Buckets.Index;
 
 namespace Cairn.S3.Protocol;
 
 /// <summary>The request line and the headers of a request.</summary>
 internal sealed class S3Request
 {
+    private const int MaxKeyBytes = 1024;
+
     /// <summary>The query parameters that select an operation.</summary>
     public static readonly HashSet<string> Subresources =
     [
@@ -60,22 +63,33 @@ internal sealed class S3Request
     public S3Request(string method, string target, Dictionary<string, string> headers, IReadOnlyList<string> domains)
     {
         string[] parts = target.Split('?', 2);
-        Require(parts[0] is ['/', ..], InvalidURI, "Couldn't parse the specified URI.");
-        (Method, RawPath, Path, Headers) = (method, parts[0], Unescape(parts[0]), headers);
-        foreach ((string name, string value) in ParseQuery(parts.Length > 1 ? parts[1] : ""))
+        Require(parts[0].StartsWith('/'), InvalidURI, "Couldn't parse the specified URI.");
+        Method = method;
+        RawPath = parts[0];
+        Path = Unescape(RawPath);
+        Headers = headers;
+
+        string query = parts.Length > 1 ? parts[1] : "";
+        foreach ((string name, string value) in ParseQuery(query))
         {
-            Require(Query.TryAdd(name, value), InvalidArgument, $"The query parameter {name} is repeated.");
+            if (!Query.TryAdd(name, value))
+            {
+                throw new S3Exception(InvalidArgument, $"The query parameter {name} is repeated.");
+            }
         }
 
-        string host = (headers.GetValueOrDefault("host") ?? "").Split(':')[0].ToLowerInvariant();
-        HostBucket = domains.Contains(host)
-            ? null
-            : domains
-                .Where(domain => host.EndsWith($".{domain}", StringComparison.Ordinal))
-                .Select(domain => host[..^(domain.Length + 1)])
-                .MinBy(static name => name.Length);
-        string[] names = HostBucket is null ? Path[1..].Split('/', 2) : [HostBucket, Path[1..]];
-        (Bucket, Key) = (names[0], names is [_, var key] ? key : "");
+        HostBucket = FindHostBucket(headers.GetValueOrDefault("host") ?? "", domains);
+        if (HostBucket is null)
+        {
+            string[] names = Path[1..].Split('/', 2);
+            Bucket = names[0];
+            Key = names.Length > 1 ? names[1] : "";
+        }
+        else
+        {
+            Bucket = HostBucket;
+            Key = Path[1..];
+        }
     }
 
     public string Method { get; }
@@ -106,44 +120,70 @@ internal sealed class S3Request
             InvalidArgument,
             "A key cannot be empty or contain NUL."
         );
-        Require(Encoding.UTF8.GetByteCount(key) <= 1024, KeyTooLongError, "A key can have 1,024 bytes.");
+        Require(Encoding.UTF8.GetByteCount(key) <= MaxKeyBytes, KeyTooLongError, "A key can have 1,024 bytes.");
         return key;
     }
 
-    public static string? CheckVersionId(string? id) =>
-        id is null || Buckets.Index.VersionRules.IsValidId(id)
-            ? id
-            : throw new S3Exception(InvalidArgument, "The version ID is invalid.");
+    public static string? CheckVersionId(string? id)
+    {
+        Require(id is null || VersionRules.IsValidId(id), InvalidArgument, "The version ID is invalid.");
+        return id;
+    }
 
     public string? GetQuery(string name) => Query.GetValueOrDefault(name);
 
     /// <summary>Parses a number in the query, and limits it to a maximum, which is also the default.</summary>
-    public int GetLimit(string name, int max) => (int)Math.Min(ParseCount(name, GetQuery(name)) ?? max, max);
+    public int GetLimit(string name, int max)
+    {
+        long requested = ParseCount(name, GetQuery(name)) ?? max;
+        return (int)Math.Min(requested, max);
+    }
 
-    public static long? ParseCount(string name, string? text) =>
-        string.IsNullOrEmpty(text)
-            ? null
-            : TryParseNumber(text)
-                ?? throw new S3Exception(InvalidArgument, $"{name} must be an integer that is not negative.");
+    /// <returns>Null if the text is null or empty.</returns>
+    public static long? ParseCount(string name, string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+        {
+            return null;
+        }
+
+        return TryParseNumber(text)
+            ?? throw new S3Exception(InvalidArgument, $"{name} must be an integer that is not negative.");
+    }
 
     /// <summary>
     /// Treats the x-amz-* parameters as headers. A presigned URL carries them there, under its signature.
     /// </summary>
     public void HoistQuery()
     {
-        foreach (
-            (string name, string value) in Query.Where(static p =>
-                p.Key.StartsWith("x-amz-", StringComparison.OrdinalIgnoreCase)
-            )
-        )
+        foreach ((string name, string value) in Query)
         {
-            string header = name.ToLowerInvariant(),
-                text = ToHeaderValue(value);
-            Require(
-                Headers.TryAdd(header, text) || Headers[header] == text,
-                InvalidArgument,
-                $"The header and the parameter {name} differ."
-            );
+            if (!name.StartsWith("x-amz-", StringComparison.OrdinalIgnoreCase))
+            {
+                continue;
+            }
+
+            string header = name.ToLowerInvariant();
+            string text = ToHeaderValue(value);
+            Headers.TryAdd(header, text);
+            Require(Headers[header] == text, InvalidArgument, $"The header and the parameter {name} differ.");
         }
+    }
+
+    /// <summary>
+    /// Returns the bucket in a host name of the form BUCKET.DOMAIN. The longest matching domain applies.
+    /// </summary>
+    private static string? FindHostBucket(string hostHeader, IReadOnlyList<string> domains)
+    {
+        string host = hostHeader.Split(':')[0].ToLowerInvariant();
+        if (domains.Contains(host))
+        {
+            return null;
+        }
+
+        string? longest = domains
+            .Where(domain => host.EndsWith($".{domain}", StringComparison.Ordinal))
+            .MaxBy(static domain => domain.Length);
+        return longest is null ? null : host[..^(longest.Length + 1)];
     }
 }

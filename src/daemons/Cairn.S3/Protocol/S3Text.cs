@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.IO.Enumeration;
 using System.Text;
@@ -11,11 +12,8 @@ namespace Cairn.S3.Protocol;
 /// </summary>
 internal static class S3Text
 {
-    public static void Require(
-        [System.Diagnostics.CodeAnalysis.DoesNotReturnIf(false)] bool condition,
-        S3Error error,
-        string message
-    )
+    /// <summary>Refuses the request with an error unless the condition holds.</summary>
+    public static void Require([DoesNotReturnIf(false)] bool condition, S3Error error, string message)
     {
         if (!condition)
         {
@@ -28,25 +26,25 @@ internal static class S3Text
     /// </summary>
     public static string Unescape(string text)
     {
+        // The bytes are decoded in place, because the result is never longer than the input.
         byte[] bytes = Encoding.Latin1.GetBytes(text);
         int length = 0;
-        for (int i = 0; i < bytes.Length; i++, length++)
+        for (int i = 0; i < bytes.Length; i++)
         {
-            bytes[length] = bytes[i];
-            if (
-                bytes[i] == '%'
+            byte next = bytes[i];
+            bool isEscape =
+                next == '%'
                 && i + 2 < bytes.Length
                 && char.IsAsciiHexDigit(text[i + 1])
-                && char.IsAsciiHexDigit(text[i + 2])
-            )
+                && char.IsAsciiHexDigit(text[i + 2]);
+            if (isEscape)
             {
-                bytes[length] = byte.Parse(
-                    text.AsSpan(i + 1, 2),
-                    NumberStyles.AllowHexSpecifier,
-                    CultureInfo.InvariantCulture
-                );
+                next = byte.Parse(text.AsSpan(i + 1, 2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
                 i += 2;
             }
+
+            bytes[length] = next;
+            length++;
         }
 
         Span<byte> decoded = bytes.AsSpan(0, length);
@@ -57,16 +55,21 @@ internal static class S3Text
     public static string EscapePath(string path) =>
         Uri.EscapeDataString(path).Replace("%2F", "/", StringComparison.Ordinal);
 
-    public static IEnumerable<(string Name, string Value)> ParseQuery(string query) =>
-        query
-            .Replace('+', ' ')
-            .Split('&', StringSplitOptions.RemoveEmptyEntries)
-            .Select(static pair => pair.Split('=', 2))
-            .Select(static pair => (Unescape(pair[0]), pair is [_, var value] ? Unescape(value) : ""));
+    public static IEnumerable<(string Name, string Value)> ParseQuery(string query)
+    {
+        foreach (string parameter in query.Replace('+', ' ').Split('&', StringSplitOptions.RemoveEmptyEntries))
+        {
+            string[] parts = parameter.Split('=', 2);
+            string name = Unescape(parts[0]);
+            string value = parts.Length == 2 ? Unescape(parts[1]) : "";
+            yield return (name, value);
+        }
+    }
 
     /// <summary>Converts text from a query or a form to the value of a header.</summary>
     public static string ToHeaderValue(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
+    /// <summary>Whether a value has no ASCII control characters other than tabs.</summary>
     public static bool IsValidHeaderValue(string value) => !value.Any(static c => c is (< ' ' and not '\t') or '\x7f');
 
     public static byte[]? TryParseBase64(string? text) =>
@@ -76,11 +79,22 @@ internal static class S3Text
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 
     /// <returns>Milliseconds since the Unix epoch.</returns>
-    public static long? TryParseIsoTime(string? text) =>
-        TryParseTime(text, "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", "yyyyMMdd'T'HHmmss'Z'", "yyyy-MM-dd")
-        ?? (text is { Length: > 28 } && text[19] == '.' && text[^1] == 'Z' ? TryParseIsoTime(text[..27] + "Z") : null);
+    public static long? TryParseIsoTime(string? text)
+    {
+        long? timeMs = TryParseTime(text, "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", "yyyyMMdd'T'HHmmss'Z'", "yyyy-MM-dd");
+        if (timeMs is not null || text is null)
+        {
+            return timeMs;
+        }
 
-    /// <summary>The day of the week is ignored.</summary>
+        // The framework parses at most seven digits of a fraction of a second, so any further digits are dropped.
+        int point = "yyyy-MM-ddTHH:mm:ss".Length;
+        int fractionEnd = point + ".FFFFFFF".Length;
+        bool hasLongFraction = text.Length > fractionEnd + 1 && text[point] == '.' && text[^1] == 'Z';
+        return hasLongFraction ? TryParseIsoTime(text[..fractionEnd] + "Z") : null;
+    }
+
+    /// <summary>Parses an HTTP date into milliseconds since the Unix epoch. The day of the week is ignored.</summary>
     public static long? TryParseHttpTime(string? text) =>
         TryParseTime(
             text?.Split(", ", 2)[^1],
@@ -94,29 +108,36 @@ internal static class S3Text
             .FromUnixTimeMilliseconds(ms)
             .ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
+    /// <summary>Formats a time in ISO 8601 after truncating it to whole seconds.</summary>
+    public static string FormatIsoSeconds(long ms) => FormatIsoTime(ms / 1000 * 1000);
+
     public static string FormatHttpTime(long ms) =>
         DateTimeOffset.FromUnixTimeMilliseconds(ms).ToString("R", CultureInfo.InvariantCulture);
 
     /// <summary>Matches a pattern in which * stands for any text and ? for one character.</summary>
-    public static bool IsLike(string text, string pattern, bool ignoreCase = false) =>
-        text.Length == 0
-            ? pattern.All(static c => c == '*')
-            : FileSystemName.MatchesSimpleExpression(
-                pattern.Replace(@"\", @"\\", StringComparison.Ordinal),
-                text,
-                ignoreCase
-            );
+    public static bool IsLike(string text, string pattern, bool ignoreCase = false)
+    {
+        // The framework's matcher never matches an empty text, and it treats a backslash as an escape character.
+        if (text.Length == 0)
+        {
+            return pattern.All(static c => c == '*');
+        }
+
+        string escaped = pattern.Replace(@"\", @"\\", StringComparison.Ordinal);
+        return FileSystemName.MatchesSimpleExpression(escaped, text, ignoreCase);
+    }
 
     public static bool HasPrefix(this string text, string prefix) => text.StartsWith(prefix, StringComparison.Ordinal);
 
-    private static long? TryParseTime(string? text, params string[] formats) =>
-        DateTimeOffset.TryParseExact(
+    private static long? TryParseTime(string? text, params string[] formats)
+    {
+        bool isValid = DateTimeOffset.TryParseExact(
             text,
             formats,
             CultureInfo.InvariantCulture,
             DateTimeStyles.AssumeUniversal,
             out DateTimeOffset time
-        )
-            ? time.ToUnixTimeMilliseconds()
-            : null;
+        );
+        return isValid ? time.ToUnixTimeMilliseconds() : null;
+    }
 }

@@ -10,11 +10,12 @@ internal static class S3Xml
 
     private const string Namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
     private const int MaxDepth = 8;
+    private const int MaxAttributes = 4;
 
-    /// <summary>Enough for the longest key in character references.</summary>
+    /// <summary>This limit leaves room for the longest key, written entirely in character references.</summary>
     private const int MaxTagBytes = 8 << 10;
 
-    /// <summary>Enough for 10,000 parts.</summary>
+    /// <summary>This limit leaves room for the list of an upload with 10,000 parts.</summary>
     private const int MaxElements = 60_000;
 
     // Keys can contain control characters, which only XML 1.1 allows. S3 writes them as character references.
@@ -37,6 +38,7 @@ internal static class S3Xml
 
     public static XElement Element(string name, params object?[] content) => new(name, content);
 
+    /// <summary>Parses a document from a client, within limits on its complexity. Attributes are dropped.</summary>
     /// <param name="root">The required name of the root.</param>
     public static XElement ParseXml(byte[] document, string root)
     {
@@ -46,48 +48,11 @@ internal static class S3Xml
             Require(tag.End.Value - tag.Start.Value <= MaxTagBytes, MalformedXML, "A tag or a text is too long.");
         }
 
-        Stack<XElement> open = new([new XElement("document")]);
         try
         {
-            using XmlReader reader = XmlReader.Create(
-                new StreamReader(new MemoryStream(document), Encoding.UTF8, false),
-                ReaderSettings
-            );
-            StringBuilder text = new();
-            for (int count = 0; reader.Read(); )
-            {
-                if (reader.NodeType == XmlNodeType.Element)
-                {
-                    Require(
-                        open.Count <= MaxDepth && ++count <= MaxElements && reader.AttributeCount <= 4,
-                        MalformedXML,
-                        "The document is too complex."
-                    );
-                    RequireBlank(text.ToString());
-                    XElement element = new(reader.LocalName);
-                    open.Peek().Add(element);
-                    open.Push(element);
-                    text.Clear();
-                }
-
-                text.Append(
-                    open.Count == 1 || reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction
-                        ? ""
-                        : reader.Value
-                );
-                if (reader.IsEmptyElement || reader.NodeType == XmlNodeType.EndElement)
-                {
-                    (XElement closed, string value) = (open.Pop(), text.ToString());
-                    Require(
-                        IsValidText(value),
-                        MalformedXML,
-                        $"The element {closed.Name} contains an invalid character."
-                    );
-                    RequireBlank(closed.HasElements ? value : "");
-                    closed.Add(closed.HasElements ? null : value);
-                    text.Clear();
-                }
-            }
+            StreamReader text = new(new MemoryStream(document), Encoding.UTF8, detectEncodingFromByteOrderMarks: false);
+            using XmlReader reader = XmlReader.Create(text, ReaderSettings);
+            return ReadDocument(reader).Get(root);
         }
         catch (XmlException e)
         {
@@ -96,17 +61,16 @@ internal static class S3Xml
                 $"The XML is not well-formed at line {e.LineNumber}, position {e.LinePosition}."
             );
         }
-
-        return open.Pop().Get(root);
     }
 
     /// <summary>Writes a document without its declaration.</summary>
     public static byte[] FormatXml(XElement root)
     {
+        string xmlNamespace = root.Name.LocalName is "Error" or "PostResponse" ? "" : Namespace;
         using MemoryStream output = new();
         using (XmlWriter writer = XmlWriter.Create(output, WriterSettings))
         {
-            Write(writer, root, root.Name.LocalName is "Error" or "PostResponse" ? "" : Namespace);
+            Write(writer, root, xmlNamespace);
         }
 
         return output.ToArray();
@@ -115,68 +79,163 @@ internal static class S3Xml
     /// <summary>Refuses unknown children, which may ask for something that would not be done.</summary>
     public static XElement Allow(this XElement element, params string[] children)
     {
-        RequireBlank(element.HasElements ? "" : element.Value);
+        if (!element.HasElements)
+        {
+            RequireBlank(element.Value);
+        }
+
         XElement? unknown = element.Elements().FirstOrDefault(child => !children.Contains(child.Name.LocalName));
         Require(unknown is null, MalformedXML, $"The element {unknown?.Name} is not supported in {element.Name}.");
         return element;
     }
 
-    public static XElement? Find(this XElement? element, string name) =>
-        element?.Elements(name).Take(2).ToArray() switch
+    /// <summary>Returns the only child with a name, or null if the child or the element itself is missing.</summary>
+    public static XElement? Find(this XElement? element, string name)
+    {
+        if (element is null)
         {
-            null or [] => null,
-            [var only] => only,
-            _ => throw new S3Exception(MalformedXML, $"The element {name} is repeated."),
-        };
+            return null;
+        }
+
+        XElement[] children = [.. element.Elements(name).Take(2)];
+        if (children.Length > 1)
+        {
+            throw new S3Exception(MalformedXML, $"The element {name} is repeated.");
+        }
+
+        return children.FirstOrDefault();
+    }
 
     public static XElement Get(this XElement element, string name) =>
-        element.Find(name) ?? throw new S3Exception(MalformedXML, $"The element {name} is missing.");
+        element.Find(name) ?? throw CreateMissingElement(name);
 
-    public static string? FindText(this XElement? element, string name) =>
-        element.Find(name) is { HasElements: true }
-            ? throw new S3Exception(MalformedXML, $"The element {name} must contain only text.")
-            : element.Find(name)?.Value;
+    public static string? FindText(this XElement? element, string name)
+    {
+        XElement? child = element.Find(name);
+        if (child is { HasElements: true })
+        {
+            throw new S3Exception(MalformedXML, $"The element {name} must contain only text.");
+        }
 
-    public static string? FindChoice(this XElement? element, string name, params string[] choices) =>
-        element.FindText(name) is var text && (text is null || choices.Contains(text))
-            ? text
-            : throw new S3Exception(MalformedXML, $"The element {name} must be one of {string.Join(", ", choices)}.");
+        return child?.Value;
+    }
 
+    /// <summary>Returns the text of an optional child, which must be one of the choices.</summary>
+    public static string? FindChoice(this XElement? element, string name, params string[] choices)
+    {
+        string? text = element.FindText(name);
+        if (text is not null && !choices.Contains(text))
+        {
+            throw new S3Exception(MalformedXML, $"The element {name} must be one of {string.Join(", ", choices)}.");
+        }
+
+        return text;
+    }
+
+    /// <summary>Returns the text of a required child, which must be one of the choices.</summary>
     public static string GetChoice(this XElement element, string name, params string[] choices) =>
-        element.FindChoice(name, choices) ?? element.Get(name).Value;
+        element.FindChoice(name, choices) ?? throw CreateMissingElement(name);
 
     public static bool IsTrue(this XElement? element, string name) =>
         element.FindChoice(name, "true", "false", "TRUE", "FALSE", "True", "False") is "true" or "TRUE" or "True";
 
-    public static long? FindNumber(this XElement? element, string name) =>
-        element.FindText(name)?.Trim() switch
+    public static long? FindNumber(this XElement? element, string name)
+    {
+        string? text = element.FindText(name)?.Trim();
+        if (text is null)
         {
-            null => null,
-            ['-', .. var digits] when TryParseNumber(digits) is { } number => -number,
-            var text => TryParseNumber(text)
-                ?? throw new S3Exception(MalformedXML, $"The element {name} must be an integer."),
-        };
+            return null;
+        }
+
+        bool isNegative = text.StartsWith('-');
+        string digits = isNegative ? text[1..] : text;
+        long magnitude = TryParseNumber(digits)
+            ?? throw new S3Exception(MalformedXML, $"The element {name} must be an integer.");
+        return isNegative ? -magnitude : magnitude;
+    }
+
+    private static S3Exception CreateMissingElement(string name) =>
+        new(MalformedXML, $"The element {name} is missing.");
+
+    /// <returns>An artificial element whose child is the root of the document.</returns>
+    private static XElement ReadDocument(XmlReader reader)
+    {
+        Stack<XElement> open = new([new XElement("document")]);
+        StringBuilder text = new();
+        int elementCount = 0;
+        while (reader.Read())
+        {
+            if (reader.NodeType == XmlNodeType.Element)
+            {
+                elementCount++;
+                bool isWithinLimits =
+                    open.Count <= MaxDepth && elementCount <= MaxElements && reader.AttributeCount <= MaxAttributes;
+                Require(isWithinLimits, MalformedXML, "The document is too complex.");
+                RequireBlank(text.ToString());
+
+                XElement element = new(reader.LocalName);
+                open.Peek().Add(element);
+                open.Push(element);
+                text.Clear();
+            }
+
+            bool isInsideRoot = open.Count > 1;
+            bool isIgnored = reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction;
+            if (isInsideRoot && !isIgnored)
+            {
+                text.Append(reader.Value);
+            }
+
+            if (reader.IsEmptyElement || reader.NodeType == XmlNodeType.EndElement)
+            {
+                XElement closed = open.Pop();
+                SetText(closed, text.ToString());
+                text.Clear();
+            }
+        }
+
+        return open.Pop();
+    }
 
     /// <summary>
-    /// Dropping the text could turn a lifecycle rule for one prefix into a rule for the entire bucket.
+    /// Gives an element the text that precedes its end tag. An element with children cannot have any.
+    /// </summary>
+    private static void SetText(XElement element, string text)
+    {
+        Require(IsValidText(text), MalformedXML, $"The element {element.Name} contains an invalid character.");
+        if (element.HasElements)
+        {
+            RequireBlank(text);
+        }
+        else
+        {
+            element.Add(text);
+        }
+    }
+
+    /// <summary>
+    /// Refuses text where only elements belong. Dropping the text could turn a lifecycle rule for one prefix into a
+    /// rule for the entire bucket.
     /// </summary>
     private static void RequireBlank(string text) =>
         Require(string.IsNullOrWhiteSpace(text), MalformedXML, "There is text where elements are expected.");
 
+    /// <summary>Whether a text has neither NUL nor an unpaired surrogate, which UTF-8 cannot represent.</summary>
     private static bool IsValidText(string text) =>
         !text.Contains('\0', StringComparison.Ordinal) && Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(text)) == text;
 
-    private static void Write(XmlWriter writer, XElement element, string ns)
+    private static void Write(XmlWriter writer, XElement element, string xmlNamespace)
     {
-        writer.WriteStartElement(element.Name.LocalName, ns);
-        if (element.Attribute("type") is { } type)
+        writer.WriteStartElement(element.Name.LocalName, xmlNamespace);
+        XAttribute? type = element.Attribute("type");
+        if (type is not null)
         {
             writer.WriteAttributeString("xsi", "type", "http://www.w3.org/2001/XMLSchema-instance", type.Value);
         }
 
         foreach (XElement child in element.Elements())
         {
-            Write(writer, child, ns);
+            Write(writer, child, xmlNamespace);
         }
 
         writer.WriteString(element.HasElements ? "" : element.Value);

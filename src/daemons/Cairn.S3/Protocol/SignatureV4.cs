@@ -4,7 +4,11 @@ using System.Text;
 
 namespace Cairn.S3.Protocol;
 
-/// <summary>Signature Version 4. Any region is accepted.</summary>
+/// <summary>
+/// Signature Version 4. The client reduces its request to a canonical text, and signs that with a key that is derived
+/// from its secret and from a scope, which is DATE/REGION/s3/aws4_request. The gateway repeats both steps and compares
+/// the results. Any region is accepted.
+/// </summary>
 /// <remarks>Source: Amazon S3 API Reference, "Authenticating Requests (AWS Signature Version 4)".</remarks>
 internal sealed class SignatureV4 : RequestSignature
 {
@@ -12,6 +16,7 @@ internal sealed class SignatureV4 : RequestSignature
     public const string UnsignedPayload = "UNSIGNED-PAYLOAD";
 
     private const long MaxLifetimeSeconds = 7 * 86_400;
+    private const int MaxSignedHeaders = 128;
 
     private static readonly string[] QueryFields =
     [
@@ -26,6 +31,8 @@ internal sealed class SignatureV4 : RequestSignature
     private readonly string[] _scope;
     private readonly string _time;
     private readonly string _signature;
+
+    /// <summary>Returns the texts that the client may have signed. The signature must match one of them.</summary>
     private readonly Func<SignatureV4, IEnumerable<string>> _getSignedTexts;
 
     private SignatureV4(
@@ -39,9 +46,13 @@ internal sealed class SignatureV4 : RequestSignature
         _time = DateTimeOffset
             .FromUnixTimeMilliseconds(timeMs)
             .ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
-        (_scope, _signature, _getSignedTexts) = (credential[1..], signature, getSignedTexts);
+        _scope = credential[1..];
+        _signature = signature;
+        _getSignedTexts = getSignedTexts;
+
+        string date = _time[.."yyyyMMdd".Length];
         Require(
-            _scope is [var date, _, "s3", "aws4_request"] && date == _time[..8],
+            _scope is [var scopeDate, _, "s3", "aws4_request"] && scopeDate == date,
             AuthorizationHeaderMalformed,
             "The credential must be ACCESS-KEY/DATE/REGION/s3/aws4_request, with the date of the request."
         );
@@ -52,28 +63,21 @@ internal sealed class SignatureV4 : RequestSignature
     public static SignatureV4 FromHeader(S3Request request, string header, long nowMs)
     {
         string[] fields = header[Algorithm.Length..].Split([',', ' '], StringSplitOptions.RemoveEmptyEntries);
-        string GetField(string name) =>
-            Array.Find(fields, field => field.HasPrefix(name))?[name.Length..]
-            ?? throw new S3Exception(AuthorizationHeaderMalformed, $"The authorization header lacks '{name}'.");
-        long time = CheckTime(
-            request["x-amz-date"] is { } date
-                ? TryParseIsoTime(date)
-                : TryParseHttpTime(request["date"]) ?? TryParseIsoTime(request["date"]),
-            nowMs
-        );
+        string? amzDate = request["x-amz-date"];
+        long? claimedMs = amzDate is null
+            ? TryParseHttpTime(request["date"]) ?? TryParseIsoTime(request["date"])
+            : TryParseIsoTime(amzDate);
+        long timeMs = CheckTime(claimedMs, nowMs);
         string payload = request["x-amz-content-sha256"]
             ?? throw new S3Exception(InvalidRequest, "The header x-amz-content-sha256 is missing.");
-        SignatureV4 result = Create(
-            request,
-            GetField("Credential="),
-            time,
-            GetField("SignedHeaders="),
-            GetField("Signature="),
-            payload
-        );
-        if (request["x-amz-date"] is { } signedDate)
+
+        string credential = GetHeaderField(fields, "Credential=");
+        string signedHeaders = GetHeaderField(fields, "SignedHeaders=");
+        string signature = GetHeaderField(fields, "Signature=");
+        SignatureV4 result = Create(request, credential, timeMs, signedHeaders, signature, payload);
+        if (amzDate is not null)
         {
-            result.PolicyValues["s3:x-amz-date"] = signedDate;
+            result.PolicyValues["s3:x-amz-date"] = amzDate;
         }
 
         return result;
@@ -81,33 +85,30 @@ internal sealed class SignatureV4 : RequestSignature
 
     public static SignatureV4 FromQuery(S3Request request, long nowMs)
     {
-        string Get(string name) =>
-            request.GetQuery($"X-Amz-{name}")
-            ?? throw new S3Exception(
-                AuthorizationQueryParametersError,
-                $"The query parameter X-Amz-{name} is missing."
-            );
-        (long? time, long? lifetime) = (TryParseIsoTime(Get("Date")), TryParseNumber(Get("Expires")));
+        long? timeMs = TryParseIsoTime(GetQueryField(request, "Date"));
+        long? lifetimeSeconds = TryParseNumber(GetQueryField(request, "Expires"));
+        string algorithm = GetQueryField(request, "Algorithm");
         Require(
-            Get("Algorithm") == Algorithm && time is not null,
+            algorithm == Algorithm && timeMs is not null,
             AuthorizationQueryParametersError,
             "X-Amz-Algorithm or X-Amz-Date is invalid."
         );
-        Require(lifetime <= MaxLifetimeSeconds, AccessDenied, "X-Amz-Expires must be between 0 and 604800 seconds.");
-        Require(time <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
-        Require(nowMs < time + (lifetime * 1000), AccessDenied, "The request has expired.");
-        string payload = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
-        SignatureV4 result = Create(
-            request,
-            Get("Credential"),
-            time.Value,
-            Get("SignedHeaders"),
-            Get("Signature"),
-            payload
+        Require(
+            lifetimeSeconds <= MaxLifetimeSeconds,
+            AccessDenied,
+            "X-Amz-Expires must be between 0 and 604800 seconds."
         );
+        Require(timeMs <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
+        Require(nowMs < timeMs + (lifetimeSeconds * 1000), AccessDenied, "The request has expired.");
+
+        string payload = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
+        string credential = GetQueryField(request, "Credential");
+        string signedHeaders = GetQueryField(request, "SignedHeaders");
+        string signature = GetQueryField(request, "Signature");
+        SignatureV4 result = Create(request, credential, timeMs.Value, signedHeaders, signature, payload);
         foreach (string name in QueryFields)
         {
-            result.PolicyValues[$"s3:x-amz-{name.ToLowerInvariant()}"] = Get(name);
+            result.PolicyValues[$"s3:x-amz-{name.ToLowerInvariant()}"] = GetQueryField(request, name);
         }
 
         return result;
@@ -115,8 +116,9 @@ internal sealed class SignatureV4 : RequestSignature
 
     public static SignatureV4 FromForm(string credential, string date, string signature, string policy)
     {
-        long time = TryParseIsoTime(date) ?? throw new S3Exception(InvalidArgument, "The field x-amz-date is invalid.");
-        SignatureV4 result = new(credential.Split('/'), time, signature, _ => [policy]);
+        long timeMs = TryParseIsoTime(date)
+            ?? throw new S3Exception(InvalidArgument, "The field x-amz-date is invalid.");
+        SignatureV4 result = new(credential.Split('/'), timeMs, signature, _ => [policy]);
         result.PolicyValues["s3:x-amz-algorithm"] = Algorithm;
         result.PolicyValues["s3:x-amz-credential"] = credential;
         result.PolicyValues["s3:x-amz-date"] = date;
@@ -131,58 +133,90 @@ internal sealed class SignatureV4 : RequestSignature
 
     public override ChunkSigner Verify(string secret)
     {
-        byte[] key = _scope.Aggregate(Encoding.UTF8.GetBytes($"AWS4{secret}"), static (previous, part) =>
-            HMACSHA256.HashData(previous, Encoding.UTF8.GetBytes(part))
-        );
-        RequireMatch(_getSignedTexts(this).Any(text => AreEqual(Sign(key, text), _signature)));
+        byte[] key = Encoding.UTF8.GetBytes($"AWS4{secret}");
+        foreach (string part in _scope)
+        {
+            key = HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(part));
+        }
+
+        bool isMatch = _getSignedTexts(this).Any(text => AreEqual(Sign(key, text), _signature));
+        RequireMatch(isMatch);
         return new ChunkSigner(key, TimeAndScope, _signature);
     }
+
+    private static string GetHeaderField(string[] fields, string prefix)
+    {
+        string? field = Array.Find(fields, candidate => candidate.HasPrefix(prefix));
+        if (field is null)
+        {
+            throw new S3Exception(AuthorizationHeaderMalformed, $"The authorization header lacks '{prefix}'.");
+        }
+
+        return field[prefix.Length..];
+    }
+
+    private static string GetQueryField(S3Request request, string name) =>
+        request.GetQuery($"X-Amz-{name}")
+        ?? throw new S3Exception(AuthorizationQueryParametersError, $"The query parameter X-Amz-{name} is missing.");
 
     private static SignatureV4 Create(
         S3Request request,
         string credential,
-        long time,
+        long timeMs,
         string signedHeaders,
         string signature,
         string payload
     )
     {
-        // Otherwise the holder of a presigned PUT could add x-amz-copy-source, and read any object (CVE-2026-54330).
         string[] names = signedHeaders.Split(';');
-        string? unsigned = request.Headers.Keys.FirstOrDefault(name =>
-            (name == "host" || (name.HasPrefix("x-amz-") && name != "x-amz-content-sha256")) && !names.Contains(name)
-        );
+        string? unsigned = request.Headers.Keys.FirstOrDefault(name => MustBeSigned(name) && !names.Contains(name));
         Require(unsigned is null, AccessDenied, $"The header {unsigned} is not signed.");
         Require(
-            names.Length <= 128 && names.Distinct().Count() == names.Length,
+            names.Length <= MaxSignedHeaders && names.Distinct().Count() == names.Length,
             InvalidArgument,
             "The list of signed headers is invalid."
         );
 
-        string query = string.Join(
-            '&',
-            request
-                .Query.Where(static p => p.Key != "X-Amz-Signature")
-                .Select(static p => (Name: Uri.EscapeDataString(p.Key), Value: Uri.EscapeDataString(p.Value)))
-                .OrderBy(static p => p.Name, StringComparer.Ordinal)
-                .Select(static p => $"{p.Name}={p.Value}")
-        );
-        string headers = string.Concat(
-            names.Select(name =>
-                $"{name}:{string.Join(' ', (request[name] ?? "").Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))}\n"
-            )
-        );
+        string query = GetCanonicalQuery(request);
+        string headers = string.Concat(names.Select(name => GetCanonicalHeader(request, name)));
 
         // Some clients sign the path as they have sent it, although it is not in the canonical form.
         string[] paths = [EscapePath(request.Path), request.RawPath];
-        return new(credential.Split('/'), time, signature, self =>
-            paths
-                .Distinct()
-                .Select(path =>
-                    $"{Algorithm}\n{self.TimeAndScope}\n"
-                    + Hash($"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payload}")
-                )
-        );
+        return new SignatureV4(credential.Split('/'), timeMs, signature, GetSignedTexts);
+
+        IEnumerable<string> GetSignedTexts(SignatureV4 self)
+        {
+            foreach (string path in paths.Distinct())
+            {
+                string canonicalRequest = $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payload}";
+                yield return $"{Algorithm}\n{self.TimeAndScope}\n{Hash(canonicalRequest)}";
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether a request that has this header must sign it. If unsigned x-amz-* headers were accepted, the holder of a
+    /// presigned PUT could add x-amz-copy-source, and read any object (CVE-2026-54330).
+    /// </summary>
+    private static bool MustBeSigned(string header) =>
+        header == "host" || (header.HasPrefix("x-amz-") && header != "x-amz-content-sha256");
+
+    private static string GetCanonicalQuery(S3Request request)
+    {
+        IEnumerable<string> parameters = request
+            .Query.Where(static p => p.Key != "X-Amz-Signature")
+            .Select(static p => (Name: Uri.EscapeDataString(p.Key), Value: Uri.EscapeDataString(p.Value)))
+            .OrderBy(static p => p.Name, StringComparer.Ordinal)
+            .Select(static p => $"{p.Name}={p.Value}");
+        return string.Join('&', parameters);
+    }
+
+    /// <summary>Formats a header as a line in which the value is trimmed, and its white space is collapsed.</summary>
+    private static string GetCanonicalHeader(S3Request request, string name)
+    {
+        string value = request[name] ?? "";
+        string[] words = value.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
+        return $"{name}:{string.Join(' ', words)}\n";
     }
 }
 

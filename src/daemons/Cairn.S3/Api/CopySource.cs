@@ -1,0 +1,110 @@
+using Cairn.Buckets.Index;
+using Cairn.S3.Config;
+using Google.Protobuf;
+
+namespace Cairn.S3.Api;
+
+/// <summary>The version that a copy reads. It has been found, and the caller is allowed to read it.</summary>
+internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectRecord version, byte[]? cipherKey)
+{
+    public ObjectRecord Version => version;
+
+    /// <summary>Whether the source has the same bucket and key as the target of the copy.</summary>
+    public bool IsTarget => bucket.Record.Id == call.Config.Record.Id && key == call.Key;
+
+    /// <summary>
+    /// Parses the name of the source, and supplies it to policies. This must precede every authorization.
+    /// </summary>
+    public static Name Identify(S3Call call)
+    {
+        string[] parts = call.Request["x-amz-copy-source"]!.Split("?versionId=", 2);
+        string path = Unescape(parts[0]);
+        if (path.StartsWith('/'))
+        {
+            path = path[1..];
+        }
+
+        string[] names = path.Split('/', 2);
+        Require(names.Length == 2, InvalidArgument, "The copy source must be BUCKET/KEY.");
+        string bucket = names[0];
+        string key = S3Request.CheckKey(names[1]);
+        string? versionId = S3Request.CheckVersionId(parts.Length == 2 ? parts[1] : null);
+
+        // A policy sees the source in one spelling, however it was encoded.
+        call.PolicyValues[ConditionKeys.CopySource] = $"{bucket}/{key}";
+        return new Name(bucket, key, versionId);
+    }
+
+    /// <summary>Finds the source, and checks that the caller may read it.</summary>
+    public static async Task<CopySource> OpenAsync(S3Call call, Name name)
+    {
+        (string bucketName, string key, string? versionId) = name;
+        (Bucket bucket, BucketConfig config) = await call.OpenAsync(bucketName, "x-amz-source-expected-bucket-owner");
+        ObjectRecord? found = await bucket.FindAsync(key, versionId, call.Token);
+        ObjectRecord version = call.AuthorizeObject(config, key, versionId, found, "GetObject", AccessControlList.Read);
+
+        bool isPartCopy = call.Request.GetQuery("uploadId") is not null;
+        bool copiesTags = !isPartCopy && call.Request["x-amz-tagging-directive"] != "REPLACE";
+        if (copiesTags && version.Tags.Count > 0)
+        {
+            call.AuthorizeObject(config, key, versionId, version, "GetObjectTagging", permission: null);
+        }
+
+        call.Source = new S3Call.SourceVersion(bucket, key, version.Id);
+        Preconditions.Parse(call.Request, "x-amz-copy-source-").CheckExisting(version);
+        if (config.Record.Versioning != Versioning.Unversioned)
+        {
+            call.SetHeader("x-amz-copy-source-version-id", version.GetVersionId());
+        }
+
+        byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, version.Encryption, ObjectEncryption.SourcePrefix);
+        return new CopySource(call, bucket, key, version, cipherKey);
+    }
+
+    /// <summary>
+    /// Streams a range of the source into a new object or part, and keeps the connection alive meanwhile.
+    /// </summary>
+    /// <remarks>
+    /// The algorithm, the encryption and the key are those of the target, which <paramref name="store"/> writes. The
+    /// function that it is given returns the ETag and the checksum after the payload has been read.
+    /// </remarks>
+    public async Task<T> CopyAsync<T>(
+        long offset,
+        long length,
+        string? algorithm,
+        EncryptionRecord? encryption,
+        byte[]? targetKey,
+        Func<Payload, Func<(string ETag, ChecksumRecord Checksum)>, Task<T>> store
+    )
+    {
+        Require(
+            length <= ObjectAttributes.MaxPutBytes,
+            InvalidRequest,
+            "One request can copy 5 GiB. Use a multipart upload."
+        );
+        await call.Bucket.LimitLengthAsync(call.Key, length, length, call.Token);
+
+        using S3Checksum md5 = new("MD5");
+        using S3Checksum checksum = new(algorithm ?? S3Checksum.Default);
+        IReadOnlyList<Blob> blobs = await bucket.GetBlobsAsync(version.Content, call.Token);
+        await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = bucket
+            .ReadAsync(blobs, offset, length, cipherKey, call.Token)
+            .GetAsyncEnumerator();
+
+        // The bucket may ask for the digests several times, but a hash can be finished only once.
+        Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(FinishDigests);
+        Payload payload = new(new CopyStream(chunks, md5, checksum), length, targetKey);
+        Task<T> storing = store(payload, () => digests.Value);
+        return await call.KeepAliveAsync(storing);
+
+        (string ETag, ChecksumRecord Checksum) FinishDigests()
+        {
+            string etag = ObjectEncryption.GetETag(md5.Finish(), encryption, targetKey);
+            ByteString value = ByteString.CopyFrom(checksum.Finish());
+            return (etag, new ChecksumRecord { Algorithm = checksum.Algorithm, Value = value });
+        }
+    }
+
+    /// <summary>The contents of the header x-amz-copy-source.</summary>
+    public sealed record Name(string Bucket, string Key, string? VersionId);
+}
