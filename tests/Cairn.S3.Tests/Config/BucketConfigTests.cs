@@ -1,4 +1,5 @@
 using System.Text;
+using Cairn.S3.Api;
 using Cairn.S3.Config;
 using CsCheck;
 
@@ -46,7 +47,11 @@ public sealed class BucketConfigTests
         string resource,
         string address,
         bool isAllowed
-    ) => Assert.Equal(isAllowed, Parse("policy").Allows(new(user, action, resource, _ => [address]), null, null));
+    ) =>
+        Assert.Equal(
+            isAllowed,
+            S3Authorizer.Decide(Parse("policy"), new(user, action, resource, _ => [address]), null, null)
+        );
 
     [Theory]
     [InlineData("aws:SourceIp", "aws:SourceVpc")]
@@ -134,7 +139,8 @@ public sealed class BucketConfigTests
         Assert.Throws<S3Exception>(() =>
             Parse(
                 "lifecycle",
-                $"<LifecycleConfiguration><Rule><Status>Enabled</Status>{filter}<Expiration><Days>1</Days></Expiration></Rule>"
+                $"<LifecycleConfiguration><Rule><Status>Enabled</Status>{filter}"
+                    + "<Expiration><Days>1</Days></Expiration></Rule>"
                     + "</LifecycleConfiguration>"
             )
         );
@@ -153,8 +159,12 @@ public sealed class BucketConfigTests
             .Sample(
                 static document =>
                     Mutations.RunUnlessRefused(() =>
-                        Parse(document.name, document.text)
-                            .Allows(new("bob", "GetObject", "b/x", static _ => ["1"]), null, null)
+                        S3Authorizer.Decide(
+                            Parse(document.name, document.text),
+                            new("bob", "GetObject", "b/x", static _ => ["1"]),
+                            null,
+                            null
+                        )
                     ),
                 iter: iterations
             );

@@ -73,10 +73,10 @@ public sealed class ConditionKeysTests
         using S3Call call = CreateCall(CreateStatement("Allow", "s3:GetObject", "StringEquals", $"s3:{key}"), header);
         if (isCopy)
         {
-            call.PolicyValues["s3:x-amz-copy-source"] = "1";
+            call.PolicyContext.Values["s3:x-amz-copy-source"] = "1";
         }
 
-        Assert.Equal(hasKey, call.IsAllowed("GetObject"));
+        Assert.Equal(hasKey, S3Authorizer.IsAllowed(call, "GetObject"));
     }
 
     [Fact]
@@ -85,12 +85,12 @@ public sealed class ConditionKeysTests
         string deny = CreateStatement("Deny", "s3:PutObject*", "StringNotEquals", "s3:x-amz-meta-team");
         using S3Call call = CreateCall(AllowAll + deny, "x-amz-meta-team");
         call.Request.Headers["x-amz-tagging"] = "a=b";
-        Assert.False(call.IsAllowed("PutObjectTagging"));
+        Assert.False(S3Authorizer.IsAllowed(call, "PutObjectTagging"));
 
         ObjectRecord created = await ObjectAttributes.FromRequestAsync(call);
 
         Assert.Single(created.Tags);
-        Assert.True(call.IsAllowed("PutObjectAcl"));
+        Assert.True(S3Authorizer.IsAllowed(call, "PutObjectAcl"));
     }
 
     [Theory]
@@ -105,13 +105,13 @@ public sealed class ConditionKeysTests
         foreach (Func<S3Call, Task> list in listings)
         {
             using S3Call call = CreateCall(AllowAll + deny, name.ToLowerInvariant());
-            Assert.True(call.IsAllowed("ListBucket"));
+            Assert.True(S3Authorizer.IsAllowed(call, "ListBucket"));
 
             S3Exception refusal = await Assert.ThrowsAsync<S3Exception>(() => list(call));
 
             Assert.Equal(S3Error.AccessDenied, refusal.Error);
-            Assert.True(call.IsAllowed("GetObject"));
-            Assert.Equal(name == "max-keys", call.IsAllowed("ListBucketMultipartUploads"));
+            Assert.True(S3Authorizer.IsAllowed(call, "GetObject"));
+            Assert.Equal(name == "max-keys", S3Authorizer.IsAllowed(call, "ListBucketMultipartUploads"));
         }
     }
 
@@ -127,7 +127,7 @@ public sealed class ConditionKeysTests
     private static bool IsAllowed(string statements, string action, string key)
     {
         using S3Call call = CreateCall(statements, key.Split(':')[1].ToLowerInvariant());
-        return call.IsAllowed(action);
+        return S3Authorizer.IsAllowed(call, action);
     }
 
     private static S3Call CreateCall(string statements, string name)

@@ -37,8 +37,8 @@ internal static class AttributeApi
         IEnumerable<string> grantees = grants
             .Where(static grant => !grant.IsGroup())
             .Select(static grant => grant.Name);
-        Func<string, XElement[]> describe = await call.DescribeUsersAsync([owner, .. grantees]);
-        await call.WriteAsync(AccessControlList.ToXml(owner, grants, describe));
+        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, [owner, .. grantees]);
+        await call.Response.WriteAsync(AccessControlList.ToXml(owner, grants, describe));
     }
 
     /// <summary>Reads the new ACL of an object or a bucket from the headers or from the body.</summary>
@@ -51,25 +51,25 @@ internal static class AttributeApi
         );
 
         List<Pair>? grants = AccessControlList.FromHeaders(call.Request, owner, call.Config.Record.Owner);
-        byte[] document = await call.ReadDocumentAsync();
+        byte[] document = await call.Body.ReadDocumentAsync();
         bool isInHeaders = grants is not null;
         bool isInBody = document.Length > 0;
         Require(isInHeaders != isInBody, MalformedACLError, "The ACL must be either in the headers or in the body.");
 
         grants ??= AccessControlList.FromXml(ParseXml(document, "AccessControlPolicy"), owner);
-        return await call.ResolveGrantsAsync(grants);
+        return await S3Users.ResolveGrantsAsync(call, grants);
     }
 
     public static async Task GetTagsAsync(S3Call call)
     {
         ObjectRecord version = await GetAsync(call, "GetObjectTagging");
-        await call.WriteAsync(TagSet.ToXml(version.Tags));
+        await call.Response.WriteAsync(TagSet.ToXml(version.Tags));
     }
 
     public static async Task PutTagsAsync(S3Call call)
     {
-        XElement xml = await call.ReadXmlAsync("Tagging", MaxDocumentBytes);
-        call.NewTags = TagSet.FromXml(xml, TagSet.MaxForObject);
+        XElement xml = await call.Body.ReadXmlAsync("Tagging", MaxDocumentBytes);
+        call.PolicyContext.NewTags = TagSet.FromXml(xml, TagSet.MaxForObject);
         await SetTagsAsync(call, "PutObjectTagging");
     }
 
@@ -83,13 +83,13 @@ internal static class AttributeApi
 
         XElement mode = Element("Mode", version.RetentionMode);
         XElement until = Element("RetainUntilDate", FormatIsoTime(version.RetainUntilMs));
-        await call.WriteAsync(Element("Retention", mode, until));
+        await call.Response.WriteAsync(Element("Retention", mode, until));
     }
 
     public static async Task PutRetentionAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
-        XElement xml = await call.ReadXmlAsync("Retention", MaxDocumentBytes);
+        XElement xml = await call.Body.ReadXmlAsync("Retention", MaxDocumentBytes);
         xml.Allow("Mode", "RetainUntilDate");
 
         // An empty document removes the retention.
@@ -102,8 +102,8 @@ internal static class AttributeApi
             Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
         }
 
-        call.PolicyValues["s3:object-lock-mode"] = mode;
-        call.PolicyValues["s3:object-lock-retain-until-date"] = FormatIsoTime(untilMs);
+        call.PolicyContext.Values["s3:object-lock-mode"] = mode;
+        call.PolicyContext.Values["s3:object-lock-retain-until-date"] = FormatIsoTime(untilMs);
         await ModifyAsync(call, "PutObjectRetention", permission: null, version =>
             SetRetention(call, version, mode, untilMs)
         );
@@ -114,24 +114,25 @@ internal static class AttributeApi
         ObjectRecord version = await GetAsync(call, "GetObjectLegalHold");
         ObjectAttributes.RequireObjectLock(call);
         Require(version.HasLegalHold, NoSuchObjectLockConfiguration, "The object has never had a legal hold.");
-        await call.WriteAsync(Element("LegalHold", Element("Status", version.LegalHold ? "ON" : "OFF")));
+        await call.Response.WriteAsync(Element("LegalHold", Element("Status", version.LegalHold ? "ON" : "OFF")));
     }
 
     public static async Task PutLegalHoldAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
-        XElement xml = await call.ReadXmlAsync("LegalHold", MaxDocumentBytes);
+        XElement xml = await call.Body.ReadXmlAsync("LegalHold", MaxDocumentBytes);
         string status = xml.Allow("Status").GetChoice("Status", "ON", "OFF");
         bool isOn = status == "ON";
 
-        call.PolicyValues["s3:object-lock-legal-hold"] = status;
+        call.PolicyContext.Values["s3:object-lock-legal-hold"] = status;
         await ModifyAsync(call, "PutObjectLegalHold", permission: null, version => version.LegalHold = isOn);
     }
 
     public static async Task GetAttributesAsync(S3Call call)
     {
         ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
-        call.RequireNotDenied(call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes");
+        string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
+        S3Authorizer.RequireNotDenied(call, action);
 
         // The key is not used here, but the caller must have the right one.
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
@@ -158,8 +159,8 @@ internal static class AttributeApi
             result.Add(attribute);
         }
 
-        call.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
-        await call.WriteAsync(result);
+        call.Response.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
+        await call.Response.WriteAsync(result);
     }
 
     /// <summary>Changes the retention of a version, unless that would weaken a retention that still applies.</summary>
@@ -168,7 +169,7 @@ internal static class AttributeApi
         bool isExtension = mode == version.RetentionMode && untilMs >= version.RetainUntilMs;
         if (!isExtension)
         {
-            bool isRetained = version.IsRetained(call.NowMs, ObjectApi.BypassesGovernance(call, call.Key));
+            bool isRetained = version.IsRetained(call.NowMs, S3Authorizer.BypassesGovernance(call, call.Key));
             Require(!isRetained, AccessDenied, "The retention of this version can only be extended.");
         }
 
@@ -219,7 +220,7 @@ internal static class AttributeApi
     private static async Task<ObjectRecord> GetAsync(S3Call call, string action, string? permission = null)
     {
         ObjectRecord version = await call.GetObjectAsync(action, permission);
-        call.SetVersion(version);
+        call.Response.SetVersion(version);
         return version;
     }
 
@@ -228,7 +229,7 @@ internal static class AttributeApi
         return ModifyAsync(call, action, permission: null, version =>
         {
             version.Tags.Clear();
-            version.Tags.Add(call.NewTags);
+            version.Tags.Add(call.PolicyContext.NewTags);
         });
     }
 
@@ -236,11 +237,12 @@ internal static class AttributeApi
     private static async Task ModifyAsync(S3Call call, string action, string? permission, Action<ObjectRecord> change)
     {
         ObjectRecord modified = await call.Bucket.ModifyAsync(call.Key, call.VersionId, AuthorizeAndChange, call.Token);
-        call.SetVersion(modified);
+        call.Response.SetVersion(modified);
 
         void AuthorizeAndChange(ObjectRecord? found)
         {
-            ObjectRecord version = call.AuthorizeObject(
+            ObjectRecord version = S3Authorizer.AuthorizeObject(
+                call,
                 call.Config,
                 call.Key,
                 call.VersionId,

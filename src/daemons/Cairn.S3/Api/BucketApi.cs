@@ -20,8 +20,7 @@ internal static class BucketApi
 
     public static async Task CreateAsync(S3Call call)
     {
-        string? user = call.User;
-        Require(user is not null, AccessDenied, "An anonymous request cannot create a bucket.");
+        string user = S3Authorizer.RequireUser(call, "An anonymous request cannot create a bucket.");
         string name = call.Request.Bucket;
         Require(
             IsValidName(name),
@@ -31,11 +30,11 @@ internal static class BucketApi
 
         List<Pair> requested = AccessControlList.FromHeaders(call.Request, user, user)
             ?? AccessControlList.CreatePrivate(user);
-        List<Pair> grants = await call.ResolveGrantsAsync(requested);
+        List<Pair> grants = await S3Users.ResolveGrantsAsync(call, requested);
         BucketRecord bucket = new() { Name = name, Owner = user };
         bucket.Grants.Add(grants);
 
-        byte[] document = await call.ReadDocumentAsync();
+        byte[] document = await call.Body.ReadDocumentAsync();
         ApplyLocation(bucket, document);
         ApplyCreationHeaders(bucket, call.Request);
         Validate(bucket);
@@ -50,47 +49,47 @@ internal static class BucketApi
             await RequireExistingMatchesAsync(call, bucket);
         }
 
-        call.SetHeader("location", $"/{name}");
+        call.Response.SetHeader("location", $"/{name}");
     }
 
     public static Task HeadAsync(S3Call call)
     {
-        call.Authorize("ListBucket", AccessControlList.Read);
+        S3Authorizer.Authorize(call, "ListBucket", AccessControlList.Read);
         string region = call.Config.Record.Documents.GetValueOrDefault(Location, "us-east-1");
-        call.SetHeader("x-amz-bucket-region", Uri.EscapeDataString(region));
+        call.Response.SetHeader("x-amz-bucket-region", Uri.EscapeDataString(region));
         return Task.CompletedTask;
     }
 
     public static async Task DeleteAsync(S3Call call)
     {
-        call.Authorize("DeleteBucket");
+        S3Authorizer.Authorize(call, "DeleteBucket");
         await call.Bucket.RemoveAsync();
     }
 
     public static Task GetLocationAsync(S3Call call)
     {
-        call.Authorize("GetBucketLocation");
+        S3Authorizer.Authorize(call, "GetBucketLocation");
         string? location = call.Config.Record.Documents.GetValueOrDefault(Location);
-        return call.WriteAsync(Element("LocationConstraint", location));
+        return call.Response.WriteAsync(Element("LocationConstraint", location));
     }
 
     public static Task GetPolicyStatusAsync(S3Call call)
     {
-        call.Authorize("GetBucketPolicyStatus");
+        S3Authorizer.Authorize(call, "GetBucketPolicyStatus");
         bool isPublic =
             call.Config.Policy?.IsPublic == true || call.Config.Record.Grants.Any(AccessControlList.IsPublic);
-        return call.WriteAsync(Element("PolicyStatus", Element("IsPublic", isPublic)));
+        return call.Response.WriteAsync(Element("PolicyStatus", Element("IsPublic", isPublic)));
     }
 
     public static Task GetAclAsync(S3Call call)
     {
-        call.Authorize("GetBucketAcl", AccessControlList.ReadAcl);
+        S3Authorizer.Authorize(call, "GetBucketAcl", AccessControlList.ReadAcl);
         return AttributeApi.WriteAclAsync(call, call.Config.Record.Owner, call.Config.Record.Grants);
     }
 
     public static async Task PutAclAsync(S3Call call)
     {
-        call.Authorize("PutBucketAcl", AccessControlList.WriteAcl);
+        S3Authorizer.Authorize(call, "PutBucketAcl", AccessControlList.WriteAcl);
         List<Pair> grants = await AttributeApi.ReadAclAsync(call, call.Config.Record.Owner);
         await UpdateAsync(call, bucket =>
         {
@@ -101,16 +100,16 @@ internal static class BucketApi
 
     public static Task GetVersioningAsync(S3Call call)
     {
-        call.Authorize("GetBucketVersioning");
+        S3Authorizer.Authorize(call, "GetBucketVersioning");
         Versioning state = call.Config.Record.Versioning;
         XElement? status = state == Versioning.Unversioned ? null : Element("Status", $"{state}");
-        return call.WriteAsync(Element("VersioningConfiguration", status));
+        return call.Response.WriteAsync(Element("VersioningConfiguration", status));
     }
 
     public static async Task PutVersioningAsync(S3Call call)
     {
-        call.Authorize("PutBucketVersioning");
-        XElement xml = await call.ReadXmlAsync("VersioningConfiguration");
+        S3Authorizer.Authorize(call, "PutBucketVersioning");
+        XElement xml = await call.Body.ReadXmlAsync("VersioningConfiguration");
         xml.Allow("Status", "MfaDelete");
         string? mfaDelete = xml.FindChoice("MfaDelete", "Enabled", "Disabled");
         Require(mfaDelete != "Enabled", NotImplemented, "MFA delete is not implemented.");
@@ -122,7 +121,7 @@ internal static class BucketApi
     public static Task GetDocumentAsync(S3Call call, string name)
     {
         DocumentKind kind = BucketConfig.Kinds[name];
-        call.Authorize($"Get{kind.Action}");
+        S3Authorizer.Authorize(call, $"Get{kind.Action}");
         Require(
             call.Config.Record.Documents.TryGetValue(name, out string? text),
             kind.NotFound,
@@ -131,23 +130,23 @@ internal static class BucketApi
 
         if (name == "lifecycle")
         {
-            call.SetHeader("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K");
+            call.Response.SetHeader("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K");
         }
 
         byte[] document = Encoding.UTF8.GetBytes(text);
         if (kind.Root is null)
         {
-            return call.WriteAsync(document, "application/json");
+            return call.Response.WriteAsync(document, "application/json");
         }
 
-        return call.WriteAsync(document, "application/xml", Declaration);
+        return call.Response.WriteAsync(document, "application/xml", Declaration);
     }
 
     public static async Task PutDocumentAsync(S3Call call, string name)
     {
         DocumentKind kind = BucketConfig.Kinds[name];
-        call.Authorize($"Put{kind.Action}");
-        byte[] document = await call.ReadDocumentAsync();
+        S3Authorizer.Authorize(call, $"Put{kind.Action}");
+        byte[] document = await call.Body.ReadDocumentAsync();
         XElement? xml = kind.Root is null ? null : ParseXml(document, kind.Root);
         switch (name)
         {
@@ -172,7 +171,7 @@ internal static class BucketApi
             bucket.Documents[name] = Encoding.UTF8.GetString(xml is null ? document : FormatXml(xml));
             if (name == "policy")
             {
-                RequirePolicyNotBlocked(bucket);
+                S3Authorizer.RequirePolicyNotBlocked(bucket);
             }
         });
 
@@ -184,7 +183,7 @@ internal static class BucketApi
     {
         // Only the policy has an action for its deletion. The other documents are deleted with their Put action.
         string verb = name == "policy" ? "Delete" : "Put";
-        call.Authorize($"{verb}{BucketConfig.Kinds[name].Action}");
+        S3Authorizer.Authorize(call, $"{verb}{BucketConfig.Kinds[name].Action}");
         return UpdateAsync(call, bucket => bucket.Documents.Remove(name));
     }
 
@@ -211,7 +210,7 @@ internal static class BucketApi
             return false;
         }
 
-        call.SetHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
+        call.Response.SetHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
         CorsRule? rule = FindCorsRule(rules, call.Request);
         if (rule is null)
         {
@@ -220,22 +219,22 @@ internal static class BucketApi
 
         if (rule.Origins.Contains("*"))
         {
-            call.SetHeader("access-control-allow-origin", "*");
+            call.Response.SetHeader("access-control-allow-origin", "*");
         }
         else
         {
-            call.SetHeader("access-control-allow-origin", call.Request["origin"]);
-            call.SetHeader("access-control-allow-credentials", "true");
+            call.Response.SetHeader("access-control-allow-origin", call.Request["origin"]);
+            call.Response.SetHeader("access-control-allow-credentials", "true");
         }
 
-        call.SetHeader("access-control-allow-methods", string.Join(", ", rule.Methods));
-        call.SetHeader("access-control-allow-headers", call.Request["access-control-request-headers"]);
+        call.Response.SetHeader("access-control-allow-methods", string.Join(", ", rule.Methods));
+        call.Response.SetHeader("access-control-allow-headers", call.Request["access-control-request-headers"]);
         if (rule.Exposed.Length > 0)
         {
-            call.SetHeader("access-control-expose-headers", string.Join(", ", rule.Exposed));
+            call.Response.SetHeader("access-control-expose-headers", string.Join(", ", rule.Exposed));
         }
 
-        call.SetHeader("access-control-max-age", rule.MaxAgeSeconds);
+        call.Response.SetHeader("access-control-max-age", rule.MaxAgeSeconds);
         return true;
     }
 
@@ -354,13 +353,6 @@ internal static class BucketApi
                 rule.SetElementValue("ID", Guid.NewGuid());
             }
         }
-    }
-
-    private static void RequirePolicyNotBlocked(BucketRecord bucket)
-    {
-        BucketConfig config = new(bucket);
-        bool isBlocked = config.BlocksPublicPolicy && config.Policy?.IsPublic == true;
-        Require(!isBlocked, AccessDenied, "The bucket blocks public policies.");
     }
 
     /// <summary>Refuses a configuration that is invalid as a whole. Parsing it is what validates it.</summary>

@@ -14,7 +14,7 @@ internal static class CopyApi
         if (!replacesTags)
         {
             call.Request.Headers.Remove("x-amz-tagging");
-            call.NewTags = [.. source.Version.Tags];
+            call.PolicyContext.NewTags = [.. source.Version.Tags];
         }
 
         if (!replacesMetadata)
@@ -49,7 +49,7 @@ internal static class CopyApi
             Describe(created.Etag, created.ModifiedMs),
             ObjectAttributes.DescribeChecksum(created)
         );
-        await call.WriteAsync(result);
+        await call.Response.WriteAsync(result);
     }
 
     public static async Task CopyPartAsync(S3Call call)
@@ -74,7 +74,7 @@ internal static class CopyApi
             Describe(part.Etag, part.ModifiedMs),
             MultipartApi.DescribePartChecksum(template, part)
         );
-        await call.WriteAsync(result);
+        await call.Response.WriteAsync(result);
 
         Task<PartRecord> StoreAsync(Payload payload, Func<(string ETag, ChecksumRecord Checksum)> getDigests) =>
             call.Bucket.Uploads.PutPartAsync(call.Key, template.Id, target.Number, payload, getDigests, call.Token);
@@ -161,7 +161,7 @@ internal static class CopyApi
 
         foreach (Pair header in source.Headers)
         {
-            call.PolicyValues[$"s3:{header.Name}"] = header.Value;
+            call.PolicyContext.Values[$"s3:{header.Name}"] = header.Value;
         }
     }
 }

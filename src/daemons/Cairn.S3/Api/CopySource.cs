@@ -31,7 +31,7 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         string? versionId = S3Request.CheckVersionId(parts.Length == 2 ? parts[1] : null);
 
         // A policy sees the source in one spelling, however it was encoded.
-        call.PolicyValues[ConditionKeys.CopySource] = $"{bucket}/{key}";
+        call.PolicyContext.Values[ConditionKeys.CopySource] = $"{bucket}/{key}";
         return new Name(bucket, key, versionId);
     }
 
@@ -41,20 +41,28 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         (string bucketName, string key, string? versionId) = name;
         (Bucket bucket, BucketConfig config) = await call.OpenAsync(bucketName, "x-amz-source-expected-bucket-owner");
         ObjectRecord? found = await bucket.FindAsync(key, versionId, call.Token);
-        ObjectRecord version = call.AuthorizeObject(config, key, versionId, found, "GetObject", AccessControlList.Read);
+        ObjectRecord version = S3Authorizer.AuthorizeObject(
+            call,
+            config,
+            key,
+            versionId,
+            found,
+            "GetObject",
+            AccessControlList.Read
+        );
 
         bool isPartCopy = call.Request.GetQuery("uploadId") is not null;
         bool copiesTags = !isPartCopy && call.Request["x-amz-tagging-directive"] != "REPLACE";
         if (copiesTags && version.Tags.Count > 0)
         {
-            call.AuthorizeObject(config, key, versionId, version, "GetObjectTagging", permission: null);
+            S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging", permission: null);
         }
 
         call.Source = new S3Call.SourceVersion(bucket, key, version.Id);
         Preconditions.Parse(call.Request, "x-amz-copy-source-").CheckExisting(version);
         if (config.Record.Versioning != Versioning.Unversioned)
         {
-            call.SetHeader("x-amz-copy-source-version-id", version.GetVersionId());
+            call.Response.SetHeader("x-amz-copy-source-version-id", version.GetVersionId());
         }
 
         byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, version.Encryption, ObjectEncryption.SourcePrefix);
@@ -95,7 +103,7 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(FinishDigests);
         Payload payload = new(new CopyStream(chunks, md5, checksum), length, targetKey);
         Task<T> storing = store(payload, () => digests.Value);
-        return await call.KeepAliveAsync(storing);
+        return await call.Response.KeepAliveAsync(storing);
 
         (string ETag, ChecksumRecord Checksum) FinishDigests()
         {

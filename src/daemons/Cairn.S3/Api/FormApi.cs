@@ -23,7 +23,7 @@ internal static class FormApi
         (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(call);
         ResolveTarget(call.Request, fields, file);
 
-        await call.AuthenticateAsync(PostPolicy.GetSignature(fields));
+        await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
         long minLength = 0;
         long maxLength = long.MaxValue;
         if (call.User is not null)
@@ -36,7 +36,7 @@ internal static class FormApi
 
         ReplaceHeaders(call.Request.Headers, fields);
         S3Router.CheckHeaders(call.Request);
-        call.NewTags = ParseTags(fields);
+        call.PolicyContext.NewTags = ParseTags(fields);
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
         if (maxLength > ObjectApi.SmallBodyBytes)
         {
@@ -128,7 +128,7 @@ internal static class FormApi
     )
     {
         string boundary = GetBoundary(call.Request);
-        call.MarkBodyRead();
+        call.Body.MarkRead();
         MultipartReader reader = new(boundary, call.Http.Request.Body, BufferBytes)
         {
             HeadersLengthLimit = MaxSectionHeaderBytes,
@@ -194,13 +194,13 @@ internal static class FormApi
                 new("etag", etag),
             ];
             string target = QueryHelpers.AddQueryString(uri.AbsoluteUri, query);
-            call.SetHeader("location", ToHeaderValue(target));
+            call.Response.SetHeader("location", ToHeaderValue(target));
             call.Http.Response.StatusCode = StatusCodes.Status303SeeOther;
             return Task.CompletedTask;
         }
 
         string location = MultipartApi.GetLocation(call);
-        call.SetHeader("location", location);
+        call.Response.SetHeader("location", location);
         int status = fields.GetValueOrDefault("success_action_status") switch
         {
             "200" => StatusCodes.Status200OK,
@@ -219,6 +219,6 @@ internal static class FormApi
             MultipartApi.Describe(call),
             Element("ETag", etag)
         );
-        return call.WriteAsync(result);
+        return call.Response.WriteAsync(result);
     }
 }

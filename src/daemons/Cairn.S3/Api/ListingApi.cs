@@ -15,8 +15,7 @@ internal static class ListingApi
 
     public static async Task ListBucketsAsync(S3Call call)
     {
-        string? user = call.User;
-        Require(user is not null, AccessDenied, "An anonymous request cannot list buckets.");
+        string user = S3Authorizer.RequireUser(call, "An anonymous request cannot list buckets.");
         int max = Math.Max(call.Request.GetLimit("max-buckets", MaxBuckets), 1);
         string prefix = GetText(call, "prefix");
         string after = ParseToken(call);
@@ -29,7 +28,7 @@ internal static class ListingApi
             .ToListAsync(call.Token);
         string? nextToken = buckets.Count > max ? FormatToken(buckets[max - 1].Name) : null;
 
-        Func<string, XElement[]> describe = await call.DescribeUsersAsync([user]);
+        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, [user]);
         XElement result = Element(
             "ListAllMyBucketsResult",
             Element("Owner", describe(user)),
@@ -37,22 +36,22 @@ internal static class ListingApi
             Optional("ContinuationToken", nextToken),
             Optional("Prefix", prefix)
         );
-        await call.WriteAsync(result);
+        await call.Response.WriteAsync(result);
     }
 
     public static async Task ListObjectsAsync(S3Call call)
     {
-        AuthorizeListing(call, "ListBucket");
+        S3Authorizer.AuthorizeListing(call, "ListBucket");
         bool isV2 = call.Request.GetQuery("list-type") == "2";
         string after = isV2 ? GetV2Start(call) : GetText(call, "marker");
 
         ListingFormatter page = await ReadAsync(call, ListingKind.Objects, "max-keys", after, afterId: "");
-        await call.WriteAsync(isV2 ? page.FormatObjectsV2() : page.FormatObjectsV1());
+        await call.Response.WriteAsync(isV2 ? page.FormatObjectsV2() : page.FormatObjectsV1());
     }
 
     public static async Task ListVersionsAsync(S3Call call)
     {
-        AuthorizeListing(call, "ListBucketVersions");
+        S3Authorizer.AuthorizeListing(call, "ListBucketVersions");
         string afterKey = GetText(call, "key-marker");
         string afterId = GetText(call, "version-id-marker");
         Require(
@@ -62,37 +61,21 @@ internal static class ListingApi
         );
 
         ListingFormatter page = await ReadAsync(call, ListingKind.Versions, "max-keys", afterKey, afterId);
-        await call.WriteAsync(page.FormatVersions());
+        await call.Response.WriteAsync(page.FormatVersions());
     }
 
     public static async Task ListUploadsAsync(S3Call call)
     {
-        AuthorizeListing(call, "ListBucketMultipartUploads");
+        S3Authorizer.AuthorizeListing(call, "ListBucketMultipartUploads");
         string afterKey = GetText(call, "key-marker");
         string afterId = GetText(call, "upload-id-marker");
 
         ListingFormatter page = await ReadAsync(call, ListingKind.Uploads, "max-uploads", afterKey, afterId);
-        await call.WriteAsync(page.FormatUploads());
+        await call.Response.WriteAsync(page.FormatUploads());
     }
 
     /// <summary>Returns the continuation token with which a listing resumes after a name.</summary>
     public static string FormatToken(string key) => Base64Url.EncodeToString(Encoding.UTF8.GetBytes(key));
-
-    /// <summary>Supplies the parameters of a listing to policies, and authorizes it.</summary>
-    private static void AuthorizeListing(S3Call call, string action)
-    {
-        ReadOnlySpan<string> parameters = ["prefix", "delimiter", "max-keys"];
-        foreach (string name in parameters)
-        {
-            string? value = call.Request.GetQuery(name);
-            if (value is not null)
-            {
-                call.PolicyValues[$"s3:{name}"] = value;
-            }
-        }
-
-        call.Authorize(action, AccessControlList.Read);
-    }
 
     private static XElement DescribeBucket(ReferenceRecord bucket) =>
         Element("Bucket", Element("Name", bucket.Name), Element("CreationDate", FormatIsoTime(bucket.CreatedMs)));
@@ -151,7 +134,7 @@ internal static class ListingApi
         BucketListing page = await call.Bucket.ListAsync(query, call.Token);
 
         IEnumerable<string> users = GetUsers(call.Config, page).Where(static user => user != "");
-        Func<string, XElement[]> describe = await call.DescribeUsersAsync(users);
+        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, users);
         return new ListingFormatter(call, query, page, describe);
     }
 

@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using Cairn.S3.Config;
 
 namespace Cairn.S3.Api;
 
@@ -9,12 +8,12 @@ namespace Cairn.S3.Api;
 /// </summary>
 internal static class MultipartApi
 {
+    /// <summary>The initiator of an anonymous upload. No user can have this name.</summary>
+    public const string Anonymous = "(anonymous)";
+
     private const long MinPartBytes = 5 << 20;
     private const int MaxListedParts = 1000;
     private const int MaxPartListBytes = 4 << 20;
-
-    /// <summary>The initiator of an anonymous upload. No user can have this name.</summary>
-    private const string Anonymous = "(anonymous)";
 
     public static async Task CreateAsync(S3Call call)
     {
@@ -25,22 +24,24 @@ internal static class MultipartApi
         ObjectEncryption.Describe(call, template.Encryption);
         if (template.Checksum is not null)
         {
-            call.SetHeader("x-amz-checksum-algorithm", template.Checksum.Algorithm);
-            call.SetHeader("x-amz-checksum-type", ObjectAttributes.GetChecksumType(template.Checksum));
+            call.Response.SetHeader("x-amz-checksum-algorithm", template.Checksum.Algorithm);
+            call.Response.SetHeader("x-amz-checksum-type", ObjectAttributes.GetChecksumType(template.Checksum));
         }
 
-        await call.WriteAsync(Element("InitiateMultipartUploadResult", Describe(call), Element("UploadId", id)));
+        await call.Response.WriteAsync(
+            Element("InitiateMultipartUploadResult", Describe(call), Element("UploadId", id))
+        );
     }
 
     public static async Task PutPartAsync(S3Call call)
     {
         PartTarget target = await OpenPartAsync(call);
         ObjectRecord template = target.Template;
-        using VerifiedBody body = call.OpenBody(template.Checksum?.Algorithm);
+        using VerifiedBody body = call.Body.Open(template.Checksum?.Algorithm);
         long maxLength = await ObjectApi.GetMaxLengthAsync(call, body);
         Payload payload = new(body, maxLength, target.CipherKey);
 
-        call.MarkBodyRead();
+        call.Body.MarkRead();
         PartRecord part = await call.Bucket.Uploads.PutPartAsync(
             call.Key,
             template.Id,
@@ -49,12 +50,12 @@ internal static class MultipartApi
             GetDigests,
             call.Token
         );
-        call.BytesReceived = part.Blob.Size;
+        call.Body.BytesReceived = part.Blob.Size;
 
-        call.SetHeader("etag", $"\"{part.Etag}\"");
+        call.Response.SetHeader("etag", $"\"{part.Etag}\"");
         if (body.Verifier.IsChecksumRequested)
         {
-            call.SetHeader(S3Checksum.GetHeader(part.ChecksumAlgorithm), part.Blob.Checksum.ToBase64());
+            call.Response.SetHeader(S3Checksum.GetHeader(part.ChecksumAlgorithm), part.Blob.Checksum.ToBase64());
         }
 
         // The bucket calls this function after the entire body has been read and verified.
@@ -76,7 +77,7 @@ internal static class MultipartApi
         );
 
         UploadRecord? upload = await FindAsync(call);
-        AuthorizeUploadWrite(call, upload);
+        S3Authorizer.AuthorizeUploadWrite(call, upload);
         if (upload is null)
         {
             throw CreateNoSuchUpload();
@@ -106,7 +107,7 @@ internal static class MultipartApi
         );
         PartRecord[] page = [.. parts.Take(max)];
 
-        Func<string, XElement[]> describe = await call.DescribeUsersAsync([upload.Initiator, template.Owner]);
+        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, [upload.Initiator, template.Owner]);
         XElement result = Element(
             "ListPartsResult",
             Describe(call),
@@ -121,7 +122,7 @@ internal static class MultipartApi
             Element("IsTruncated", parts.Count > max && max > 0),
             page.Select(part => DescribePart(template, part))
         );
-        await call.WriteAsync(result);
+        await call.Response.WriteAsync(result);
     }
 
     public static async Task AbortAsync(S3Call call)
@@ -134,7 +135,7 @@ internal static class MultipartApi
     {
         // A missing upload is not an error yet, because an earlier attempt of this request may have completed it.
         UploadRecord? open = await FindAsync(call);
-        AuthorizeUploadWrite(call, open);
+        S3Authorizer.AuthorizeUploadWrite(call, open);
         if (open is not null)
         {
             RequireSameEncryption(call, open);
@@ -142,7 +143,7 @@ internal static class MultipartApi
         }
 
         string id = call.Request.Query["uploadId"];
-        byte[] document = await call.ReadDocumentAsync(MaxPartListBytes, hasChecksum: false);
+        byte[] document = await call.Body.ReadDocumentAsync(MaxPartListBytes, hasChecksum: false);
         XElement[] listed = [.. ParseXml(document, "CompleteMultipartUpload").Allow("Part").Elements()];
         Require(listed.Length > 0, MalformedXML, "An upload needs at least one part.");
         string etag = GetETag(listed);
@@ -158,7 +159,7 @@ internal static class MultipartApi
                 conditions.CheckWrite,
                 call.Token
             );
-            created = await call.KeepAliveAsync(completing);
+            created = await call.Response.KeepAliveAsync(completing);
         }
         catch (S3Exception e) when (e.Error == NoSuchUpload)
         {
@@ -181,7 +182,7 @@ internal static class MultipartApi
             Element("ETag", $"\"{created.Etag}\""),
             ObjectAttributes.DescribeChecksum(created)
         );
-        await call.WriteAsync(result);
+        await call.Response.WriteAsync(result);
     }
 
     public static XElement[] Describe(S3Call call) =>
@@ -229,52 +230,6 @@ internal static class MultipartApi
         return new ChecksumRecord { Algorithm = algorithm, IsComposite = isComposite };
     }
 
-    /// <summary>
-    /// Authorizes adding a part to an upload, or completing it. Conditions on encryption and tags are evaluated against
-    /// the upload, because the later requests do not repeat them.
-    /// </summary>
-    /// <param name="upload">Null if the upload does not exist.</param>
-    private static void AuthorizeUploadWrite(S3Call call, UploadRecord? upload)
-    {
-        EncryptionRecord? encryption = upload?.Template.Encryption;
-        if (encryption is not null)
-        {
-            string header = ObjectEncryption.UsesCustomerKey(encryption)
-                ? $"{ObjectEncryption.CustomerPrefix}algorithm"
-                : ObjectEncryption.Header;
-            call.PolicyValues[$"s3:{header}"] = ObjectEncryption.Algorithm;
-        }
-
-        call.NewTags = upload is null ? [] : [.. upload.Template.Tags];
-        call.Authorize("PutObject", AccessControlList.Write);
-        if (upload is null)
-        {
-            return;
-        }
-
-        // Without this check, one writer could put data into an object that another owns.
-        bool isInitiator = upload.Initiator == (call.User ?? Anonymous);
-        bool isBucketOwner = call.User == call.Config.Record.Owner;
-        Require(isInitiator || isBucketOwner, AccessDenied, "The upload belongs to another user.");
-    }
-
-    /// <summary>Authorizes an action on an upload. Its initiator may do that unless the policy denies it.</summary>
-    /// <param name="upload">Null if the upload does not exist. Anyone who could have started it may learn that.</param>
-    private static void AuthorizeUploadAction(S3Call call, UploadRecord? upload, string action)
-    {
-        bool isInitiator = upload is null
-            ? call.IsAllowed("PutObject", AccessControlList.Write)
-            : upload.Initiator == call.User;
-        if (isInitiator)
-        {
-            call.RequireNotDenied(action);
-        }
-        else
-        {
-            call.Authorize(action);
-        }
-    }
-
     /// <summary>Refuses a request that asks for SSE-S3 if the upload does not use it.</summary>
     private static void RequireSameEncryption(S3Call call, UploadRecord upload)
     {
@@ -301,7 +256,7 @@ internal static class MultipartApi
     private static async Task<UploadRecord> GetOwnAsync(S3Call call, string action)
     {
         UploadRecord? upload = await FindAsync(call);
-        AuthorizeUploadAction(call, upload, action);
+        S3Authorizer.AuthorizeUploadAction(call, upload, action);
         return upload ?? throw CreateNoSuchUpload();
     }
 

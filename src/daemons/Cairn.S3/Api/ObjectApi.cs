@@ -30,11 +30,11 @@ internal static class ObjectApi
 
         bool isModified = Preconditions.Parse(request).IsModified(version);
         ObjectAttributes.DescribeVersion(call, version);
-        call.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
+        call.Response.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
         if (!isModified)
         {
             Pair? cacheControl = version.Headers.FirstOrDefault(static header => header.Name == "cache-control");
-            call.SetHeader("cache-control", cacheControl?.Value);
+            call.Response.SetHeader("cache-control", cacheControl?.Value);
             call.Http.Response.StatusCode = StatusCodes.Status304NotModified;
             return;
         }
@@ -72,7 +72,7 @@ internal static class ObjectApi
                 await call.Http.Response.BodyWriter.WriteAsync(chunk.Slice(offset, length), call.Token);
             }
 
-            call.BytesSent += chunk.Length;
+            call.Response.BytesSent += chunk.Length;
             hasData = await chunks.MoveNextAsync();
         }
     }
@@ -80,7 +80,7 @@ internal static class ObjectApi
     public static async Task PutAsync(S3Call call)
     {
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
-        using VerifiedBody body = call.OpenBody();
+        using VerifiedBody body = call.Body.Open();
         long maxLength = await GetMaxLengthAsync(call, body);
         await StoreAsync(call, attributes, body, maxLength);
     }
@@ -97,7 +97,7 @@ internal static class ObjectApi
         Preconditions conditions = Preconditions.Parse(call.Request);
         byte[]? key = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
 
-        call.MarkBodyRead();
+        call.Body.MarkRead();
         Payload payload = new(body, maxLength, key);
         ObjectRecord created = await call.Bucket.PutAsync(
             call.Key,
@@ -114,8 +114,12 @@ internal static class ObjectApi
         // The bucket calls this function after the entire body has been read and verified.
         ObjectRecord CompleteAttributes()
         {
-            call.BytesReceived = body.Verifier.Received;
-            Require(call.BytesReceived >= minLength, EntityTooSmall, $"The file is shorter than {minLength} bytes.");
+            call.Body.BytesReceived = body.Verifier.Received;
+            Require(
+                call.Body.BytesReceived >= minLength,
+                EntityTooSmall,
+                $"The file is shorter than {minLength} bytes."
+            );
 
             attributes.Etag = ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, key);
             attributes.Checksum = body.Verifier.Checksum;
@@ -155,10 +159,10 @@ internal static class ObjectApi
         ObjectRecord? result = await DeleteAsync(call, call.Key, versionId, conditions);
         if (result is { IsDeleteMarker: true })
         {
-            call.SetHeader("x-amz-delete-marker", "true");
+            call.Response.SetHeader("x-amz-delete-marker", "true");
         }
 
-        call.SetVersion(result);
+        call.Response.SetVersion(result);
     }
 
     public static async Task DeleteManyAsync(S3Call call)
@@ -166,10 +170,10 @@ internal static class ObjectApi
         // Only a policy can decide key by key. Otherwise the request is refused before the document takes memory.
         if (call.Config.Policy is null)
         {
-            call.Authorize("DeleteObject", AccessControlList.Write);
+            S3Authorizer.Authorize(call, "DeleteObject", AccessControlList.Write);
         }
 
-        XElement xml = await call.ReadXmlAsync("Delete", MaxDeleteDocumentBytes);
+        XElement xml = await call.Body.ReadXmlAsync("Delete", MaxDeleteDocumentBytes);
         xml.Allow("Object", "Quiet");
         Deletion[] deletions = [.. xml.Elements("Object").Select(ParseDeletion)];
         Require(
@@ -187,7 +191,7 @@ internal static class ObjectApi
             CancellationToken = call.Token,
         };
         await Parallel.ForEachAsync(deletions.GroupBy(static deletion => deletion.Key), parallel, DeleteInOrderAsync);
-        await call.WriteAsync(Element("DeleteResult", results));
+        await call.Response.WriteAsync(Element("DeleteResult", results));
 
         async ValueTask DeleteInOrderAsync(IEnumerable<Deletion> versions, CancellationToken _)
         {
@@ -208,36 +212,13 @@ internal static class ObjectApi
         }
     }
 
-    /// <summary>Whether the request asks to bypass governance retention, and is allowed to.</summary>
-    public static bool BypassesGovernance(S3Call call, string key) =>
-        ObjectAttributes.ParseFlag(call.Request, "x-amz-bypass-governance-retention")
-        && call.IsAllowed("BypassGovernanceRetention", key: key);
-
     /// <returns>The new delete marker or the deleted version, or null if there was nothing to delete.</returns>
     private static Task<ObjectRecord?> DeleteAsync(S3Call call, string key, string? versionId, Preconditions conditions)
     {
-        AuthorizeDeletion(call, key, versionId);
-        bool bypassesGovernance = BypassesGovernance(call, key);
+        S3Authorizer.AuthorizeDeletion(call, key, versionId);
+        bool bypassesGovernance = S3Authorizer.BypassesGovernance(call, key);
         string user = call.User ?? call.Config.Record.Owner;
         return call.Bucket.DeleteAsync(key, versionId, user, bypassesGovernance, conditions.CheckExisting, call.Token);
-    }
-
-    /// <summary>Authorizes the deletion of a key, or of one of its versions.</summary>
-    private static void AuthorizeDeletion(S3Call call, string key, string? versionId)
-    {
-        // As in S3, an ACL does not let others destroy the history of a versioned bucket.
-        bool isHistory = versionId is not null && call.Config.Record.Versioning != Versioning.Unversioned;
-        if (isHistory)
-        {
-            call.Authorize("DeleteObjectVersion", permission: null, key, versionId);
-            return;
-        }
-
-        string action = versionId is null ? "DeleteObject" : "DeleteObjectVersion";
-        call.Authorize(action, AccessControlList.Write, key, versionId);
-
-        // Without versioning, deleting the null version deletes the object, so a denial of that applies too.
-        call.RequireNotDenied("DeleteObject", key);
     }
 
     private static Deletion ParseDeletion(XElement xml, int index)
@@ -300,7 +281,7 @@ internal static class ObjectApi
         {
             long last = selection.Offset + selection.Length - 1;
             call.Http.Response.StatusCode = StatusCodes.Status206PartialContent;
-            call.SetHeader("content-range", $"bytes {selection.Offset}-{last}/{version.Size}");
+            call.Response.SetHeader("content-range", $"bytes {selection.Offset}-{last}/{version.Size}");
         }
 
         return selection;
@@ -314,7 +295,7 @@ internal static class ObjectApi
         bool isMultipart = version.Parts > 0;
         if (isMultipart)
         {
-            call.SetHeader("x-amz-mp-parts-count", version.Parts);
+            call.Response.SetHeader("x-amz-mp-parts-count", version.Parts);
         }
 
         int index = (int)number - 1;
@@ -336,7 +317,7 @@ internal static class ObjectApi
         }
 
         // This header is meant for the error response, in case the range cannot be satisfied.
-        call.SetHeader("content-range", $"bytes */{version.Size}");
+        call.Response.SetHeader("content-range", $"bytes */{version.Size}");
         (long Offset, long Length)? range = Preconditions.ParseRange(header, version.Size);
         call.Http.Response.Headers.ContentRange = default;
 
@@ -362,32 +343,32 @@ internal static class ObjectApi
         List<Pair> overrides = ParseHeaderOverrides(call);
 
         // The stored headers replace these defaults, and the overrides replace the stored headers.
-        call.SetHeader("accept-ranges", "bytes");
-        call.SetHeader("content-type", "binary/octet-stream");
+        call.Response.SetHeader("accept-ranges", "bytes");
+        call.Response.SetHeader("content-type", "binary/octet-stream");
         foreach (Pair header in version.Headers)
         {
-            call.SetHeader(header.Name, header.Value);
+            call.Response.SetHeader(header.Name, header.Value);
         }
 
         foreach (Pair header in overrides)
         {
-            call.SetHeader(header.Name, header.Value);
+            call.Response.SetHeader(header.Name, header.Value);
         }
 
         if (version.Tags.Count > 0)
         {
-            call.SetHeader("x-amz-tagging-count", version.Tags.Count);
+            call.Response.SetHeader("x-amz-tagging-count", version.Tags.Count);
         }
 
-        if (version.RetentionMode != "" && call.IsAllowed("GetObjectRetention"))
+        if (version.RetentionMode != "" && S3Authorizer.IsAllowed(call, "GetObjectRetention"))
         {
-            call.SetHeader("x-amz-object-lock-mode", version.RetentionMode);
-            call.SetHeader("x-amz-object-lock-retain-until-date", FormatIsoTime(version.RetainUntilMs));
+            call.Response.SetHeader("x-amz-object-lock-mode", version.RetentionMode);
+            call.Response.SetHeader("x-amz-object-lock-retain-until-date", FormatIsoTime(version.RetainUntilMs));
         }
 
-        if (version.HasLegalHold && call.IsAllowed("GetObjectLegalHold"))
+        if (version.HasLegalHold && S3Authorizer.IsAllowed(call, "GetObjectLegalHold"))
         {
-            call.SetHeader("x-amz-object-lock-legal-hold", version.LegalHold ? "ON" : "OFF");
+            call.Response.SetHeader("x-amz-object-lock-legal-hold", version.LegalHold ? "ON" : "OFF");
         }
     }
 

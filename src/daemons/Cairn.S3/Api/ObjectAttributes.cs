@@ -34,11 +34,11 @@ internal static class ObjectAttributes
         string? tagging = request["x-amz-tagging"];
         if (tagging is not null)
         {
-            call.NewTags = TagSet.FromHeader(tagging);
+            call.PolicyContext.NewTags = TagSet.FromHeader(tagging);
         }
 
-        call.IsUpload = true;
-        call.Authorize("PutObject", AccessControlList.Write);
+        call.PolicyContext.IsUpload = true;
+        S3Authorizer.Authorize(call, "PutObject", AccessControlList.Write);
         Require(
             request["x-amz-storage-class"] is null or StorageClass or "REDUCED_REDUNDANCY",
             InvalidStorageClass,
@@ -52,10 +52,10 @@ internal static class ObjectAttributes
             RequireAclSupported(call);
         }
 
-        AuthorizeAclAndTags(call, grants);
+        S3Authorizer.AuthorizeAclAndTags(call, grants);
 
         ObjectRecord result = new() { Owner = owner };
-        result.Tags.Add(call.NewTags);
+        result.Tags.Add(call.PolicyContext.NewTags);
         result.Headers.Add(GetStoredHeaders(request));
         if (grants is null)
         {
@@ -63,7 +63,7 @@ internal static class ObjectAttributes
         }
         else
         {
-            List<Pair> resolved = await call.ResolveGrantsAsync(grants);
+            List<Pair> resolved = await S3Users.ResolveGrantsAsync(call, grants);
             result.Grants.Add(resolved);
         }
 
@@ -107,12 +107,12 @@ internal static class ObjectAttributes
     /// <summary>Sets the headers that responses to both reads and writes of an object have.</summary>
     public static void DescribeVersion(S3Call call, ObjectRecord version)
     {
-        call.SetHeader("etag", $"\"{version.Etag}\"");
+        call.Response.SetHeader("etag", $"\"{version.Etag}\"");
 
         bool hasWrittenNullVersion = version.IsNull && call.Request.Method is ("PUT" or "POST");
         if (!hasWrittenNullVersion)
         {
-            call.SetVersion(version);
+            call.Response.SetVersion(version);
         }
 
         bool isCurrent = version.NoncurrentMs == 0;
@@ -141,8 +141,8 @@ internal static class ObjectAttributes
         }
 
         string value = part is null ? FormatChecksum(version) : part.Checksum.ToBase64();
-        call.SetHeader(S3Checksum.GetHeader(checksum.Algorithm), value);
-        call.SetHeader("x-amz-checksum-type", GetChecksumType(checksum));
+        call.Response.SetHeader(S3Checksum.GetHeader(checksum.Algorithm), value);
+        call.Response.SetHeader("x-amz-checksum-type", GetChecksumType(checksum));
     }
 
     public static XElement[] DescribeChecksum(ObjectRecord version)
@@ -207,29 +207,6 @@ internal static class ObjectAttributes
         );
     }
 
-    /// <summary>
-    /// Authorizes the ACL and the tags of a new object. Setting them in the headers of an upload must not get around a
-    /// policy that denies the separate operations.
-    /// </summary>
-    /// <param name="grants">Null if the request does not set an ACL.</param>
-    private static void AuthorizeAclAndTags(S3Call call, List<Pair>? grants)
-    {
-        if (grants is not null)
-        {
-            call.RequireNotDenied("PutObjectAcl");
-        }
-
-        if (call.NewTags.Length > 0)
-        {
-            call.RequireNotDenied("PutObjectTagging");
-        }
-
-        if (grants is not null && grants.Any(AccessControlList.IsPublic))
-        {
-            call.Authorize("PutObjectAcl", AccessControlList.Write);
-        }
-    }
-
     /// <summary>Reports the lifecycle rule that expires a current object first, if any rule does.</summary>
     private static void DescribeExpiration(S3Call call, ObjectRecord version)
     {
@@ -249,7 +226,7 @@ internal static class ObjectAttributes
         {
             string date = FormatHttpTime(earliestMs);
             string id = Uri.EscapeDataString(earliestRule.Id);
-            call.SetHeader("x-amz-expiration", $"expiry-date=\"{date}\", rule-id=\"{id}\"");
+            call.Response.SetHeader("x-amz-expiration", $"expiry-date=\"{date}\", rule-id=\"{id}\"");
         }
     }
 
@@ -307,7 +284,7 @@ internal static class ObjectAttributes
         if (mode is not null || until is not null)
         {
             RequireObjectLock(call);
-            call.Authorize("PutObjectRetention");
+            S3Authorizer.Authorize(call, "PutObjectRetention");
             Require(
                 mode is VersionRules.Governance or VersionRules.Compliance,
                 InvalidArgument,
@@ -327,7 +304,7 @@ internal static class ObjectAttributes
         if (hold is not null)
         {
             RequireObjectLock(call);
-            call.Authorize("PutObjectLegalHold");
+            S3Authorizer.Authorize(call, "PutObjectLegalHold");
             Require(hold is "ON" or "OFF", InvalidArgument, "A legal hold is ON or OFF.");
             result.LegalHold = hold == "ON";
         }

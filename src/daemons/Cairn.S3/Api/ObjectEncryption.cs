@@ -94,15 +94,15 @@ internal static class ObjectEncryption
     {
         if (UsesMasterKey(record))
         {
-            call.SetHeader(Header, Algorithm);
+            call.Response.SetHeader(Header, Algorithm);
         }
         else if (UsesCustomerKey(record))
         {
-            call.SetHeader($"{CustomerPrefix}algorithm", Algorithm);
+            call.Response.SetHeader($"{CustomerPrefix}algorithm", Algorithm);
             byte[]? keyMd5 = TryParseBase64(call.Request[$"{CustomerPrefix}key-md5"]);
             if (keyMd5 is not null)
             {
-                call.SetHeader($"{CustomerPrefix}key-md5", Convert.ToBase64String(keyMd5));
+                call.Response.SetHeader($"{CustomerPrefix}key-md5", Convert.ToBase64String(keyMd5));
             }
         }
     }

@@ -140,48 +140,6 @@ internal sealed class BucketConfig
 
     public string GetOwner(ObjectRecord version) => Ownership == OwnerEnforced ? Record.Owner : version.Owner;
 
-    /// <summary>
-    /// Decides a request. A denial in the policy wins. Otherwise the policy, ownership or an ACL must allow it.
-    /// </summary>
-    /// <param name="permission">The permission in an ACL that allows the action, if any.</param>
-    /// <param name="version">The object whose owner and ACL apply, or null for those of the bucket.</param>
-    public bool Allows(PolicyRequest request, string? permission, ObjectRecord? version)
-    {
-        bool isBucketOwner = request.User == Record.Owner;
-
-        // The owner can always repair the policy.
-        bool isPolicyRepair = isBucketOwner && request.Action.EndsWith("BucketPolicy", StringComparison.Ordinal);
-        if (isPolicyRepair)
-        {
-            return true;
-        }
-
-        bool? policyAllows = Policy?.Evaluate(request);
-        if (policyAllows == false)
-        {
-            return false;
-        }
-
-        if (policyAllows == true && (isBucketOwner || !RestrictsPolicy))
-        {
-            return true;
-        }
-
-        string owner = version is null ? Record.Owner : GetOwner(version);
-        if (request.User == owner)
-        {
-            return true;
-        }
-
-        if (permission is null || Ownership == OwnerEnforced)
-        {
-            return false;
-        }
-
-        IEnumerable<Pair> grants = version?.Grants ?? Record.Grants;
-        return AccessControlList.Allows(grants, request.User, permission, IgnoresPublicAcls);
-    }
-
     private static void CheckEncryption(XElement configuration)
     {
         XElement rule = configuration.Allow("Rule").Get("Rule");

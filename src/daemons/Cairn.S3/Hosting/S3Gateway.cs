@@ -52,7 +52,7 @@ internal sealed class S3Gateway(
 
     /// <summary>
     /// Serves one request: authenticates it, selects its operation, opens its bucket, and runs the operation, which
-    /// authorizes itself. Every failure becomes an S3 error.
+    /// asks <see cref="S3Authorizer"/> whether it is allowed. Every failure becomes an S3 error.
     /// </summary>
     public async Task ServeAsync(HttpContext http)
     {
@@ -75,7 +75,7 @@ internal sealed class S3Gateway(
 
             S3CatalogView view = await store.Catalog.GetViewAsync().WaitAsync(http.RequestAborted);
             call = new S3Call(http, request, this, view);
-            await call.AuthenticateAsync(signature);
+            await call.Authenticator.AuthenticateAsync(signature);
 
             request.HoistQuery();
             S3Operation operation = S3Router.Route(request);
@@ -94,7 +94,7 @@ internal sealed class S3Gateway(
         {
             failure = Translate(e);
             ReportFailure(e, failure, id);
-            bool isXmlStarted = operationName != "GetObject" && call?.BytesSent == 0;
+            bool isXmlStarted = operationName != "GetObject" && call?.Response.BytesSent == 0;
             await WriteErrorAsync(http, failure, id, isXmlStarted);
         }
         finally
@@ -110,7 +110,7 @@ internal sealed class S3Gateway(
     {
         // A client that was never asked to continue may or may not send its body, so the connection cannot be used
         // again.
-        bool mayStillSendBody = http.Request.Headers.Expect.Count > 0 && call?.HasReadBody != true;
+        bool mayStillSendBody = http.Request.Headers.Expect.Count > 0 && call?.Body.IsRead != true;
         http.Response.Headers.Connection = mayStillSendBody ? "close" : default;
         return Task.CompletedTask;
     }
@@ -174,7 +174,7 @@ internal sealed class S3Gateway(
             Element("Message", failure.Message),
             Element("RequestId", id)
         );
-        await S3Call.WriteAsync(http.Response, FormatXml(error), "application/xml", Declaration);
+        await S3Response.WriteAsync(http.Response, FormatXml(error), "application/xml", Declaration);
     }
 
     /// <summary>Removes the headers that describe an object, because an error is sent in its place.</summary>
@@ -225,8 +225,8 @@ internal sealed class S3Gateway(
         TimeSpan elapsed
     )
     {
-        long received = call?.BytesReceived ?? 0;
-        long sent = call?.BytesSent ?? 0;
+        long received = call?.Body.BytesReceived ?? 0;
+        long sent = call?.Response.BytesSent ?? 0;
         bool hasFailed = IsServerError(failure) || http.RequestAborted.IsCancellationRequested;
         metrics.Finish(operationName, hasFailed, received + sent, elapsed);
         if (!logsAccess)

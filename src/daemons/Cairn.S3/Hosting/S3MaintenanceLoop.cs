@@ -1,5 +1,4 @@
 using Cairn.Buckets.Catalog;
-using Cairn.Client;
 using Cairn.S3.Config;
 using Microsoft.Extensions.Logging;
 

@@ -1,0 +1,129 @@
+using Cairn.S3.Config;
+using Cairn.S3.Hosting;
+
+namespace Cairn.S3.Api;
+
+/// <summary>
+/// What a bucket policy can see of a request: the values of its condition keys. Most come from the headers and the
+/// connection. An operation supplies the others before it asks <see cref="S3Authorizer"/> for a decision.
+/// </summary>
+internal sealed class PolicyContext(S3Call call)
+{
+    /// <summary>Values of condition keys that do not come from the headers, by lowercase name.</summary>
+    public Dictionary<string, string> Values { get; } = [];
+
+    /// <summary>Whether the actions that are authorized from now on are parts of an upload.</summary>
+    public bool IsUpload { get; set; }
+
+    /// <summary>The tags that the request sets.</summary>
+    public Pair[] NewTags { get; set; } = [];
+
+    private bool IsCopy => Values.ContainsKey(ConditionKeys.CopySource);
+
+    /// <summary>
+    /// Describes an action to a policy. The condition keys are looked up only when a statement needs them.
+    /// </summary>
+    public PolicyRequest CreateRequest(
+        BucketConfig config,
+        string action,
+        string key,
+        ObjectRecord? version,
+        string? versionId = null
+    )
+    {
+        string resource = key.Length == 0 ? config.Record.Name : $"{config.Record.Name}/{key}";
+        return new PolicyRequest(call.User, action, resource, LookUp) { IsUpload = IsUpload };
+
+        string[] LookUp(string conditionKey) => GetValues(conditionKey, action, version, versionId);
+    }
+
+    /// <returns>The values of a condition key, which are none if the request does not have the key.</returns>
+    private string[] GetValues(string conditionKey, string action, ObjectRecord? version, string? versionId)
+    {
+        // In a key such as s3:RequestObjectTag/Team, the name of the tag after the slash is case-sensitive.
+        string[] parts = conditionKey.Split('/', 2);
+        string name = parts[0].ToLowerInvariant();
+        if (name == "s3:requestobjecttagkeys")
+        {
+            return [.. NewTags.Select(static tag => tag.Name)];
+        }
+
+        if (IsCopy && action is ("GetObject" or "GetObjectVersion"))
+        {
+            // A copy reads with the SSE-C headers for its source. The ordinary ones describe its target.
+            name = name.Replace(
+                ObjectEncryption.CustomerPrefix,
+                ObjectEncryption.SourcePrefix,
+                StringComparison.Ordinal
+            );
+        }
+
+        if (Values.TryGetValue(name, out string? supplied))
+        {
+            return [supplied];
+        }
+
+        string? value = name switch
+        {
+            "s3:versionid" => versionId,
+            "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
+            "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
+            _ => GetRequestValue(name),
+        };
+        return value is null ? [] : [value];
+    }
+
+    /// <summary>Returns the value of a condition key that is the same for every action of the request.</summary>
+    private string? GetRequestValue(string name) =>
+        name switch
+        {
+            "aws:currenttime" => FormatIsoTime(call.NowMs),
+            "aws:epochtime" => $"{call.NowMs / 1000}",
+            "aws:referer" => call.Request["referer"],
+            "aws:securetransport" => call.Http.Request.IsHttps ? "true" : "false",
+            "aws:sourceip" => S3Gateway.GetClientAddress(call.Http),
+            "aws:useragent" => call.Request["user-agent"],
+            "aws:userid" or "aws:username" => call.User,
+
+            // Anyone can send headers with these names, so only the fields of the verified signature count.
+            "s3:x-amz-algorithm"
+            or "s3:x-amz-credential"
+            or "s3:x-amz-date"
+            or "s3:x-amz-expires"
+            or "s3:x-amz-signature"
+            or "s3:x-amz-signedheaders" => call.Authenticator.VerifiedSignature?.PolicyValues.GetValueOrDefault(name),
+
+            // A listing supplies these itself. Other requests are authorized as ListBucket too, but ignore the
+            // parameters.
+            "s3:delimiter" or "s3:max-keys" or "s3:prefix" => null,
+
+            // Policies use these to forbid blind overwrites, which the other forms of the headers allow.
+            "s3:if-none-match" => call.Request["if-none-match"] is "*" ? "*" : null,
+            "s3:if-match" => GetSingleIfMatchTag(),
+
+            _ => GetHeaderValue(name),
+        };
+
+    /// <returns>Null if the If-Match header is missing, or has a wildcard or a list.</returns>
+    private string? GetSingleIfMatchTag()
+    {
+        string? header = call.Request["if-match"];
+        bool isSingleTag = header is not null && header.IndexOfAny(['*', ',']) < 0;
+        return isSingleTag ? header : null;
+    }
+
+    /// <summary>
+    /// Returns the header that a condition key such as s3:x-amz-acl or s3:object-lock-mode stands for.
+    /// </summary>
+    private string? GetHeaderValue(string name)
+    {
+        // Only a copy uses the headers about a source, although a read or a POST form can have them too.
+        if (!IsCopy && name.HasPrefix(ConditionKeys.CopySource))
+        {
+            return null;
+        }
+
+        string header = name["s3:".Length..];
+        return name.HasPrefix("s3:object-lock-") ? call.Request[$"x-amz-{header}"] : call.Request[header];
+    }
+}

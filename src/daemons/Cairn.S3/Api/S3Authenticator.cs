@@ -1,0 +1,45 @@
+namespace Cairn.S3.Api;
+
+/// <summary>
+/// Establishes who makes a request, by verifying its signature with the secret of its access key. A request is
+/// anonymous until that has succeeded. What its user may do is decided by <see cref="S3Authorizer"/>.
+/// </summary>
+internal sealed class S3Authenticator(S3Call call)
+{
+    /// <summary>Null if the request is anonymous.</summary>
+    public string? User { get; private set; }
+
+    /// <summary>The key that the request was signed with, as it was stored at that time.</summary>
+    public (string Id, AccessKeyRecord Record)? AccessKey { get; private set; }
+
+    public RequestSignature? VerifiedSignature { get; private set; }
+
+    /// <summary>The verifier of the body's chunks, if the request was signed with Signature Version 4.</summary>
+    public ChunkSigner? Signer { get; private set; }
+
+    /// <summary>
+    /// Verifies a signature, and adopts its user. Without a signature, the request remains anonymous.
+    /// </summary>
+    public async Task AuthenticateAsync(RequestSignature? signature)
+    {
+        if (signature is null)
+        {
+            return;
+        }
+
+        AccessKeyRecord? key = await call.View.FindKeyAsync(signature.AccessKey, call.Token);
+        Require(key is not null, InvalidAccessKeyId, "The access key does not exist.");
+        UserRecord? user = await call.View.FindUserAsync(key.User, call.Token);
+        Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
+
+        Signer = signature.Verify(key.Secret);
+        VerifiedSignature = signature;
+        Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
+
+        User = user.Name;
+        AccessKey = (signature.AccessKey, key);
+
+        // A POST form is authenticated after its bucket has been opened.
+        call.Bucket?.AccessKey = AccessKey;
+    }
+}

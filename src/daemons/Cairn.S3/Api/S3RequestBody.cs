@@ -1,0 +1,83 @@
+using System.IO.Pipelines;
+
+namespace Cairn.S3.Api;
+
+/// <summary>Reads the body of a request, either as a verified stream or as a document of limited size.</summary>
+internal sealed class S3RequestBody(S3Call call)
+{
+    /// <summary>
+    /// A longer document must be admitted as one of the few requests that may use megabytes of memory.
+    /// </summary>
+    private const int SmallDocumentBytes = 16 << 10;
+
+    private const int DefaultMaxDocumentBytes = 256 << 10;
+    private const int ReadBufferBytes = 4096;
+
+    private static readonly TimeSpan DocumentTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>Whether the client has been asked to send a body.</summary>
+    public bool IsRead { get; private set; }
+
+    public long BytesReceived { get; set; }
+
+    /// <inheritdoc cref="PayloadVerifier(S3Request, ChunkSigner?, string?, bool)"/>
+    public VerifiedBody Open(string? algorithm = null, bool hasChecksum = true)
+    {
+        PipeReader source = call.Http.Request.BodyReader;
+        PayloadVerifier verifier = new(call.Request, call.Authenticator.Signer, algorithm, hasChecksum);
+        return new VerifiedBody(source, verifier);
+    }
+
+    /// <summary>Records that the client has been asked to send the body.</summary>
+    public void MarkRead() => IsRead = call.Http.Request.ContentLength != 0;
+
+    /// <summary>Reads and verifies the entire body, and then checks that the request is still authorized.</summary>
+    /// <param name="hasChecksum">False if a checksum in the headers is not that of the body.</param>
+    public async Task<byte[]> ReadDocumentAsync(int maxBytes = DefaultMaxDocumentBytes, bool hasChecksum = true)
+    {
+        using VerifiedBody body = Open(algorithm: null, hasChecksum);
+        using MemoryStream document = new();
+        byte[] buffer = new byte[ReadBufferBytes];
+        MarkRead();
+
+        // A slow client must not keep its place among the large requests for hours.
+        using CancellationTokenSource deadline = new(DocumentTimeout, call.Gateway.Time);
+        try
+        {
+            while (true)
+            {
+                int length = await body.ReadAsync(buffer, deadline.Token);
+                if (length == 0)
+                {
+                    break;
+                }
+
+                BytesReceived += length;
+                Require(
+                    BytesReceived <= maxBytes,
+                    MaxMessageLengthExceeded,
+                    $"The document is longer than {maxBytes} bytes."
+                );
+                if (BytesReceived > SmallDocumentBytes)
+                {
+                    await call.ReserveMemoryAsync();
+                }
+
+                document.Write(buffer, 0, length);
+            }
+        }
+        catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+        {
+            throw new S3Exception(RequestTimeout, "The document was not received in time.");
+        }
+
+        await S3Authorizer.RevalidateAsync(call, document.Length);
+        return document.ToArray();
+    }
+
+    public async Task<XElement> ReadXmlAsync(string root, int maxBytes = DefaultMaxDocumentBytes)
+    {
+        byte[] document = await ReadDocumentAsync(maxBytes);
+        return ParseXml(document, root);
+    }
+}
