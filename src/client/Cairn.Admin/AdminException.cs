@@ -20,14 +20,21 @@ public sealed class AdminException(ErrorCode reason, string message, Exception? 
     public bool IsCancellation => InnerException is RpcException { StatusCode: StatusCode.Cancelled };
 
     /// <summary>Converts any exception into one with an error code and a message that is suitable for users.</summary>
-    public static AdminException From(Exception exception) =>
-        exception as AdminException ?? new(GetErrorCode(exception), FormatMessage(exception), exception);
+    public static AdminException From(Exception exception)
+    {
+        if (exception is AdminException adminException)
+        {
+            return adminException;
+        }
+
+        return new AdminException(GetErrorCode(exception), FormatMessage(exception), exception);
+    }
 
     private static string FormatMessage(Exception cause) =>
         cause switch
         {
-            // These come from individual OSDs. Calls to monitors fail over to the next monitor, and have their own
-            // error messages.
+            // gRPC errors come from individual OSDs. Calls to monitors fail over to the next monitor, and have their
+            // own error messages.
             RpcException { StatusCode: StatusCode.Unavailable } rpc =>
                 $"the OSD is currently unavailable: {rpc.Status.Detail}",
             RpcException { StatusCode: StatusCode.DeadlineExceeded } => "the request to the OSD timed out",

@@ -108,10 +108,15 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// The result is cheap. It opens connections of its own only for objects and volumes, and must then be disposed.
     /// </remarks>
     /// <param name="user">A client name, such as "client.alice".</param>
-    public CairnAdmin ActAs(string user) =>
-        EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client
-            ? new(_connection.ActAs(user))
-            : throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
+    public CairnAdmin ActAs(string user)
+    {
+        if (!EntityName.TryParse(user, out EntityName name) || name.Type != EntityType.Client)
+        {
+            throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
+        }
+
+        return new CairnAdmin(_connection.ActAs(user));
+    }
 
     /// <summary>Opens a pool for transferring files.</summary>
     /// <param name="nspace">The namespace within the pool.</param>
@@ -121,10 +126,8 @@ public sealed class CairnAdmin : IAsyncDisposable
         CancellationToken cancellationToken = default
     )
     {
-        PoolContext context = await (await _connection.GetClientAsync(cancellationToken)).OpenPoolAsync(
-            pool,
-            cancellationToken
-        );
+        CairnClient client = await _connection.GetClientAsync(cancellationToken);
+        PoolContext context = await client.OpenPoolAsync(pool, cancellationToken);
         return new FileTransfer(nspace.Length == 0 ? context : context.WithNamespace(nspace));
     }
 

@@ -14,18 +14,25 @@ public static class ClusterDiscovery
 
     /// <summary>Tries $CAIRN_CONF, the running dev cluster and this host's configuration file, in that order.</summary>
     /// <exception cref="AdminException">There is none.</exception>
-    public static string FindConfigFile() =>
-        EnvironmentConfigFile
-        ?? DevClusterPointerFile.FindRunning()?.ConfPath
-        ?? (
-            File.Exists(SystemConfigFile)
-                ? SystemConfigFile
-                : throw new AdminException(
-                    ErrorCode.ConfigUnreadable,
-                    $"no cluster configuration found: {SystemConfigFile} does not exist; "
-                        + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"
-                )
-        );
+    public static string FindConfigFile()
+    {
+        string? path = EnvironmentConfigFile ?? DevClusterPointerFile.FindRunning()?.ConfPath;
+        if (path is not null)
+        {
+            return path;
+        }
+
+        if (!File.Exists(SystemConfigFile))
+        {
+            throw new AdminException(
+                ErrorCode.ConfigUnreadable,
+                $"no cluster configuration found: {SystemConfigFile} does not exist; "
+                    + "specify a file with --conf or $CAIRN_CONF, or start a dev cluster with 'cairn dev up'"
+            );
+        }
+
+        return SystemConfigFile;
+    }
 
     /// <summary>
     /// Returns the ID of the default client: "admin", or the short host name if this host has only its own key.
@@ -35,21 +42,38 @@ public static class ClusterDiscovery
     /// </param>
     public static string FindClientId(string configFile)
     {
-        bool HasKey(string id) =>
-            File.Exists(Path.Combine(Path.GetDirectoryName(configFile) ?? "", "tls", $"client.{id}.key"));
-        return !HasKey("admin") && HasKey(Environment.MachineName) ? Environment.MachineName : "admin";
+        if (!HasKey(configFile, "admin") && HasKey(configFile, Environment.MachineName))
+        {
+            return Environment.MachineName;
+        }
+
+        return "admin";
     }
 
     /// <summary>Finds a Cairn executable, such as cairn-nbd, next to this one or in the PATH.</summary>
     /// <exception cref="AdminException">It is not installed.</exception>
-    public static string FindExecutable(string name) =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "")
-            .Split(':')
-            .Prepend(AppContext.BaseDirectory)
-            .Select(directory => Path.Combine(directory, name))
-            .FirstOrDefault(File.Exists)
-        ?? throw new AdminException(
+    public static string FindExecutable(string name)
+    {
+        string searchPath = Environment.GetEnvironmentVariable("PATH") ?? "";
+        string[] directories = [AppContext.BaseDirectory, .. searchPath.Split(':')];
+        foreach (string directory in directories)
+        {
+            string path = Path.Combine(directory, name);
+            if (File.Exists(path))
+            {
+                return path;
+            }
+        }
+
+        throw new AdminException(
             ErrorCode.ProgramFailed,
             $"cannot find {name} in {AppContext.BaseDirectory} or in the PATH"
         );
+    }
+
+    private static bool HasKey(string configFile, string clientId)
+    {
+        string directory = Path.GetDirectoryName(configFile) ?? "";
+        return File.Exists(Path.Combine(directory, "tls", $"client.{clientId}.key"));
+    }
 }

@@ -1,4 +1,3 @@
-using Cairn.Maps;
 using Cairn.Maps.Commands;
 
 namespace Cairn.Admin;
@@ -10,6 +9,10 @@ namespace Cairn.Admin;
 /// <param name="Pool">The ID of the pool that was created, if any.</param>
 public sealed record CommandOutcome(string Message, uint Epoch, int? Osd, long? Pool)
 {
-    internal static CommandOutcome From(CommandResult result) =>
-        new(result.Message, result.Epoch, result.Osd < 0 ? null : result.Osd, result.Pool < 0 ? null : result.Pool);
+    internal static CommandOutcome From(CommandResult result)
+    {
+        int? osd = result.Osd < 0 ? null : result.Osd;
+        long? pool = result.Pool < 0 ? null : result.Pool;
+        return new CommandOutcome(result.Message, result.Epoch, osd, pool);
+    }
 }

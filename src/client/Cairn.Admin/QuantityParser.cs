@@ -5,21 +5,37 @@ namespace Cairn.Admin;
 /// <summary>Parses user input that consists of a number and a unit.</summary>
 public static class QuantityParser
 {
+    private const long MaxBytes = long.MaxValue / 2;
+
     /// <summary>Parses a duration. Returns null if the text is invalid, negative or too large.</summary>
     public static TimeSpan? ParseDuration(string text)
     {
-        double? ms =
-            SplitNumberAndUnit(text, out string unit)
-            * unit switch
-            {
-                "ms" => 1,
-                "" or "s" => 1000,
-                "m" or "min" => 60_000,
-                "h" => 3_600_000,
-                "d" => 86_400_000,
-                _ => null as double?,
-            };
-        return ms < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(ms.Value) : null;
+        if (!TrySplit(text, out double number, out string unit))
+        {
+            return null;
+        }
+
+        double? millisecondsPerUnit = unit switch
+        {
+            "ms" => 1,
+            "" or "s" => TimeSpan.MillisecondsPerSecond,
+            "m" or "min" => TimeSpan.MillisecondsPerMinute,
+            "h" => TimeSpan.MillisecondsPerHour,
+            "d" => TimeSpan.MillisecondsPerDay,
+            _ => null,
+        };
+        if (millisecondsPerUnit is null)
+        {
+            return null;
+        }
+
+        double milliseconds = number * millisecondsPerUnit.Value;
+        if (milliseconds >= TimeSpan.MaxValue.TotalMilliseconds)
+        {
+            return null;
+        }
+
+        return TimeSpan.FromMilliseconds(milliseconds);
     }
 
     /// <summary>
@@ -28,12 +44,12 @@ public static class QuantityParser
     /// </summary>
     public static long? ParseBytes(string text)
     {
-        if (SplitNumberAndUnit(text, out string unit) is not { } number)
+        if (!TrySplit(text, out double number, out string unit))
         {
             return null;
         }
 
-        int power = unit.ToUpperInvariant() switch
+        int? power = unit.ToUpperInvariant() switch
         {
             "" or "B" => 0,
             "K" or "KB" or "KIB" => 1,
@@ -42,23 +58,29 @@ public static class QuantityParser
             "T" or "TB" or "TIB" => 4,
             "P" or "PB" or "PIB" => 5,
             "E" or "EB" or "EIB" => 6,
-            _ => -1,
+            _ => null,
         };
-        double bytes = number * Math.Pow(1024, power);
-        return power < 0 || bytes != Math.Floor(bytes) || bytes > long.MaxValue / 2 ? null : (long)bytes;
+        if (power is null)
+        {
+            return null;
+        }
+
+        double bytes = number * Math.Pow(1024, power.Value);
+        if (bytes != Math.Floor(bytes) || bytes > MaxBytes)
+        {
+            return null;
+        }
+
+        return (long)bytes;
     }
 
-    private static double? SplitNumberAndUnit(string text, out string unit)
+    /// <summary>Splits a text such as "1.5 GiB". Returns false if it does not start with an unsigned number.</summary>
+    private static bool TrySplit(string text, out double number, out string unit)
     {
-        int digits = text.TakeWhile(c => char.IsAsciiDigit(c) || c == '.').Count();
-        unit = text[digits..].Trim();
-        return double.TryParse(
-            text.AsSpan(0, digits),
-            NumberStyles.AllowDecimalPoint,
-            CultureInfo.InvariantCulture,
-            out double number
-        )
-            ? number
-            : null;
+        int numberLength = text.TakeWhile(c => char.IsAsciiDigit(c) || c == '.').Count();
+        unit = text[numberLength..].Trim();
+
+        ReadOnlySpan<char> digits = text.AsSpan(0, numberLength);
+        return double.TryParse(digits, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out number);
     }
 }

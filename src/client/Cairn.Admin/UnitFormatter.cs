@@ -19,8 +19,11 @@ public static class UnitFormatter
     public static string Pluralize(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
 
     /// <summary>Formats a share as a percentage with three decimals, without the sign.</summary>
-    public static string FormatPercent(double part, double total) =>
-        (total > 0 ? 100 * part / total : 0).ToString("0.000", CultureInfo.InvariantCulture);
+    public static string FormatPercent(double part, double total)
+    {
+        double percent = total > 0 ? 100 * part / total : 0;
+        return FormatNumber(percent, "0.000");
+    }
 
     /// <summary>
     /// Formats a duration with its two most significant units, for example "3h12m", "45s" or "0.35s".
@@ -37,8 +40,16 @@ public static class UnitFormatter
         };
 
     /// <summary>Formats a time as ISO 8601 with the local UTC offset, or as "-" if it is not set.</summary>
-    public static string FormatTimestamp(long unixMs) =>
-        unixMs <= 0 ? "-" : Timestamp.Format(DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime());
+    public static string FormatTimestamp(long unixMs)
+    {
+        if (unixMs <= 0)
+        {
+            return "-";
+        }
+
+        DateTimeOffset localTime = DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToLocalTime();
+        return Timestamp.Format(localTime);
+    }
 
     /// <summary>Formats a number with a .NET format string.</summary>
     public static string FormatNumber(double value, string format = "0.00") =>
@@ -54,10 +65,8 @@ public static class UnitFormatter
         }
 
         // Values below 10 get one decimal, as in 1.2, 12 and 123. The base unit gets none.
-        string digits =
-            unit == 0 || value >= 10
-                ? value.ToString("0", CultureInfo.InvariantCulture)
-                : value.ToString("0.0", CultureInfo.InvariantCulture);
+        string format = unit == 0 || value >= 10 ? "0" : "0.0";
+        string digits = FormatNumber(value, format);
         return units[unit].Length == 0 ? digits : digits + separator + units[unit];
     }
 }

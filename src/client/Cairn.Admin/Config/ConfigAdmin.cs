@@ -4,6 +4,8 @@ using Cairn.Admin.Osds;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -15,6 +17,8 @@ namespace Cairn.Admin.Config;
 /// <summary>Manages the options stored by the monitors, which override those in configuration files.</summary>
 public sealed class ConfigAdmin
 {
+    private static readonly TimeSpan QueryTimeout = TimeSpan.FromSeconds(10);
+
     private readonly MonitorConnection _monitors;
 
     internal ConfigAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -23,18 +27,7 @@ public sealed class ConfigAdmin
     /// <param name="filter">Text that an option's name must contain.</param>
     /// <exception cref="AdminException">No option matches.</exception>
     public static IReadOnlyList<OptionDescription> Describe(string filter = "") =>
-        Filter(
-            KnownOptions.All.Select(static o => new OptionDescription(
-                o.Name,
-                $"{o.Kind}".ToLowerInvariant(),
-                o.Default,
-                o.Choices.Count > 0 ? string.Join(", ", o.Choices) : OptionValueParser.FormatRange(o),
-                o.Doc,
-                o.RequiresRestart
-            )),
-            static o => o.Name,
-            filter
-        );
+        Filter(KnownOptions.All.Select(ToDescription), static o => o.Name, filter);
 
     /// <summary>Sets an option. Running daemons apply it within seconds, unless it requires a restart.</summary>
     /// <param name="section">"global", "mon", "osd", or one daemon such as "osd.3".</param>
@@ -45,18 +38,14 @@ public sealed class ConfigAdmin
         CancellationToken cancellationToken = default
     )
     {
-        CommandOutcome outcome = await _monitors.ApplyAsync(
-            new()
-            {
-                ConfigSet = new()
-                {
-                    Section = section,
-                    Name = name,
-                    Value = value,
-                },
-            },
-            cancellationToken
-        );
+        ConfigSet change = new()
+        {
+            Section = section,
+            Name = name,
+            Value = value,
+        };
+        CommandOutcome outcome = await _monitors.ApplyAsync(new() { ConfigSet = change }, cancellationToken);
+
         if (KnownOptions.Find(name) is { RequiresRestart: true } option)
         {
             _monitors.Notify($"{option.Name} takes effect when the daemons are restarted");
@@ -66,32 +55,22 @@ public sealed class ConfigAdmin
     }
 
     /// <summary>Removes an option, so that the value from the configuration file or the default applies.</summary>
-    public Task<CommandOutcome> RemoveAsync(
-        string section,
-        string name,
-        CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                ConfigRemove = new() { Section = section, Name = name },
-            },
-            cancellationToken
-        );
+    public Task<CommandOutcome> RemoveAsync(string section, string name, CancellationToken cancellationToken = default)
+    {
+        ConfigRemove change = new() { Section = section, Name = name };
+        return _monitors.ApplyAsync(new() { ConfigRemove = change }, cancellationToken);
+    }
 
     /// <summary>Lists the central options.</summary>
     /// <param name="daemon">A daemon, to list only the options that apply to it, least specific first.</param>
     public async Task<IReadOnlyList<CentralOption>> ListAsync(
         string daemon = "",
         CancellationToken cancellationToken = default
-    ) =>
-        [
-            .. (await _monitors.GetConfigAsync(daemon, cancellationToken)).Options.Select(o => new CentralOption(
-                o.Section,
-                o.Name,
-                o.Value
-            )),
-        ];
+    )
+    {
+        GetConfigReply reply = await _monitors.GetConfigAsync(daemon, cancellationToken);
+        return [.. reply.Options.Select(static o => new CentralOption(o.Section, o.Name, o.Value))];
+    }
 
     /// <summary>Queries a running daemon for its effective options.</summary>
     /// <param name="filter">Text that an option's name must contain. If there is any, defaults are included.</param>
@@ -104,28 +83,54 @@ public sealed class ConfigAdmin
     )
     {
         ShowConfigRequest request = new() { All = includeDefaults || filter.Length > 0 };
-        ShowConfigReply reply = OsdManager.ParseId(daemon) is { } osd
-            ? await _monitors.CallOsdAsync(
-                await _monitors.GetMapAsync(cancellationToken),
-                new(osd),
-                (o, call) => o.ShowConfigAsync(request, call),
-                cancellationToken
-            )
-            : await QueryMonitorAsync(daemon, request, cancellationToken);
-        return Filter(
-            reply.Options.Select(static o => new EffectiveOption(o.Name, o.Value, o.Origin, o.PendingValue)),
-            o => o.Name,
-            filter
-        );
+        int? osd = OsdManager.ParseId(daemon);
+        ShowConfigReply reply;
+        if (osd is null)
+        {
+            reply = await QueryMonitorAsync(daemon, request, cancellationToken);
+        }
+        else
+        {
+            reply = await QueryOsdAsync(new OsdId(osd.Value), request, cancellationToken);
+        }
+
+        IEnumerable<EffectiveOption> options = reply.Options.Select(ToEffectiveOption);
+        return Filter(options, static o => o.Name, filter);
     }
 
+    private static OptionDescription ToDescription(ConfigOption option)
+    {
+        string kind = $"{option.Kind}".ToLowerInvariant();
+        string allowed =
+            option.Choices.Count > 0 ? string.Join(", ", option.Choices) : OptionValueParser.FormatRange(option);
+        return new OptionDescription(option.Name, kind, option.Default, allowed, option.Doc, option.RequiresRestart);
+    }
+
+    private static EffectiveOption ToEffectiveOption(ShowConfigReply.Types.Option option) =>
+        new(option.Name, option.Value, option.Origin, option.PendingValue);
+
+    /// <summary>Selects the options whose name contains the filter.</summary>
+    /// <exception cref="AdminException">The filter is not empty, and no option matches it.</exception>
     private static T[] Filter<T>(IEnumerable<T> options, Func<T, string> getName, string filter)
     {
         filter = OptionCatalog.NormalizeName(filter);
         T[] found = [.. options.Where(o => getName(o).Contains(filter, StringComparison.Ordinal))];
-        return found.Length > 0 || filter.Length == 0
-            ? found
-            : throw new AdminException(ErrorCode.OptionUnknown, $"no option matches '{filter}'");
+        if (found.Length == 0 && filter.Length > 0)
+        {
+            throw new AdminException(ErrorCode.OptionUnknown, $"no option matches '{filter}'");
+        }
+
+        return found;
+    }
+
+    private async Task<ShowConfigReply> QueryOsdAsync(
+        OsdId osd,
+        ShowConfigRequest request,
+        CancellationToken cancellationToken
+    )
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        return await _monitors.CallOsdAsync(map, osd, (o, call) => o.ShowConfigAsync(request, call), cancellationToken);
     }
 
     private async Task<ShowConfigReply> QueryMonitorAsync(
@@ -134,13 +139,18 @@ public sealed class ConfigAdmin
         CancellationToken cancellationToken
     )
     {
-        string address = (await _monitors.GetMonStatAsync(cancellationToken))
-            .Monitors.FirstOrDefault(m => m.Name == MonitorAdmin.ParseName(daemon))
-            ?.Address
-            ?? throw new AdminException(
+        MonStatReply quorum = await _monitors.GetMonStatAsync(cancellationToken);
+        string name = MonitorAdmin.ParseName(daemon);
+        string? address = quorum.Monitors.FirstOrDefault(m => m.Name == name)?.Address;
+        if (address is null)
+        {
+            throw new AdminException(
                 ErrorCode.InvalidArgument,
-                $"unknown daemon '{daemon}': expected the name of an OSD or monitor in this cluster, such as osd.3 or mon.a"
+                $"unknown daemon '{daemon}': expected the name of an OSD or monitor in this cluster, "
+                    + "such as osd.3 or mon.a"
             );
+        }
+
         using GrpcChannel channel = GrpcChannelFactory.Create(
             HostPort.Parse(address),
             _monitors.Identity,
@@ -148,9 +158,10 @@ public sealed class ConfigAdmin
         );
         try
         {
-            return await new MonitorService.MonitorServiceClient(channel.ForUser(_monitors.User)).ShowConfigAsync(
+            MonitorService.MonitorServiceClient monitor = new(channel.ForUser(_monitors.User));
+            return await monitor.ShowConfigAsync(
                 request,
-                deadline: _monitors.Time.GetDeadline(TimeSpan.FromSeconds(10)),
+                deadline: _monitors.Time.GetDeadline(QueryTimeout),
                 cancellationToken: cancellationToken
             );
         }

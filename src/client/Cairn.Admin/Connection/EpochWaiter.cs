@@ -16,25 +16,18 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
     /// <returns>The OSDs that did not confirm it in time.</returns>
     public async Task<IReadOnlyList<OsdId>> WaitAsync(Epoch epoch, CancellationToken cancellationToken)
     {
-        long start = monitorConnection.Time.GetMonotonicMs();
+        long startMs = monitorConnection.Time.GetMonotonicMs();
         HashSet<OsdId> confirmed = [];
         while (true)
         {
             OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-            OsdId[] queried =
-            [
-                .. Enumerable
-                    .Range(0, map.Osds.Length)
-                    .Select(static i => new OsdId(i))
-                    .Where(o => map.IsUp(o) && !confirmed.Contains(o)),
-            ];
-            bool[] hasEpoch = await Task.WhenAll(queried.Select(o => HasEpochAsync(map, o, epoch, cancellationToken)));
+            OsdId[] queried = [.. map.GetOsdIds().Where(osd => map.IsUp(osd) && !confirmed.Contains(osd))];
+            IEnumerable<Task<bool>> queries = queried.Select(osd => HasEpochAsync(map, osd, epoch, cancellationToken));
+            bool[] hasEpoch = await Task.WhenAll(queries);
             confirmed.UnionWith(queried.Where((_, i) => hasEpoch[i]));
-            OsdId[] unconfirmed = [.. queried.Where((_, i) => !hasEpoch[i])];
-            if (
-                unconfirmed.Length == 0
-                || monitorConnection.Time.GetMonotonicMs() - start > WaitTimeout.TotalMilliseconds
-            )
+
+            OsdId[] unconfirmed = [.. queried.Where(osd => !confirmed.Contains(osd))];
+            if (unconfirmed.Length == 0 || HasTimedOut(startMs))
             {
                 return unconfirmed;
             }
@@ -43,16 +36,20 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
         }
     }
 
+    private bool HasTimedOut(long startMs) =>
+        monitorConnection.Time.GetMonotonicMs() - startMs > WaitTimeout.TotalMilliseconds;
+
+    /// <summary>Asks an OSD whether it has the epoch. Returns false also if the call fails.</summary>
     private async Task<bool> HasEpochAsync(OsdMap map, OsdId osd, Epoch epoch, CancellationToken cancellationToken)
     {
         try
         {
-            OsdStatusReply status = await osds.GetClient(map, osd)
-                .OsdStatusAsync(
-                    new OsdStatusRequest(),
-                    deadline: monitorConnection.Time.GetDeadline(CallTimeout),
-                    cancellationToken: cancellationToken
-                );
+            OsdAdmin.OsdAdminClient client = osds.GetClient(map, osd);
+            OsdStatusReply status = await client.OsdStatusAsync(
+                new OsdStatusRequest(),
+                deadline: monitorConnection.Time.GetDeadline(CallTimeout),
+                cancellationToken: cancellationToken
+            );
             return status.Epoch >= epoch.Value;
         }
         catch (RpcException) when (!cancellationToken.IsCancellationRequested)

@@ -27,6 +27,7 @@ internal sealed class MonitorConnection(
 ) : IAsyncDisposable
 {
     private static readonly TimeSpan ConfirmTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan MonStatTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
     private readonly SemaphoreSlim _clientGate = new(1, 1);
@@ -39,11 +40,7 @@ internal sealed class MonitorConnection(
     /// <summary>The client on whose behalf all calls are made, or null.</summary>
     public string? User { get; private init; }
 
-    public CairnConfig Config =>
-        Gateway?.Config
-        ?? GetOrCreate(ref _config, () =>
-            options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides())
-        );
+    public CairnConfig Config => Gateway?.Config ?? GetOrCreate(ref _config, LoadConfig);
 
     public EntityIdentity Identity =>
         Gateway?.Identity ?? GetOrCreate(ref _identity, () => options.LoadIdentity(Config));
@@ -55,14 +52,12 @@ internal sealed class MonitorConnection(
 
     public QuorumWaitReporter Quorum => GetOrCreate(ref _waitReporter, () => new QuorumWaitReporter(this));
 
-    /// <summary>With a <see cref="User"/>: the connection that owns the identity and the session.</summary>
+    /// <summary>
+    /// The connection that owns the identity and the session, or null if there is no <see cref="User"/>.
+    /// </summary>
     private MonitorConnection? Gateway { get; init; }
 
-    private MonitorSession Session =>
-        Gateway?.Session
-        ?? GetOrCreate(ref _session, () =>
-            new MonitorSession(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin"))
-        );
+    private MonitorSession Session => Gateway?.Session ?? GetOrCreate(ref _session, CreateSession);
 
     /// <summary>Passes a warning or a progress message to the user.</summary>
     public void Notify(string message) => notify?.Invoke(message);
@@ -90,8 +85,11 @@ internal sealed class MonitorConnection(
     }
 
     /// <summary>Connects a new client for the data path, which the caller disposes.</summary>
-    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken) =>
-        AwaitAsync(CairnClient.ConnectAsync(options with { Config = Config, User = User }, cancellationToken));
+    public Task<CairnClient> ConnectClientAsync(CancellationToken cancellationToken)
+    {
+        CairnClientOptions clientOptions = options with { Config = Config, User = User };
+        return AwaitAsync(CairnClient.ConnectAsync(clientOptions, cancellationToken));
+    }
 
     /// <summary>
     /// Subscribes to the maps, which also makes this connection follow changes of the monitors, the CA and its key.
@@ -104,7 +102,8 @@ internal sealed class MonitorConnection(
         await _clientGate.WaitAsync(cancellationToken);
         try
         {
-            return _client ??= await ConnectClientAsync(cancellationToken);
+            _client ??= await ConnectClientAsync(cancellationToken);
+            return _client;
         }
         finally
         {
@@ -135,12 +134,20 @@ internal sealed class MonitorConnection(
     public async Task<CommandResult> ExecuteCommandAsync(Command command, CancellationToken cancellationToken)
     {
         CommandResult result = await SubmitAsync(command, cancellationToken);
-        return result.Status == CommandStatus.Ok ? result : throw new AdminException(result.Code, result.Message);
+        if (result.Status != CommandStatus.Ok)
+        {
+            throw new AdminException(result.Code, result.Message);
+        }
+
+        return result;
     }
 
     /// <inheritdoc cref="ExecuteCommandAsync"/>
-    public async Task<CommandOutcome> ApplyAsync(Command command, CancellationToken cancellationToken) =>
-        CommandOutcome.From(await ExecuteCommandAsync(command, cancellationToken));
+    public async Task<CommandOutcome> ApplyAsync(Command command, CancellationToken cancellationToken)
+    {
+        CommandResult result = await ExecuteCommandAsync(command, cancellationToken);
+        return CommandOutcome.From(result);
+    }
 
     /// <summary>
     /// Fetches the cluster's latest map. Without a quorum, returns the map of any monitor, with a warning.
@@ -168,8 +175,11 @@ internal sealed class MonitorConnection(
     }
 
     /// <summary>Computes a result from the latest map.</summary>
-    public async Task<T> ReadMapAsync<T>(Func<OsdMap, T> read, CancellationToken cancellationToken) =>
-        read(await GetMapAsync(cancellationToken));
+    public async Task<T> ReadMapAsync<T>(Func<OsdMap, T> read, CancellationToken cancellationToken)
+    {
+        OsdMap map = await GetMapAsync(cancellationToken);
+        return read(map);
+    }
 
     public Task<StatusReply> GetStatusAsync(CancellationToken cancellationToken) =>
         CallAsync(
@@ -183,6 +193,7 @@ internal sealed class MonitorConnection(
     public Task<List<PgStat>> GetPgStatsAsync(PgDumpRequest request, CancellationToken cancellationToken) =>
         ReadStreamAsync((m, call) => m.PgDump(request, call), cancellationToken);
 
+    /// <summary>Gets options from the central configuration.</summary>
     /// <param name="entity">
     /// The daemon whose options are returned, least specific first, or empty for all options.
     /// </param>
@@ -199,13 +210,18 @@ internal sealed class MonitorConnection(
             static (m, call) => m.MonStatAsync(new MonStatRequest(), call),
             cancellationToken
         );
-        foreach (MonitorService.MonitorServiceClient monitor in first.Leader.Length > 0 ? [] : Clients)
+        if (first.Leader.Length > 0)
+        {
+            return first;
+        }
+
+        foreach (MonitorService.MonitorServiceClient monitor in Clients)
         {
             try
             {
                 MonStatReply other = await monitor.MonStatAsync(
                     new MonStatRequest(),
-                    deadline: Time.GetDeadline(TimeSpan.FromSeconds(1)),
+                    deadline: Time.GetDeadline(MonStatTimeout),
                     cancellationToken: cancellationToken
                 );
                 if (other.Leader.Length > 0)
@@ -215,7 +231,8 @@ internal sealed class MonitorConnection(
             }
             catch (RpcException)
             {
-                cancellationToken.ThrowIfCancellationRequested(); // This monitor is down.
+                // Unless the caller has canceled, this monitor is down, and the next one is asked.
+                cancellationToken.ThrowIfCancellationRequested();
             }
         }
 
@@ -252,10 +269,9 @@ internal sealed class MonitorConnection(
         using OsdAdminClients osds = new(this);
         try
         {
-            return await call(
-                osds.GetClient(map, osd),
-                new CallOptions(deadline: osds.Deadline, cancellationToken: cancellationToken)
-            );
+            OsdAdmin.OsdAdminClient client = osds.GetClient(map, osd);
+            CallOptions callOptions = new(deadline: osds.Deadline, cancellationToken: cancellationToken);
+            return await call(client, callOptions);
         }
         catch (RpcException e)
         {
@@ -266,18 +282,33 @@ internal sealed class MonitorConnection(
 
     public async ValueTask DisposeAsync()
     {
-        await (_client?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (_session?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_client is not null)
+        {
+            await _client.DisposeAsync();
+        }
+
+        if (_session is not null)
+        {
+            await _session.DisposeAsync();
+        }
+
         _identity?.Dispose();
     }
 
+    private CairnConfig LoadConfig() =>
+        options.Config ?? KnownOptions.LoadConfig(options.ConfigFile, options.Entity, options.GetOverrides());
+
+    private MonitorSession CreateSession() => new(Config, Identity, options.LoggerFactory.CreateLogger("Cairn.Admin"));
+
+    /// <summary>Initializes a field on first use. If that fails, the next use tries again.</summary>
     private T GetOrCreate<T>(ref T? value, Func<T> create)
     {
         lock (_lock)
         {
             try
             {
-                return value ??= create();
+                value ??= create();
+                return value;
             }
             catch (Exception e) when (e is IHasErrorCode)
             {
@@ -286,11 +317,20 @@ internal sealed class MonitorConnection(
         }
     }
 
+    /// <summary>
+    /// Awaits a response from the monitors, and converts their errors. If the caller receives notices, it is warned
+    /// while the monitors have no quorum.
+    /// </summary>
     private async Task<T> AwaitAsync<T>(Task<T> response)
     {
         try
         {
-            return await (notify is null ? response : Quorum.AwaitWithQuorumWarningAsync(response));
+            if (notify is null)
+            {
+                return await response;
+            }
+
+            return await Quorum.AwaitWithQuorumWarningAsync(response);
         }
         catch (MonitorException e)
         {

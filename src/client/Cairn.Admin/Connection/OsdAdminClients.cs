@@ -15,18 +15,26 @@ internal sealed class OsdAdminClients(MonitorConnection connection) : IDisposabl
 
     private readonly Dictionary<string, GrpcChannel> _channels = [];
 
+    /// <summary>The deadline for a call that starts now.</summary>
     public DateTime Deadline => connection.Time.GetDeadline(CallTimeout);
 
     /// <exception cref="AdminException">The OSD does not exist or is down.</exception>
-    public OsdAdmin.OsdAdminClient GetClient(OsdMap map, OsdId osd) =>
-        map.GetOsd(osd) switch
+    public OsdAdmin.OsdAdminClient GetClient(OsdMap map, OsdId osd)
+    {
+        OsdState? state = map.GetOsd(osd);
+        if (state is null)
         {
-            null => throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist"),
-            { Up: true, AdminAddress.Length: > 0 } state => new OsdAdmin.OsdAdminClient(
-                GetChannel(state.AdminAddress).ForUser(connection.User)
-            ),
-            _ => throw new AdminException(ErrorCode.OsdDown, $"osd.{osd.Value} is down"),
-        };
+            throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd.Value} does not exist");
+        }
+
+        if (!state.Up || string.IsNullOrEmpty(state.AdminAddress))
+        {
+            throw new AdminException(ErrorCode.OsdDown, $"osd.{osd.Value} is down");
+        }
+
+        GrpcChannel channel = GetChannel(state.AdminAddress);
+        return new OsdAdmin.OsdAdminClient(channel.ForUser(connection.User));
+    }
 
     public void Dispose()
     {

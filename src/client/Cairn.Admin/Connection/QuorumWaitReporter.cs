@@ -1,8 +1,6 @@
 using Cairn.Client;
-using Cairn.Configuration;
 using Cairn.Hosting;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Admin.Connection;
@@ -13,15 +11,19 @@ namespace Cairn.Admin.Connection;
 /// </summary>
 internal sealed class QuorumWaitReporter(MonitorConnection monitors)
 {
-    private const int MaxRounds = 10;
+    private const int MaxProbeAttempts = 10;
 
     // Including the probe timeout, the notice appears within three seconds.
     private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
 
+    /// <summary>The CPU time during one probe above which this process counts as busy.</summary>
+    private static readonly TimeSpan BusyCpuTime = ProbeTimeout / 8;
+
+    /// <summary>The reason in the latest notice, or null if the monitors have responded since then.</summary>
     private string? _missing;
 
-    /// <summary>Probes each monitor directly. Used when no leader can report on all of them.</summary>
+    /// <summary>Probes each monitor directly, for when no leader can report on all of them.</summary>
     public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
         QuorumProbe.ProbeAsync(
             MonitorAddressCache.For(monitors.Config).GetAddresses(),
@@ -38,7 +40,9 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
         try
         {
             T result = await response;
-            _missing = null; // Print the notice again if the quorum is lost again.
+
+            // The notice is printed again if the quorum is lost again.
+            _missing = null;
             return result;
         }
         catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _missing is not null)
@@ -62,43 +66,62 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     /// </summary>
     private async Task<QuorumProbeResult> ProbeWithRetryAsync(CancellationToken responded)
     {
-        for (int round = 1; ; round++)
+        for (int attempt = 1; ; attempt++)
         {
-            TimeSpan before = Environment.CpuUsage.TotalTime;
+            TimeSpan cpuTimeBefore = Environment.CpuUsage.TotalTime;
             QuorumProbeResult probeResult = await ProbeAsync(responded);
             responded.ThrowIfCancellationRequested();
-            bool wasBusy = Environment.CpuUsage.TotalTime - before > ProbeTimeout / 8;
-            if (
-                !wasBusy
-                || round == MaxRounds
-                || probeResult.Monitors.All(static m => m.IsReachable || m.Problem.Length > 0)
-            )
+
+            bool wasBusy = Environment.CpuUsage.TotalTime - cpuTimeBefore > BusyCpuTime;
+            bool isConclusive = probeResult.Monitors.All(static m => m.IsReachable || m.Problem.Length > 0);
+            if (!wasBusy || isConclusive || attempt == MaxProbeAttempts)
             {
                 return probeResult;
             }
         }
     }
 
+    /// <summary>
+    /// Probes the monitors until the response arrives, or until a notice has named the ones that are missing.
+    /// </summary>
     private async Task WarnIfNoQuorumAsync(CancellationToken responded)
     {
         try
         {
+            if (_missing is not null)
+            {
+                // The user has already been notified during an earlier call.
+                return;
+            }
+
             // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
-            bool isReported = _missing is not null;
-            for (int unanswered = 0; !isReported; )
+            int unansweredProbes = 0;
+            while (true)
             {
                 // Each probe costs a handshake, which a monitor that is too busy to respond cannot afford every second.
-                await Task.Delay(NoticeDelay * (1 + unanswered), monitors.Time, responded);
+                await Task.Delay(NoticeDelay * (1 + unansweredProbes), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
+
                 // The names are known once any monitor has responded. If it was too slow at first, a second notice
                 // corrects the first.
                 bool hasNames = probeResult.Monitors.All(static m => m.Name.Length > 0);
-                unanswered = hasNames ? 0 : unanswered + 1;
-                if (probeResult.GetNoQuorumReason() is { } missing && (_missing is null || hasNames))
+                unansweredProbes = hasNames ? 0 : unansweredProbes + 1;
+
+                string? reason = probeResult.GetNoQuorumReason();
+                if (reason is null)
                 {
-                    _missing = missing;
-                    isReported = hasNames;
-                    monitors.Notify($"{missing}; waiting for the monitors");
+                    continue;
+                }
+
+                if (_missing is null || hasNames)
+                {
+                    _missing = reason;
+                    monitors.Notify($"{reason}; waiting for the monitors");
+                }
+
+                if (hasNames)
+                {
+                    return;
                 }
             }
         }

@@ -24,14 +24,11 @@ public sealed class BalancerAdmin
         GetConfigReply config = await _monitors.GetConfigAsync("mon", cancellationToken);
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
 
-        // A monitor's own configuration file is not visible from here.
-        string Get(string name) =>
-            config.Options.LastOrDefault(o => o.Name == name)?.Value ?? KnownOptions.Find(name)!.Default!;
-        double deviation = double.Parse(Get("upmap_max_deviation"), CultureInfo.InvariantCulture);
-        BalancerPlan plan = UpmapBalancer.ComputePlan(map, map.Pools.Keys, int.MaxValue, deviation);
-        return new(
-            Get(ModeOption),
-            Get("target_max_misplaced_ratio"),
+        double maxDeviation = double.Parse(GetOption(config, "upmap_max_deviation"), CultureInfo.InvariantCulture);
+        BalancerPlan plan = UpmapBalancer.ComputePlan(map, map.Pools.Keys, int.MaxValue, maxDeviation);
+        return new BalancerStatus(
+            GetOption(config, ModeOption),
+            GetOption(config, "target_max_misplaced_ratio"),
             plan.DeviationBefore,
             plan.Moves,
             map.PgUpmapItems.Count
@@ -56,36 +53,59 @@ public sealed class BalancerAdmin
         CancellationToken cancellationToken = default
     )
     {
-        if (!(maxDeviation >= 1))
+        if (double.IsNaN(maxDeviation) || maxDeviation < 1)
         {
             throw new AdminException(ErrorCode.Usage, "--max-deviation must be at least 1");
         }
 
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        long[] ids = pools.Count > 0 ? [.. pools.Select(name => map.RequirePool(name).Id)] : [.. map.Pools.Keys];
-        BalancerPlan plan = UpmapBalancer.ComputePlan(map, ids, maxMoves, maxDeviation);
-        apply &= !plan.IsEmpty;
-        await (
-            apply
-                ? _monitors.ApplyAsync(new() { UpmapPlan = plan.ToCommand(map) }, cancellationToken)
-                : Task.CompletedTask
-        );
-        static string Format(ImmutableArray<(OsdId From, OsdId To)> items) =>
-            items.IsEmpty ? "-" : string.Join(' ', items.Select(static i => $"{i.From.Value}>{i.To.Value}"));
+        long[] poolIds = pools.Count > 0 ? [.. pools.Select(name => map.RequirePool(name).Id)] : [.. map.Pools.Keys];
+        BalancerPlan plan = UpmapBalancer.ComputePlan(map, poolIds, maxMoves, maxDeviation);
+
+        bool isApplied = apply && !plan.IsEmpty;
+        if (isApplied)
+        {
+            await _monitors.ApplyAsync(new() { UpmapPlan = plan.ToCommand(map) }, cancellationToken);
+        }
+
+        long replicas = map.Pools.Values.Sum(static p => (long)p.PgNum * p.Size);
         return new BalanceResult(
-            apply,
+            isApplied,
             plan.Moves,
-            map.Pools.Values.Sum(static p => (long)p.PgNum * p.Size),
+            replicas,
             plan.DeviationBefore,
             plan.DeviationAfter,
-            [
-                .. plan.Items.Select(i => new UpmapChange(
-                    $"{i.Key}",
-                    Format(map.PgUpmapItems.GetValueOrDefault(i.Key, [])),
-                    Format(i.Value)
-                )),
-            ]
+            [.. ListChanges(map, plan)]
         );
+    }
+
+    /// <summary>
+    /// Gets an option from the central configuration, or its default. A monitor's own configuration file is not visible
+    /// from here.
+    /// </summary>
+    private static string GetOption(GetConfigReply config, string name)
+    {
+        string? centralValue = config.Options.LastOrDefault(o => o.Name == name)?.Value;
+        return centralValue ?? KnownOptions.Find(name)!.Default!;
+    }
+
+    private static IEnumerable<UpmapChange> ListChanges(OsdMap map, BalancerPlan plan)
+    {
+        foreach ((PgId pg, ImmutableArray<(OsdId From, OsdId To)> planned) in plan.Items)
+        {
+            string before = FormatUpmapItems(map.PgUpmapItems.GetValueOrDefault(pg, []));
+            yield return new UpmapChange($"{pg}", before, FormatUpmapItems(planned));
+        }
+    }
+
+    private static string FormatUpmapItems(ImmutableArray<(OsdId From, OsdId To)> items)
+    {
+        if (items.IsEmpty)
+        {
+            return "-";
+        }
+
+        return string.Join(' ', items.Select(static item => $"{item.From.Value}>{item.To.Value}"));
     }
 }
 

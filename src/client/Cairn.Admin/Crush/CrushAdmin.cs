@@ -25,14 +25,11 @@ public sealed class CrushAdmin
         CrushMap map,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushSetMap = new() { Text = CrushText.Write(map), Force = force },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushSetMap change = new() { Text = CrushText.Write(map), Force = force };
+        return ApplyAndCheckLocationsAsync(new() { CrushSetMap = change }, cancellationToken);
+    }
 
     /// <summary>
     /// Adds an OSD to the hierarchy, or updates its weight and location. Missing buckets are created.
@@ -45,21 +42,18 @@ public sealed class CrushAdmin
         string deviceClass = "",
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushAdd = new()
-                {
-                    Osd = osd,
-                    Weight = weight,
-                    Location = { ToWire(location) },
-                    DeviceClass = deviceClass,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushAdd change = new()
+        {
+            Osd = osd,
+            Weight = weight,
+            Location = { ToWire(location) },
+            DeviceClass = deviceClass,
+            Force = force,
+        };
+        return ApplyAndCheckLocationsAsync(new() { CrushAdd = change }, cancellationToken);
+    }
 
     /// <summary>Adds an OSD to the hierarchy, or moves it without changing its weight.</summary>
     public Task<CommandOutcome> AddOrMoveOsdAsync(
@@ -68,20 +62,17 @@ public sealed class CrushAdmin
         IEnumerable<CrushLocation> location,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushCreateOrMove = new()
-                {
-                    Osd = osd,
-                    Weight = weight,
-                    Location = { ToWire(location) },
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushCreateOrMove change = new()
+        {
+            Osd = osd,
+            Weight = weight,
+            Location = { ToWire(location) },
+            Force = force,
+        };
+        return ApplyAndCheckLocationsAsync(new() { CrushCreateOrMove = change }, cancellationToken);
+    }
 
     /// <summary>Moves an item, with everything below it.</summary>
     public Task<CommandOutcome> MoveAsync(
@@ -89,19 +80,16 @@ public sealed class CrushAdmin
         IEnumerable<CrushLocation> location,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushMove = new()
-                {
-                    Item = item,
-                    Location = { ToWire(location) },
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushMove change = new()
+        {
+            Item = item,
+            Location = { ToWire(location) },
+            Force = force,
+        };
+        return ApplyAndCheckLocationsAsync(new() { CrushMove = change }, cancellationToken);
+    }
 
     /// <summary>Links a bucket under an additional parent.</summary>
     public Task<CommandOutcome> LinkAsync(
@@ -109,19 +97,16 @@ public sealed class CrushAdmin
         IEnumerable<CrushLocation> location,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushLink = new()
-                {
-                    Item = item,
-                    Location = { ToWire(location) },
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushLink change = new()
+        {
+            Item = item,
+            Location = { ToWire(location) },
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushLink = change }, cancellationToken);
+    }
 
     /// <summary>Removes an OSD or an empty bucket from the hierarchy.</summary>
     /// <param name="parent">The only parent to remove it from, or empty for all.</param>
@@ -130,19 +115,16 @@ public sealed class CrushAdmin
         string parent = "",
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushRemove = new()
-                {
-                    Item = item,
-                    Ancestor = parent,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushRemove change = new()
+        {
+            Item = item,
+            Ancestor = parent,
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushRemove = change }, cancellationToken);
+    }
 
     /// <summary>Creates a bucket. Without a location, it becomes a root.</summary>
     public Task<CommandOutcome> AddBucketAsync(
@@ -150,33 +132,27 @@ public sealed class CrushAdmin
         string type,
         IEnumerable<CrushLocation> location,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushAddBucket = new()
-                {
-                    Name = name,
-                    Type = type,
-                    Location = { ToWire(location) },
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushAddBucket change = new()
+        {
+            Name = name,
+            Type = type,
+            Location = { ToWire(location) },
+        };
+        return _monitors.ApplyAsync(new() { CrushAddBucket = change }, cancellationToken);
+    }
 
     /// <summary>Renames a bucket.</summary>
     public Task<CommandOutcome> RenameBucketAsync(
         string bucket,
         string newName,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushRenameBucket = new() { Bucket = bucket, NewName = newName },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushRenameBucket change = new() { Bucket = bucket, NewName = newName };
+        return ApplyAndCheckLocationsAsync(new() { CrushRenameBucket = change }, cancellationToken);
+    }
 
     /// <summary>Swaps the contents and names of two buckets.</summary>
     public Task<CommandOutcome> SwapBucketsAsync(
@@ -184,19 +160,16 @@ public sealed class CrushAdmin
         string target,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        PlaceAsync(
-            new()
-            {
-                CrushSwapBuckets = new()
-                {
-                    Source = source,
-                    Target = target,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushSwapBuckets change = new()
+        {
+            Source = source,
+            Target = target,
+            Force = force,
+        };
+        return ApplyAndCheckLocationsAsync(new() { CrushSwapBuckets = change }, cancellationToken);
+    }
 
     /// <summary>Sets the weight of an item, and updates its ancestors.</summary>
     public Task<CommandOutcome> ReweightAsync(
@@ -204,19 +177,16 @@ public sealed class CrushAdmin
         double weight,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushReweight = new()
-                {
-                    Item = item,
-                    Weight = weight,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushReweight change = new()
+        {
+            Item = item,
+            Weight = weight,
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushReweight = change }, cancellationToken);
+    }
 
     /// <summary>Sets the weight of every OSD below a bucket.</summary>
     public Task<CommandOutcome> ReweightSubtreeAsync(
@@ -224,19 +194,16 @@ public sealed class CrushAdmin
         double weight,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushReweightSubtree = new()
-                {
-                    Bucket = bucket,
-                    Weight = weight,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushReweightSubtree change = new()
+        {
+            Bucket = bucket,
+            Weight = weight,
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushReweightSubtree = change }, cancellationToken);
+    }
 
     /// <summary>Recalculates the weight of every bucket as the sum of its items' weights.</summary>
     public Task<CommandOutcome> ReweightAllAsync(bool force = false, CancellationToken cancellationToken = default) =>
@@ -248,47 +215,38 @@ public sealed class CrushAdmin
         IEnumerable<int> osds,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushSetDeviceClass = new()
-                {
-                    DeviceClass = deviceClass,
-                    Osds = { osds },
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushSetDeviceClass change = new()
+        {
+            DeviceClass = deviceClass,
+            Osds = { osds },
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushSetDeviceClass = change }, cancellationToken);
+    }
 
     /// <summary>Removes the device class from OSDs.</summary>
     public Task<CommandOutcome> RemoveDeviceClassAsync(
         IEnumerable<int> osds,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushRemoveDeviceClass = new() { Osds = { osds }, Force = force },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushRemoveDeviceClass change = new() { Osds = { osds }, Force = force };
+        return _monitors.ApplyAsync(new() { CrushRemoveDeviceClass = change }, cancellationToken);
+    }
 
     /// <summary>Renames a device class, and updates the OSDs and rules that use it.</summary>
     public Task<CommandOutcome> RenameDeviceClassAsync(
         string deviceClass,
         string newName,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushRenameClass = new() { DeviceClass = deviceClass, NewName = newName },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushRenameClass change = new() { DeviceClass = deviceClass, NewName = newName };
+        return _monitors.ApplyAsync(new() { CrushRenameClass = change }, cancellationToken);
+    }
 
     /// <summary>Creates a rule that places each replica in a different bucket of the failure domain's type.</summary>
     /// <param name="deviceClass">The only class to use, or empty for any.</param>
@@ -308,8 +266,8 @@ public sealed class CrushAdmin
             Root = root,
             FailureDomain = failureDomain,
             DeviceClass = deviceClass,
+            Kind = isErasure ? PoolKind.Erasure : PoolKind.Replicated,
         };
-        rule.Kind = isErasure ? PoolKind.Erasure : PoolKind.Replicated;
         return _monitors.ApplyAsync(new() { CrushRuleCreate = rule }, cancellationToken);
     }
 
@@ -322,28 +280,22 @@ public sealed class CrushAdmin
         string name,
         string newName,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushRuleRename = new() { Name = name, NewName = newName },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushRuleRename change = new() { Name = name, NewName = newName };
+        return _monitors.ApplyAsync(new() { CrushRuleRename = change }, cancellationToken);
+    }
 
     /// <summary>Sets all tunables to a profile, such as "optimal". This can move most of the data.</summary>
     public Task<CommandOutcome> SetTunablesAsync(
         string profile,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushSetTunables = new() { Profile = profile, Force = force },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushSetTunables change = new() { Profile = profile, Force = force };
+        return _monitors.ApplyAsync(new() { CrushSetTunables = change }, cancellationToken);
+    }
 
     /// <summary>Sets one tunable. This can move most of the data.</summary>
     public Task<CommandOutcome> SetTunableAsync(
@@ -354,13 +306,8 @@ public sealed class CrushAdmin
     )
     {
         CrushSetTunables.Types.Tunable tunable = new() { Name = name, Value = value };
-        return _monitors.ApplyAsync(
-            new()
-            {
-                CrushSetTunables = new() { Tunables = { tunable }, Force = force },
-            },
-            cancellationToken
-        );
+        CrushSetTunables change = new() { Tunables = { tunable }, Force = force };
+        return _monitors.ApplyAsync(new() { CrushSetTunables = change }, cancellationToken);
     }
 
     /// <summary>Lists the weight sets, which override CRUSH weights.</summary>
@@ -377,14 +324,11 @@ public sealed class CrushAdmin
         string pool,
         bool isPositional = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushWeightSetCreate = new() { Pool = pool, Positional = isPositional },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushWeightSetCreate change = new() { Pool = pool, Positional = isPositional };
+        return _monitors.ApplyAsync(new() { CrushWeightSetCreate = change }, cancellationToken);
+    }
 
     /// <summary>Sets the weights of an item in a weight set, and updates its ancestors.</summary>
     /// <inheritdoc cref="CreateWeightSetAsync"/>
@@ -394,20 +338,17 @@ public sealed class CrushAdmin
         IEnumerable<double> weights,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushWeightSetReweight = new()
-                {
-                    Pool = pool,
-                    Item = item,
-                    Weights = { weights },
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushWeightSetReweight change = new()
+        {
+            Pool = pool,
+            Item = item,
+            Weights = { weights },
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { CrushWeightSetReweight = change }, cancellationToken);
+    }
 
     /// <summary>Removes a weight set.</summary>
     /// <inheritdoc cref="CreateWeightSetAsync"/>
@@ -415,18 +356,16 @@ public sealed class CrushAdmin
         string pool,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                CrushWeightSetRemove = new() { Pool = pool, Force = force },
-            },
-            cancellationToken
-        );
+    )
+    {
+        CrushWeightSetRemove change = new() { Pool = pool, Force = force };
+        return _monitors.ApplyAsync(new() { CrushWeightSetRemove = change }, cancellationToken);
+    }
 
     private static IEnumerable<Maps.Commands.CrushLocation> ToWire(IEnumerable<CrushLocation> location) =>
         location.Select(static l => new Maps.Commands.CrushLocation { Type = l.Type, Name = l.Name });
 
-    private Task<CommandOutcome> PlaceAsync(Command command, CancellationToken cancellationToken) =>
+    /// <summary>Applies an edit that can move OSDs, and warns if they would move back when they restart.</summary>
+    private Task<CommandOutcome> ApplyAndCheckLocationsAsync(Command command, CancellationToken cancellationToken) =>
         CrushLocationChecker.ApplyAsync(_monitors, command, cancellationToken);
 }

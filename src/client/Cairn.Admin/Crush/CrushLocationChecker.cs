@@ -1,9 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Admin.Connection;
-using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Wire;
 using Cairn.Messaging.Wire;
 using CrushLocation = Cairn.Crush.CrushLocation;
 
@@ -26,42 +24,45 @@ internal static class CrushLocationChecker
         OsdMap before = await monitors.GetMapAsync(cancellationToken);
         CommandOutcome outcome = await monitors.ApplyAsync(change, cancellationToken);
         OsdMap after = await monitors.GetMapAsync(cancellationToken);
-        if (FindMovedOsds(before, after).ToList() is not { Count: > 0 } moved)
+
+        List<MovedOsd> moved = [.. FindMovedOsds(before, after)];
+        if (moved.Count == 0)
         {
             return outcome;
         }
 
         GetConfigReply central = await monitors.GetConfigAsync("", cancellationToken);
-        var unpinned = moved
-            .Where(m => !IsLocationPinned(central, m.Osd, m.Location[0]))
-            .GroupBy(static m => m.Location[0]);
-        foreach (IGrouping<CrushLocation, (OsdId Osd, ImmutableArray<CrushLocation> Location)> group in unpinned)
+        IEnumerable<MovedOsd> unpinned = moved.Where(m => !IsLocationPinned(central, m.Osd, m.Parent));
+        foreach (IGrouping<CrushLocation, MovedOsd> siblings in unpinned.GroupBy(static m => m.Parent))
         {
-            (OsdId first, ImmutableArray<CrushLocation> location) = group.First();
-            string osds = string.Join(", ", group.Select(static m => m.Osd));
-            monitors.Notify(
-                $"{osds} will move out of {group.Key} at the next restart unless {Option} is updated. To make the new location "
-                    + $"permanent{(group.Count() > 1 ? ", run this for each OSD" : ", run")}: "
-                    + $"cairn config set {first} {Option} \"{string.Join(' ', location.Reverse())}\""
-            );
+            monitors.Notify(FormatWarning([.. siblings]));
         }
 
         return outcome;
     }
 
-    /// <summary>Finds the OSDs whose parent bucket changed, with their new ancestors, nearest first.</summary>
-    private static IEnumerable<(OsdId Osd, ImmutableArray<CrushLocation> Location)> FindMovedOsds(
-        OsdMap before,
-        OsdMap after
-    )
+    /// <summary>Formats the warning for OSDs that have been moved into the same bucket.</summary>
+    private static string FormatWarning(MovedOsd[] siblings)
+    {
+        MovedOsd first = siblings[0];
+        string osds = string.Join(", ", siblings.Select(static m => m.Osd));
+        string instruction = siblings.Length > 1 ? "run this for each OSD" : "run";
+        string location = string.Join(' ', first.Ancestors.Reverse());
+        return $"{osds} will move out of {first.Parent} at the next restart unless {Option} is updated. "
+            + $"To make the new location permanent, {instruction}: "
+            + $"cairn config set {first.Osd} {Option} \"{location}\"";
+    }
+
+    /// <summary>Finds the OSDs whose parent bucket changed.</summary>
+    private static IEnumerable<MovedOsd> FindMovedOsds(OsdMap before, OsdMap after)
     {
         foreach (int device in after.Crush.Devices.Keys.Where(d => after.GetOsd(new OsdId(d)) is not null))
         {
-            ImmutableArray<CrushLocation> previous = before.Crush.Tree.GetLocation(device),
-                location = after.Crush.Tree.GetLocation(device);
+            ImmutableArray<CrushLocation> previous = before.Crush.Tree.GetLocation(device);
+            ImmutableArray<CrushLocation> location = after.Crush.Tree.GetLocation(device);
             if (previous.Length > 0 && location.Length > 0 && previous[0] != location[0])
             {
-                yield return (new OsdId(device), location);
+                yield return new MovedOsd(new OsdId(device), location);
             }
         }
     }
@@ -72,13 +73,29 @@ internal static class CrushLocationChecker
     /// </summary>
     private static bool IsLocationPinned(GetConfigReply central, OsdId osd, CrushLocation bucket)
     {
-        string[] sections = ["global", "osd", osd.ToString()];
-        string? location = central
-            .Options.Where(o => o.Name == Option)
-            .OrderBy(o => Array.IndexOf(sections, o.Section))
-            .LastOrDefault(o => sections.Contains(o.Section))
-            ?.Value;
-        return location is not null
-            && (location.Trim().Length == 0 || location.Split(' ', ',', '\t').Contains(bucket.ToString()));
+        // The most specific section that sets the option applies.
+        string? location = FindLocation(central, osd.ToString())
+            ?? FindLocation(central, "osd")
+            ?? FindLocation(central, "global");
+        if (location is null)
+        {
+            return false;
+        }
+
+        if (string.IsNullOrWhiteSpace(location))
+        {
+            return true;
+        }
+
+        return location.Split(' ', ',', '\t').Contains(bucket.ToString());
+    }
+
+    private static string? FindLocation(GetConfigReply central, string section) =>
+        central.Options.LastOrDefault(o => o.Name == Option && o.Section == section)?.Value;
+
+    /// <summary>An OSD and its new ancestors, nearest first.</summary>
+    private readonly record struct MovedOsd(OsdId Osd, ImmutableArray<CrushLocation> Ancestors)
+    {
+        public CrushLocation Parent => Ancestors[0];
     }
 }

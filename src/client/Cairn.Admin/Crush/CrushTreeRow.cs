@@ -7,56 +7,96 @@ namespace Cairn.Admin.Crush;
 /// <param name="Depth">The number of its ancestors.</param>
 public sealed record CrushTreeRow(int Id, string Name, string Type, int Depth, double Weight, string? Class = null)
 {
+    /// <summary>A weight of 1 in CRUSH's 16.16 fixed-point format.</summary>
+    private const double FixedPointOne = 0x10000;
+
     /// <summary>
     /// Lists a map's hierarchy. Parents precede their children, and devices that are in no bucket come last.
     /// </summary>
-    public static IReadOnlyList<CrushTreeRow> List(CrushMap map) =>
-        [
-            .. map.Tree.Roots.SelectMany(root => ListSubtree(map, root.Id, root.Weight, 0)),
-            .. map
-                .Devices.Keys.Where(id => map.Tree.GetWeight(id) is null)
-                .SelectMany(id => ListSubtree(map, id, 0, 0)),
-        ];
+    public static IReadOnlyList<CrushTreeRow> List(CrushMap map)
+    {
+        List<CrushTreeRow> rows = [];
+        foreach (CrushBucket root in map.Tree.Roots)
+        {
+            rows.AddRange(ListSubtree(map, root.Id, root.Weight, depth: 0));
+        }
 
-    internal static IEnumerable<CrushTreeRow> ListSubtree(CrushMap map, int id, uint weight, int depth) =>
-        (id < 0 ? map.Buckets[id].Items : [])
-            .SelectMany(item => ListSubtree(map, item.Id, item.Weight, depth + 1))
-            .Prepend(
-                new(
-                    id,
-                    map.Tree.GetName(id),
-                    map.Tree.GetTypeName(id),
-                    depth,
-                    weight / 65536.0,
-                    map.Devices.GetValueOrDefault(id)?.Class
-                )
-            );
+        IEnumerable<int> unplacedDevices = map.Devices.Keys.Where(id => map.Tree.GetWeight(id) is null);
+        foreach (int device in unplacedDevices)
+        {
+            rows.AddRange(ListSubtree(map, device, weight: 0, depth: 0));
+        }
+
+        return [.. rows];
+    }
+
+    /// <summary>Lists an item and then, depth first, everything below it.</summary>
+    internal static IEnumerable<CrushTreeRow> ListSubtree(CrushMap map, int id, uint weight, int depth)
+    {
+        string name = map.Tree.GetName(id);
+        string type = map.Tree.GetTypeName(id);
+        string? deviceClass = map.Devices.GetValueOrDefault(id)?.Class;
+        yield return new CrushTreeRow(id, name, type, depth, FromFixedPoint(weight), deviceClass);
+
+        bool isBucket = id < 0;
+        if (!isBucket)
+        {
+            yield break;
+        }
+
+        foreach (CrushItem item in map.Buckets[id].Items)
+        {
+            foreach (CrushTreeRow row in ListSubtree(map, item.Id, item.Weight, depth + 1))
+            {
+                yield return row;
+            }
+        }
+    }
+
+    internal static double FromFixedPoint(uint weight) => weight / FixedPointOne;
 }
 
 /// <summary>A weight set, without its shadow buckets.</summary>
 /// <param name="Name">The pool that uses it, or "(compat)" for the set of all pools without their own.</param>
 public sealed record WeightSetInfo(string Name, long Id, IReadOnlyList<WeightSetBucket> Buckets)
 {
-    internal static WeightSetInfo From(OsdMap map, long id, ChooseArgs set) =>
-        new(
-            id == ChooseArgs.DefaultSet ? "(compat)" : map.Pools.GetValueOrDefault(id)?.Name ?? $"{id}",
-            id,
-            [
-                .. from b in set.Buckets
-                where !map.Crush.Tree.IsShadow(b.Key) && !b.Value.WeightSet.IsEmpty
-                let items = map
-                    .Crush.Buckets[b.Key]
-                    .Items.Select(
-                        (item, i) =>
-                            new WeightSetItem(
-                                map.Crush.Tree.GetName(item.Id),
-                                item.Weight / 65536.0,
-                                [.. b.Value.WeightSet.Select(w => w[i] / 65536.0)]
-                            )
-                    )
-                select new WeightSetBucket(map.Crush.Tree.GetName(b.Key), b.Key, [.. items]),
-            ]
-        );
+    internal static WeightSetInfo From(OsdMap map, long id, ChooseArgs set)
+    {
+        List<WeightSetBucket> buckets = [];
+        foreach ((int bucketId, ChooseArg overrides) in set.Buckets)
+        {
+            if (!map.Crush.Tree.IsShadow(bucketId) && !overrides.WeightSet.IsEmpty)
+            {
+                buckets.Add(ToBucket(map.Crush, bucketId, overrides));
+            }
+        }
+
+        return new WeightSetInfo(GetName(map, id), id, [.. buckets]);
+    }
+
+    private static string GetName(OsdMap map, long id)
+    {
+        if (id == ChooseArgs.DefaultSet)
+        {
+            return "(compat)";
+        }
+
+        return map.Pools.GetValueOrDefault(id)?.Name ?? $"{id}";
+    }
+
+    private static WeightSetBucket ToBucket(CrushMap crush, int bucketId, ChooseArg overrides)
+    {
+        List<WeightSetItem> items = [];
+        foreach ((int index, CrushItem item) in crush.Buckets[bucketId].Items.Index())
+        {
+            string name = crush.Tree.GetName(item.Id);
+            double weight = CrushTreeRow.FromFixedPoint(item.Weight);
+            IEnumerable<uint> weightsByPosition = overrides.WeightSet.Select(weights => weights[index]);
+            items.Add(new WeightSetItem(name, weight, [.. weightsByPosition.Select(CrushTreeRow.FromFixedPoint)]));
+        }
+
+        return new WeightSetBucket(crush.Tree.GetName(bucketId), bucketId, [.. items]);
+    }
 }
 
 /// <summary>The weights of one bucket's items in a weight set.</summary>

@@ -11,30 +11,15 @@ namespace Cairn.Admin.Encryption;
 /// <summary>Manages the encryption of network traffic and of OSDs, and the recovery key.</summary>
 public sealed class EncryptionAdmin
 {
+    private const string StandardInput = "-";
+
     private readonly MonitorConnection _monitors;
 
     internal EncryptionAdmin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>Gets the encryption settings.</summary>
     public Task<EncryptionStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
-        _monitors.ReadMapAsync(
-            map => new EncryptionStatus(
-                GetMode(_monitors, map),
-                map.Encryption.RecoveryKey.IsEmpty ? "none"
-                    : map.Encryption.RecoveryKeyConfirmed ? "confirmed"
-                    : "unconfirmed",
-                map.Encryption.RecoveryKey.IsEmpty ? null : RecoveryKey.GetFingerprint(map.Encryption.RecoveryKey),
-                map.Encryption.EncryptNewOsds,
-                [.. map.Encryption.EncryptedOsds],
-                [
-                    .. map.GetOsdIds()
-                        .Where(o => !map.GetOsd(o)!.Destroyed)
-                        .Select(static o => o.Value)
-                        .Except(map.Encryption.EncryptedOsds),
-                ]
-            ),
-            cancellationToken
-        );
+        _monitors.ReadMapAsync(ToStatus, cancellationToken);
 
     /// <summary>
     /// Changes the mode of all data connections while the cluster runs, and returns when all running OSDs use it.
@@ -43,21 +28,22 @@ public sealed class EncryptionAdmin
     /// <exception cref="AdminException">An OSD did not acknowledge the change.</exception>
     public async Task<CommandOutcome> SetModeAsync(bool isSecure, CancellationToken cancellationToken = default)
     {
-        CommandOutcome set = await SetAsync(
-            new() { Mode = isSecure ? ConnectionMode.Secure : ConnectionMode.Crc },
-            cancellationToken
-        );
+        ConnectionMode mode = isSecure ? ConnectionMode.Secure : ConnectionMode.Crc;
+        CommandOutcome outcome = await SetAsync(new() { Mode = mode }, cancellationToken);
+
         using OsdAdminClients osds = new(_monitors);
-        IReadOnlyList<OsdId> unconfirmed = await new EpochWaiter(_monitors, osds).WaitAsync(
-            new Epoch(set.Epoch),
-            cancellationToken
-        );
-        return unconfirmed.Count == 0
-            ? set
-            : throw new AdminException(
+        EpochWaiter waiter = new(_monitors, osds);
+        IReadOnlyList<OsdId> unconfirmed = await waiter.WaitAsync(new Epoch(outcome.Epoch), cancellationToken);
+        if (unconfirmed.Count > 0)
+        {
+            throw new AdminException(
                 ErrorCode.OutcomeUnknown,
-                $"{set.Message}, but {string.Join(", ", unconfirmed)} did not acknowledge the change; run this command again"
+                $"{outcome.Message}, but {string.Join(", ", unconfirmed)} did not acknowledge the change; "
+                    + "run this command again"
             );
+        }
+
+        return outcome;
     }
 
     /// <summary>
@@ -86,27 +72,33 @@ public sealed class EncryptionAdmin
         CancellationToken cancellationToken = default
     )
     {
-        FileModeInfo? existing = path == "-" ? null : FileModeInfo.FromPath(path);
-        if (existing is { } file && (replace || !file.IsRegularFile))
+        FileModeInfo? existing = path == StandardInput ? null : FileModeInfo.FromPath(path);
+        if (existing is { IsRegularFile: false })
         {
-            throw file.IsRegularFile
-                ? new AdminException(
-                    ErrorCode.AlreadyExists,
-                    $"{path} exists, and may hold an old key; specify a new file"
-                )
-                : new AdminException(
-                    ErrorCode.InvalidArgument,
-                    $"{path} is not a regular file, so the key could not be stored durably"
-                );
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"{path} is not a regular file, so the key could not be stored durably"
+            );
         }
 
-        ByteString replaced = replace
-            ? (await _monitors.GetMapAsync(cancellationToken)).Encryption.RecoveryKey
-            : ByteString.Empty;
+        if (existing is not null && replace)
+        {
+            throw new AdminException(
+                ErrorCode.AlreadyExists,
+                $"{path} exists, and may hold an old key; specify a new file"
+            );
+        }
+
+        ByteString replaced = ByteString.Empty;
+        if (replace)
+        {
+            OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+            replaced = map.Encryption.RecoveryKey;
+        }
 
         // The key is on disk before anything is sealed for it, and stays there unless the monitors have certainly
         // refused it.
-        bool isNew = path != "-" && existing is null;
+        bool isNew = path != StandardInput && existing is null;
         using RecoveryKey key = isNew ? RecoveryKey.Generate() : RecoveryKey.Read(path);
         if (isNew)
         {
@@ -115,14 +107,17 @@ public sealed class EncryptionAdmin
 
         EncryptionSet set = new() { RecoveryKey = key.PublicKey, ReplacedKey = replaced };
         CommandResult result = await _monitors.SubmitAsync(new() { EncryptionSet = set }, cancellationToken);
-        if (result.Status != CommandStatus.Ok && isNew)
+        if (result.Status == CommandStatus.Ok)
+        {
+            return CommandOutcome.From(result);
+        }
+
+        if (isNew)
         {
             File.Delete(path);
         }
 
-        return result.Status == CommandStatus.Ok
-            ? CommandOutcome.From(result)
-            : throw new AdminException(result.Code, result.Message);
+        throw new AdminException(result.Code, result.Message);
     }
 
     /// <summary>Checks a stored copy of the recovery key, and records that it exists.</summary>
@@ -145,6 +140,32 @@ public sealed class EncryptionAdmin
             ConnectionMode.Crc => "crc",
             _ => "secure",
         };
+
+    private static string GetRecoveryKeyState(OsdMap map)
+    {
+        if (map.Encryption.RecoveryKey.IsEmpty)
+        {
+            return "none";
+        }
+
+        return map.Encryption.RecoveryKeyConfirmed ? "confirmed" : "unconfirmed";
+    }
+
+    private EncryptionStatus ToStatus(OsdMap map)
+    {
+        string mode = GetMode(_monitors, map);
+        ByteString recoveryKey = map.Encryption.RecoveryKey;
+        string? fingerprint = recoveryKey.IsEmpty ? null : RecoveryKey.GetFingerprint(recoveryKey);
+        IEnumerable<int> osds = map.GetOsdIds().Where(o => !map.GetOsd(o)!.Destroyed).Select(static o => o.Value);
+        return new EncryptionStatus(
+            mode,
+            GetRecoveryKeyState(map),
+            fingerprint,
+            map.Encryption.EncryptNewOsds,
+            EncryptedOsds: [.. map.Encryption.EncryptedOsds],
+            UnencryptedOsds: [.. osds.Except(map.Encryption.EncryptedOsds)]
+        );
+    }
 
     private Task<CommandOutcome> SetAsync(EncryptionSet set, CancellationToken cancellationToken) =>
         _monitors.ApplyAsync(new() { EncryptionSet = set }, cancellationToken);

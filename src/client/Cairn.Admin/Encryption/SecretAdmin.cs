@@ -1,4 +1,5 @@
 using Cairn.Admin.Connection;
+using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 using Google.Protobuf;
 
@@ -22,24 +23,32 @@ public sealed class SecretAdmin
         string name,
         ReadOnlyMemory<byte> value,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                SecretPut = new() { Name = name, Value = ByteString.CopyFrom(value.Span) },
-            },
-            cancellationToken
-        );
+    )
+    {
+        Secret secret = new() { Name = name, Value = ByteString.CopyFrom(value.Span) };
+        return _monitors.ApplyAsync(new() { SecretPut = secret }, cancellationToken);
+    }
 
     /// <summary>Gets the value of a secret.</summary>
     /// <exception cref="AdminException">The secret does not exist.</exception>
-    public async Task<byte[]> GetAsync(string name, CancellationToken cancellationToken = default) =>
-        (await FetchAsync(name, cancellationToken)).Secrets.FirstOrDefault(s => s.Name == name)?.Value.ToByteArray()
-        ?? throw new AdminException(ErrorCode.NotFound, $"{_monitors.Config.Entity} has no secret '{name}'");
+    public async Task<byte[]> GetAsync(string name, CancellationToken cancellationToken = default)
+    {
+        GetSecretsReply reply = await FetchAsync(name, cancellationToken);
+        ByteString? value = reply.Secrets.FirstOrDefault(s => s.Name == name)?.Value;
+        if (value is null)
+        {
+            throw new AdminException(ErrorCode.NotFound, $"{_monitors.Config.Entity} has no secret '{name}'");
+        }
+
+        return value.ToByteArray();
+    }
 
     /// <summary>Lists the names of the secrets, in order.</summary>
-    public async Task<IReadOnlyList<string>> ListAsync(CancellationToken cancellationToken = default) =>
-        [.. (await FetchAsync("", cancellationToken)).Secrets.Select(static s => s.Name)];
+    public async Task<IReadOnlyList<string>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        GetSecretsReply reply = await FetchAsync("", cancellationToken);
+        return [.. reply.Secrets.Select(static s => s.Name)];
+    }
 
     /// <summary>Removes a secret.</summary>
     public Task<CommandOutcome> RemoveAsync(string name, CancellationToken cancellationToken = default) =>

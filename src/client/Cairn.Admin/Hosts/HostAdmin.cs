@@ -2,6 +2,7 @@ using Cairn.Admin.Connection;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Hosts;
@@ -33,54 +34,29 @@ public sealed class HostAdmin
     ) => HostEnrollment.AddAsync(_monitors, [.. hosts.Distinct()], options, cancellationToken);
 
     /// <summary>Allows a host that has been added to attach and serve the volumes of a pool.</summary>
-    public Task<CommandOutcome> GrantPoolAsync(
-        string host,
-        string pool,
-        CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                HostGrant = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } },
-            },
-            cancellationToken
-        );
+    public Task<CommandOutcome> GrantPoolAsync(string host, string pool, CancellationToken cancellationToken = default)
+    {
+        HostGrant change = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } };
+        return _monitors.ApplyAsync(new() { HostGrant = change }, cancellationToken);
+    }
 
     /// <summary>
     /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are
     /// running. Its encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
     /// </summary>
     /// <remarks>The keys of other clients that the host may have had are not known, and stay valid.</remarks>
-    public Task<CommandOutcome> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                HostRevoke = new() { Host = host, Confirm = confirm },
-            },
-            cancellationToken
-        );
+    public Task<CommandOutcome> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default)
+    {
+        HostRevoke change = new() { Host = host, Confirm = confirm };
+        return _monitors.ApplyAsync(new() { HostRevoke = change }, cancellationToken);
+    }
 
     /// <summary>Lists the hosts by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        return
-        [
-            .. (await _monitors.GetDfAsync(cancellationToken))
-                .Osds.GroupBy(osd => map.GetHostName(osd.Osd_))
-                .Where(static host => host.Key is not null)
-                .OrderBy(static host => host.Key, StringComparer.Ordinal)
-                .Select(static host => new HostInfo(
-                    host.Key!,
-                    [.. host.Select(static o => o.Osd_)],
-                    host.Count(static o => o.Up),
-                    host.Count(static o => o.In),
-                    (ulong)host.Sum(static o => (long)(o.Stat?.CapacityBytes ?? 0)),
-                    (ulong)host.Sum(static o => (long)(o.Stat?.UsedBytes ?? 0)),
-                    host.Any(static o => o.InMaintenance),
-                    [.. host.Where(static o => o.NoOut).Select(static o => o.Osd_)]
-                )),
-        ];
+        DfReply usage = await _monitors.GetDfAsync(cancellationToken);
+        return [.. GroupByHost(map, usage).Select(ToHostInfo)];
     }
 
     /// <summary>
@@ -93,10 +69,11 @@ public sealed class HostAdmin
     )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        ILookup<string, DfReply.Types.Osd> all = (await _monitors.GetDfAsync(cancellationToken))
-            .Osds.Where(o => map.GetHostName(o.Osd_) is not null)
-            .ToLookup(o => map.GetHostName(o.Osd_)!);
-        if (hosts.FirstOrDefault(name => !all.Contains(name)) is { } unknown)
+        DfReply usage = await _monitors.GetDfAsync(cancellationToken);
+        List<Host> allHosts = GroupByHost(map, usage);
+
+        string? unknown = hosts.FirstOrDefault(name => !allHosts.Exists(host => host.Name == name));
+        if (unknown is not null)
         {
             throw new AdminException(
                 ErrorCode.HostNotFound,
@@ -104,21 +81,20 @@ public sealed class HostAdmin
             );
         }
 
-        List<(DiskInfo[] Disks, string? Problem)> found = [];
-        foreach (
-            IGrouping<string, DfReply.Types.Osd>[] batch in all.Where(host =>
-                    hosts.Count == 0 || hosts.Contains(host.Key)
-                )
-                .OrderBy(static host => host.Key, StringComparer.Ordinal)
-                .Chunk(MaxConcurrentHosts)
-        )
+        IEnumerable<Host> selected = allHosts.Where(host => hosts.Count == 0 || hosts.Contains(host.Name));
+        List<DiskListing> listings = [];
+        foreach (Host[] batch in selected.Chunk(MaxConcurrentHosts))
         {
-            found.AddRange(await Task.WhenAll(batch.Select(host => QueryHostAsync(map, host, cancellationToken))));
+            IEnumerable<Task<DiskListing>> queries = batch.Select(host =>
+                ListHostDisksAsync(map, host, cancellationToken)
+            );
+            DiskListing[] results = await Task.WhenAll(queries);
+            listings.AddRange(results);
         }
 
         return new DiskListing(
-            [.. found.SelectMany(static f => f.Disks)],
-            [.. found.Select(static f => f.Problem).OfType<string>()]
+            [.. listings.SelectMany(static listing => listing.Disks)],
+            [.. listings.SelectMany(static listing => listing.Problems)]
         );
     }
 
@@ -142,6 +118,54 @@ public sealed class HostAdmin
         CancellationToken cancellationToken = default
     ) => SetMaintenanceAsync(host, release: true, force, cancellationToken);
 
+    /// <summary>Groups the OSDs that have a CRUSH location by host, in the order of the hosts' names.</summary>
+    private static List<Host> GroupByHost(OsdMap map, DfReply usage)
+    {
+        IEnumerable<Host> hosts = usage
+            .Osds.GroupBy(osd => map.GetHostName(osd.Osd_))
+            .Where(static group => group.Key is not null)
+            .Select(static group => new Host(group.Key!, [.. group]));
+        return [.. hosts.OrderBy(static host => host.Name, StringComparer.Ordinal)];
+    }
+
+    private static HostInfo ToHostInfo(Host host)
+    {
+        long capacityBytes = host.Osds.Sum(static o => (long)(o.Stat?.CapacityBytes ?? 0));
+        long usedBytes = host.Osds.Sum(static o => (long)(o.Stat?.UsedBytes ?? 0));
+        return new HostInfo(
+            host.Name,
+            Osds: [.. host.Osds.Select(static o => o.Osd_)],
+            Up: host.Osds.Count(static o => o.Up),
+            In: host.Osds.Count(static o => o.In),
+            CapacityBytes: (ulong)capacityBytes,
+            UsedBytes: (ulong)usedBytes,
+            Maintenance: host.Osds.Any(static o => o.InMaintenance),
+            NoOut: [.. host.Osds.Where(static o => o.NoOut).Select(static o => o.Osd_)]
+        );
+    }
+
+    /// <summary>
+    /// Lists the last known disk of each OSD that is down, unless that disk is still present. A dead disk may have
+    /// disappeared from its host, and is the one whose serial number is needed.
+    /// </summary>
+    private static IEnumerable<DiskInfo> ListMissingDisks(Host host, IReadOnlyList<DiskInfo> present)
+    {
+        foreach (DfReply.Types.Osd osd in host.Osds)
+        {
+            OsdDisk? disk = osd.Disk;
+            if (osd.Up || disk is null || present.Any(p => IsSameDisk(p, disk)))
+            {
+                continue;
+            }
+
+            string use = $"osd.{osd.Osd_} (down; last known disk)";
+            yield return new DiskInfo(host.Name, disk.Path, disk.Bytes, osd.DeviceClass, disk.Model, disk.Serial, use);
+        }
+    }
+
+    private static bool IsSameDisk(DiskInfo present, OsdDisk lastKnown) =>
+        lastKnown.Serial.Length > 0 ? present.Serial == lastKnown.Serial : present.Path == lastKnown.Path;
+
     private async Task<CommandOutcome> SetMaintenanceAsync(
         string host,
         bool release,
@@ -158,6 +182,7 @@ public sealed class HostAdmin
             Force = force,
             DisplayName = host,
         };
+
         long started = _monitors.Time.GetTimestamp();
         while (true)
         {
@@ -174,64 +199,49 @@ public sealed class HostAdmin
         }
     }
 
-    private async Task<(DiskInfo[] Disks, string? Problem)> QueryHostAsync(
-        OsdMap map,
-        IGrouping<string, DfReply.Types.Osd> host,
-        CancellationToken cancellationToken
-    )
+    private async Task<DiskListing> ListHostDisksAsync(OsdMap map, Host host, CancellationToken cancellationToken)
     {
-        (DiskInfo[] present, string? problem) = (
-            [],
-            $"cannot list the current disks of {host.Key}: none of its OSDs is up"
-        );
-        if (host.FirstOrDefault(static o => o.Up) is { } osd)
+        DiskListing present = await QueryPresentDisksAsync(map, host, cancellationToken);
+        return present with { Disks = [.. present.Disks, .. ListMissingDisks(host, present.Disks)] };
+    }
+
+    /// <summary>Asks one running OSD for the disks of its host. A failure is returned as a problem.</summary>
+    private async Task<DiskListing> QueryPresentDisksAsync(OsdMap map, Host host, CancellationToken cancellationToken)
+    {
+        DfReply.Types.Osd? osd = host.Osds.FirstOrDefault(static o => o.Up);
+        if (osd is null)
         {
-            try
-            {
-                ListDisksReply reply = await _monitors.CallOsdAsync(
-                    map,
-                    new OsdId(osd.Osd_),
-                    static (o, call) => o.ListDisksAsync(new(), call),
-                    cancellationToken
-                );
-                present =
-                [
-                    .. reply.Disks.Select(d => new DiskInfo(
-                        host.Key,
-                        d.Path,
-                        d.Bytes,
-                        d.DeviceClass,
-                        d.Model,
-                        d.Serial,
-                        d.UnavailableReason
-                    )),
-                ];
-                problem = null;
-            }
-            catch (AdminException e)
-            {
-                problem = $"cannot list the disks of {host.Key} through osd.{osd.Osd_}: {e.Message}";
-            }
+            return new DiskListing([], [$"cannot list the current disks of {host.Name}: none of its OSDs is up"]);
         }
 
-        // A dead disk may have disappeared from its host, and is the one whose serial number is needed.
-        IEnumerable<DiskInfo> missing =
-            from o in host
-            where
-                !o.Up
-                && o.Disk is { } disk
-                && !present.Any(p => disk.Serial.Length > 0 ? p.Serial == disk.Serial : p.Path == disk.Path)
-            select new DiskInfo(
-                host.Key,
-                o.Disk.Path,
-                o.Disk.Bytes,
-                o.DeviceClass,
-                o.Disk.Model,
-                o.Disk.Serial,
-                $"osd.{o.Osd_} (down; last known disk)"
+        ListDisksReply reply;
+        try
+        {
+            reply = await _monitors.CallOsdAsync(
+                map,
+                new OsdId(osd.Osd_),
+                static (o, call) => o.ListDisksAsync(new(), call),
+                cancellationToken
             );
-        return ([.. present, .. missing], problem);
+        }
+        catch (AdminException e)
+        {
+            return new DiskListing([], [$"cannot list the disks of {host.Name} through osd.{osd.Osd_}: {e.Message}"]);
+        }
+
+        IEnumerable<DiskInfo> disks = reply.Disks.Select(disk => new DiskInfo(
+            host.Name,
+            disk.Path,
+            disk.Bytes,
+            disk.DeviceClass,
+            disk.Model,
+            disk.Serial,
+            disk.UnavailableReason
+        ));
+        return new DiskListing([.. disks], []);
     }
+
+    private sealed record Host(string Name, DfReply.Types.Osd[] Osds);
 }
 
 /// <summary>What a host runs and uses after it has joined.</summary>

@@ -32,29 +32,20 @@ internal static class HostEnrollment
 
         EntityName[] clients = [.. hosts.Select(GetClient)];
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        List<(string Host, Token Token, List<EntityName> Daemons)> created = [];
-        Task<Token> CreateAsync(EntityName entity, bool confirm, Token? parent) =>
-            JoinTokens.CreateAsync(
-                monitors,
-                new CertificateRequest(entity, [], Confirm: confirm),
-                options.Lifetime,
-                cancellationToken,
-                parent: parent
-            );
+        List<Enrollment> enrollments = [];
         try
         {
-            // All tokens come first, because any of them can be refused, and they are useless to everyone until they
-            // are returned.
+            // All tokens are created before anything is granted, because any of them can be refused, and they are
+            // useless to everyone until they are returned.
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
                 List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
-                Token token = await CreateAsync(client, options.Confirm, parent: null);
-                created.Add((host, token, daemons));
-                foreach (EntityName daemon in daemons)
-                {
-                    // An OSD that is up again when the token is redeemed has not lost its key.
-                    token.DaemonClaims.Add((await CreateAsync(daemon, confirm: !daemon.IsOsd, token)).Claim);
-                }
+                CertificateRequest request = new(client, [], Confirm: options.Confirm);
+                Token token = await JoinTokens.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
+
+                Enrollment enrollment = new(host, token, daemons);
+                enrollments.Add(enrollment);
+                await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
 
             HostGrant grant = new()
@@ -63,28 +54,84 @@ internal static class HostEnrollment
                 Pools = { options.Pools },
                 Add = true,
             };
-            uint epoch = (await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken)).Epoch;
-            created.ForEach(c => c.Token.Epoch = epoch);
-        }
-        catch (AdminException e)
-            when (e.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown))
-        {
-            foreach ((_, Token token, _) in created)
+            CommandResult result = await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken);
+            foreach (Enrollment enrollment in enrollments)
             {
-                await JoinTokens.WithdrawAsync(monitors, token, cancellationToken);
+                enrollment.Token.Epoch = result.Epoch;
+            }
+        }
+        catch (AdminException e) when (IsDefiniteFailure(e))
+        {
+            foreach (Enrollment enrollment in enrollments)
+            {
+                await JoinTokens.WithdrawAsync(monitors, enrollment.Token, cancellationToken);
             }
 
             throw;
         }
 
-        return
-        [
-            .. created.Select(static c => new HostToken(
-                c.Host,
-                JoinTokens.Format(c.Token),
-                [.. c.Daemons.Select(d => $"{d}")]
-            )),
-        ];
+        return [.. enrollments.Select(ToHostToken)];
+    }
+
+    /// <summary>Returns the name of a host's client.</summary>
+    /// <exception cref="AdminException">The host name is invalid.</exception>
+    public static EntityName GetClient(string host)
+    {
+        if (!IsValidHostName(host))
+        {
+            throw new AdminException(
+                ErrorCode.InvalidName,
+                $"invalid host name '{host}': expected the output of 'hostname -s', which must consist of "
+                    + "lowercase letters, digits and hyphens, and must not be 'admin'"
+            );
+        }
+
+        return EntityName.Client(host);
+    }
+
+    private static bool IsValidHostName(string host)
+    {
+        if (string.IsNullOrEmpty(host) || host.Length > MaxNameLength || host == "admin")
+        {
+            return false;
+        }
+
+        return host.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-');
+    }
+
+    private static bool IsDefiniteFailure(AdminException exception) =>
+        exception.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown);
+
+    private static HostToken ToHostToken(Enrollment enrollment)
+    {
+        IEnumerable<string> daemons = enrollment.Daemons.Select(static daemon => $"{daemon}");
+        return new HostToken(enrollment.Host, JoinTokens.Format(enrollment.Token), [.. daemons]);
+    }
+
+    /// <summary>
+    /// Registers a dependent token for each daemon of a host, and adds its claim to the host's token.
+    /// </summary>
+    private static async Task AddDaemonClaimsAsync(
+        MonitorConnection monitors,
+        Enrollment enrollment,
+        TimeSpan lifetime,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (EntityName daemon in enrollment.Daemons)
+        {
+            // An OSD that is up again when the token is redeemed has not lost its key, so its replacement is not
+            // confirmed in advance.
+            CertificateRequest request = new(daemon, [], Confirm: !daemon.IsOsd);
+            Token daemonToken = await JoinTokens.CreateAsync(
+                monitors,
+                request,
+                lifetime,
+                cancellationToken,
+                parent: enrollment.Token
+            );
+            enrollment.Token.DaemonClaims.Add(daemonToken.Claim);
+        }
     }
 
     /// <summary>Lists the daemons on the host that need new keys.</summary>
@@ -96,69 +143,94 @@ internal static class HostEnrollment
         CancellationToken cancellationToken
     )
     {
-        int[] stopped =
-        [
-            .. map.GetOsdIds().Where(o => map.GetOsd(o) is { Up: false, Destroyed: false }).Select(static o => o.Value),
-        ];
-        if (options.MovedOsds.Except(stopped).ToArray() is [var unavailable, ..])
+        List<EntityName> daemons = ListStoppedOsds(map, host, options.MovedOsds);
+        if (!options.Monitor)
         {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"osd.{unavailable} cannot be moved to {host}: it must exist and be down; see 'cairn osd tree'"
-            );
+            return daemons;
         }
 
-        List<EntityName> daemons =
-        [
-            .. stopped.Where(o => map.GetHostName(o) == host || options.MovedOsds.Contains(o)).Select(EntityName.Osd),
-        ];
-        if (options.Monitor)
+        MonStatReply reply = await monitors.GetMonStatAsync(cancellationToken);
+        QuorumStatus quorum = QuorumStatus.From(reply);
+        ThrowIfMonitorHasOtherName(map, host);
+
+        bool isInQuorum = quorum.Monitors.Any(m => m.Name == host && m.InQuorum && !m.Joining);
+        if (isInQuorum)
         {
-            QuorumStatus quorum = QuorumStatus.From(await monitors.GetMonStatAsync(cancellationToken));
-            ThrowIfMonitorHasOtherName(map, host);
-            if (quorum.Monitors.Any(m => m.Name == host && m is { InQuorum: true, Joining: false }))
-            {
-                monitors.Notify($"mon.{host} is already in the quorum, and keeps its key");
-            }
-            else
-            {
-                daemons.Insert(0, EntityName.Monitor(host));
-            }
+            monitors.Notify($"mon.{host} is already in the quorum, and keeps its key");
+        }
+        else
+        {
+            daemons.Insert(0, EntityName.Monitor(host));
         }
 
         return daemons;
     }
 
-    /// <summary>A monitor that was set up with <c>cairn-bootstrap-mon</c> need not be named after its host.</summary>
-    private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
+    /// <summary>Lists the host's OSDs that are down, together with those whose disks have been moved to it.</summary>
+    /// <exception cref="AdminException">A moved OSD does not exist, is up, or has been destroyed.</exception>
+    private static List<EntityName> ListStoppedOsds(OsdMap map, string host, IReadOnlyList<int> movedOsds)
     {
-        static string? GetHost(string address) => HostPort.TryParse(address, out HostPort parsed) ? parsed.Host : null;
-        HashSet<string?> own =
+        int[] stopped =
         [
-            .. map.GetOsdIds()
-                .Where(o => map.GetHostName(o.Value) == host)
-                .Select(o => GetHost(map.GetOsd(o)!.AdminAddress)),
+            .. map.GetOsdIds().Where(o => map.GetOsd(o) is { Up: false, Destroyed: false }).Select(static o => o.Value),
         ];
-        if (
-            map.Monitors.FindMember(host) is null
-            && map.Monitors.Members.Where(m => own.Contains(GetHost(m.Address))).ToArray() is [var old]
-            && !map.GetOsdIds().Any(o => map.GetHostName(o.Value) == old.Name)
-        )
+        foreach (int osd in movedOsds)
         {
-            throw new AdminException(
-                ErrorCode.AlreadyExists,
-                $"{host} already has the monitor mon.{old.Name}; if that was lost, run 'cairn mon rm {old.Name}' and repeat this command"
-            );
+            if (!stopped.Contains(osd))
+            {
+                throw new AdminException(
+                    ErrorCode.InvalidArgument,
+                    $"osd.{osd} cannot be moved to {host}: it must exist and be down; see 'cairn osd tree'"
+                );
+            }
         }
+
+        IEnumerable<int> onHost = stopped.Where(osd => map.GetHostName(osd) == host || movedOsds.Contains(osd));
+        return [.. onHost.Select(EntityName.Osd)];
     }
 
-    public static EntityName GetClient(string host) =>
-        host is { Length: > 0 and <= MaxNameLength } and not "admin"
-        && host.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-')
-            ? EntityName.Client(host)
-            : throw new AdminException(
-                ErrorCode.InvalidName,
-                $"invalid host name '{host}': expected the output of 'hostname -s', which must consist of lowercase letters, digits and "
-                    + "hyphens, and must not be 'admin'"
-            );
+    /// <summary>
+    /// Refuses to give a host a second monitor. A monitor that was set up with <c>cairn-bootstrap-mon</c> need not be
+    /// named after its host, so it is recognized by sharing an address with the host's OSDs.
+    /// </summary>
+    private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
+    {
+        if (map.Monitors.FindMember(host) is not null)
+        {
+            return;
+        }
+
+        HashSet<string?> addresses = [.. GetOsdsOnHost(map, host).Select(o => RemovePort(map.GetOsd(o)!.AdminAddress))];
+        string[] monitorsOnHost =
+        [
+            .. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name),
+        ];
+        if (monitorsOnHost.Length != 1)
+        {
+            return;
+        }
+
+        string name = monitorsOnHost[0];
+        bool isNamedAfterOtherHost = GetOsdsOnHost(map, name).Any();
+        if (isNamedAfterOtherHost)
+        {
+            return;
+        }
+
+        throw new AdminException(
+            ErrorCode.AlreadyExists,
+            $"{host} already has the monitor mon.{name}; "
+                + $"if that was lost, run 'cairn mon rm {name}' and repeat this command"
+        );
+    }
+
+    private static IEnumerable<OsdId> GetOsdsOnHost(OsdMap map, string host) =>
+        map.GetOsdIds().Where(osd => map.GetHostName(osd.Value) == host);
+
+    /// <returns>The HOST of HOST:PORT, or null if the address is invalid.</returns>
+    private static string? RemovePort(string address) =>
+        HostPort.TryParse(address, out HostPort parsed) ? parsed.Host : null;
+
+    /// <summary>A host whose token has been registered, and the daemons on it that get new keys.</summary>
+    private sealed record Enrollment(string Host, Token Token, List<EntityName> Daemons);
 }

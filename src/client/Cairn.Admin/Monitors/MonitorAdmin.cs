@@ -17,6 +17,8 @@ public sealed class MonitorAdmin
     /// <summary>The port of a monitor whose address has none.</summary>
     public const int DefaultPort = 3300;
 
+    private const string NamePrefix = "mon.";
+
     private readonly MonitorConnection _monitors;
 
     internal MonitorAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -26,18 +28,17 @@ public sealed class MonitorAdmin
     /// </summary>
     public async Task<QuorumStatus> GetQuorumAsync(CancellationToken cancellationToken = default)
     {
-        QuorumStatus quorum = QuorumStatus.From(await _monitors.GetMonStatAsync(cancellationToken));
+        MonStatReply reply = await _monitors.GetMonStatAsync(cancellationToken);
+        QuorumStatus quorum = QuorumStatus.From(reply);
         if (quorum.Leader.Length > 0)
         {
             return quorum;
         }
 
         QuorumProbeResult probe = await _monitors.Quorum.ProbeAsync(cancellationToken);
-        bool IsReachable(MonitorStatus m) =>
-            probe.Monitors.Any(p => p.IsReachable && (p.Name == m.Name || p.Address == m.Address));
         return quorum with
         {
-            Monitors = [.. quorum.Monitors.Select(m => m with { Reachable = IsReachable(m) })],
+            Monitors = [.. quorum.Monitors.Select(m => m with { Reachable = IsReachable(probe, m) })],
             Problem = probe.GetNoQuorumReason(),
         };
     }
@@ -68,10 +69,17 @@ public sealed class MonitorAdmin
 
     /// <summary>Removes a monitor, whose daemon then exits.</summary>
     /// <exception cref="AdminException">The remaining monitors would have no quorum.</exception>
-    public Task<CommandOutcome> RemoveAsync(string name, CancellationToken cancellationToken = default) =>
-        EntityName.TryParse($"mon.{ParseName(name)}", out _) // A join token that was pasted by mistake must not reach a log.
-            ? _monitors.ApplyAsync(new() { MonRemove = new() { Name = ParseName(name) } }, cancellationToken)
-            : throw new AdminException(ErrorCode.InvalidName, "invalid monitor name; see 'cairn mon stat'");
+    public Task<CommandOutcome> RemoveAsync(string name, CancellationToken cancellationToken = default)
+    {
+        // The name is validated here, because a join token that was pasted by mistake must not reach a log.
+        string id = ParseName(name);
+        if (!EntityName.TryParse(NamePrefix + id, out _))
+        {
+            throw new AdminException(ErrorCode.InvalidName, "invalid monitor name; see 'cairn mon stat'");
+        }
+
+        return _monitors.ApplyAsync(new() { MonRemove = new() { Name = id } }, cancellationToken);
+    }
 
     /// <summary>
     /// Checks whether monitors, given by name or by host, can be stopped at the same time without losing quorum.
@@ -79,12 +87,11 @@ public sealed class MonitorAdmin
     public Task<SafetyCheck> CheckOkToStopAsync(
         IEnumerable<string> names,
         CancellationToken cancellationToken = default
-    ) =>
-        SafetyCheck.RunAsync(
-            _monitors,
-            new SafetyRequest { Monitors = { names.Select(ParseName) } },
-            cancellationToken
-        );
+    )
+    {
+        SafetyRequest request = new() { Monitors = { names.Select(ParseName) } };
+        return SafetyCheck.RunAsync(_monitors, request, cancellationToken);
+    }
 
     /// <summary>Backs up the monitors' state.</summary>
     /// <param name="path">
@@ -101,31 +108,48 @@ public sealed class MonitorAdmin
             static (m, call) => m.BackupAsync(new(), call),
             cancellationToken
         );
-        await (
-            path is null
-                ? Task.CompletedTask
-                : MonitorBackupFile.WriteAsync(Path.GetFullPath(path), reply.File.Memory, cancellationToken)
-        );
+        if (path is not null)
+        {
+            await MonitorBackupFile.WriteAsync(Path.GetFullPath(path), reply.File.Memory, cancellationToken);
+        }
+
         return new MonitorBackup(reply.Epoch, reply.File.Memory);
     }
 
+    /// <summary>Converts both "mon.a" and "a" to "a".</summary>
     internal static string ParseName(string text) =>
-        text.StartsWith("mon.", StringComparison.Ordinal) ? text[4..] : text;
+        text.StartsWith(NamePrefix, StringComparison.Ordinal) ? text[NamePrefix.Length..] : text;
 
-    private static HostPort ParseAddress(string text) =>
-        (HostPort.TryParse(text, out HostPort address) || HostPort.TryParse($"{text}:{DefaultPort}", out address))
-        && !IsMalformedIPv4(address.Host)
-            ? address
-            : throw new AdminException(
+    private static bool IsReachable(QuorumProbeResult probe, MonitorStatus monitor) =>
+        probe.Monitors.Any(p => p.IsReachable && (p.Name == monitor.Name || p.Address == monitor.Address));
+
+    private static HostPort ParseAddress(string text)
+    {
+        bool isParsed =
+            HostPort.TryParse(text, out HostPort address) || HostPort.TryParse($"{text}:{DefaultPort}", out address);
+        if (!isParsed || IsMalformedIPv4(address.Host))
+        {
+            throw new AdminException(
                 ErrorCode.Usage,
                 $"invalid address '{text}': expected HOST or HOST:PORT, with an IPv6 address in brackets"
             );
+        }
+
+        return address;
+    }
 
     /// <summary>
     /// Detects a malformed IPv4 address. A host name never consists only of digits and dots, but 999.1.1.1 would
     /// otherwise be accepted as one, and 10.0.1 would be parsed as 10.0.0.1.
     /// </summary>
-    private static bool IsMalformedIPv4(string host) =>
-        host.All(static c => c == '.' || char.IsAsciiDigit(c))
-        && !(IPAddress.TryParse(host, out IPAddress? ip) && ip.ToString() == host);
+    private static bool IsMalformedIPv4(string host)
+    {
+        bool isNumeric = host.All(static c => c == '.' || char.IsAsciiDigit(c));
+        if (!isNumeric)
+        {
+            return false;
+        }
+
+        return !IPAddress.TryParse(host, out IPAddress? ip) || ip.ToString() != host;
+    }
 }

@@ -1,6 +1,5 @@
 using Cairn.Admin.Files;
 using Cairn.Linux;
-using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Monitors;
 
@@ -9,6 +8,7 @@ internal static class MonitorBackupFile
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
+    /// <summary>Checks that the path names a regular file, or a new file in an existing directory.</summary>
     public static void ValidateDestination(string path)
     {
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path) || Directory.Exists(path))
@@ -24,7 +24,8 @@ internal static class MonitorBackupFile
             throw new AdminException(ErrorCode.InvalidArgument, $"{path} is not a regular file");
         }
 
-        if (Path.GetDirectoryName(Path.GetFullPath(path)) is var directory && !Directory.Exists(directory))
+        string? directory = Path.GetDirectoryName(Path.GetFullPath(path));
+        if (!Directory.Exists(directory))
         {
             throw new AdminException(
                 ErrorCode.FileNotFound,
@@ -38,7 +39,7 @@ internal static class MonitorBackupFile
     {
         path = KernelPath.FollowLinks(path)
             ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
-        string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
+        string temporaryPath = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {
             FileStreamOptions options = new()
@@ -47,27 +48,25 @@ internal static class MonitorBackupFile
                 Access = FileAccess.Write,
                 UnixCreateMode = OwnerOnly,
             };
-            await using (FileStream output = new(part, options))
+            await using (FileStream output = new(temporaryPath, options))
             {
                 await output.WriteAsync(bytes, cancellationToken);
                 output.Flush(flushToDisk: true);
             }
 
-            File.Move(part, path, overwrite: true);
+            File.Move(temporaryPath, path, overwrite: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The exception message names the temporary file, which means nothing to the user.
-            throw new AdminException(
-                ErrorCode.IoError,
-                $"cannot write the backup: {e.Message.Replace(part, path, StringComparison.Ordinal)}"
-            );
+            string reason = e.Message.Replace(temporaryPath, path, StringComparison.Ordinal);
+            throw new AdminException(ErrorCode.IoError, $"cannot write the backup: {reason}");
         }
         finally
         {
-            if (File.Exists(part))
+            if (File.Exists(temporaryPath))
             {
-                File.Delete(part);
+                File.Delete(temporaryPath);
             }
         }
     }

@@ -20,22 +20,17 @@ public sealed record QuorumStatus(
     [JsonIgnore]
     public string? Problem { get; init; }
 
-    internal static QuorumStatus From(MonStatReply reply) =>
-        new(
-            reply.Leader,
-            reply.Term,
-            [
-                .. reply.Monitors.Select(static m => new MonitorStatus(
-                    m.Name,
-                    m.Address,
-                    m.RaftAddress,
-                    m.InQuorum,
-                    m.Joining
-                )),
-            ],
-            reply.CommitIndex,
-            reply.AnsweredBy
-        );
+    internal static QuorumStatus From(MonStatReply reply)
+    {
+        IEnumerable<MonitorStatus> monitors = reply.Monitors.Select(static m => new MonitorStatus(
+            m.Name,
+            m.Address,
+            m.RaftAddress,
+            m.InQuorum,
+            m.Joining
+        ));
+        return new QuorumStatus(reply.Leader, reply.Term, [.. monitors], reply.CommitIndex, reply.AnsweredBy);
+    }
 }
 
 /// <summary>One monitor.</summary>

@@ -1,5 +1,7 @@
+using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Maps.Commands;
+using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Operations;
 
@@ -27,16 +29,17 @@ public sealed class OperationAdmin
         IEnumerable<string> names,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        await StartAsync(
-            new()
-            {
-                Kind = OperationKind.Drain,
-                Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) },
-                Force = force,
-            },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OperationStart start = new()
+        {
+            Kind = OperationKind.Drain,
+            Osds = { osds },
+            Force = force,
+        };
+        return await StartAsync(start, cancellationToken);
+    }
 
     /// <summary>Drains an OSD, then stops and destroys it when that is safe. Its ID is kept for the new disk.</summary>
     /// <param name="skipDrain">
@@ -46,26 +49,26 @@ public sealed class OperationAdmin
         int osd,
         bool skipDrain = false,
         CancellationToken cancellationToken = default
-    ) =>
-        StartAsync(
-            new()
-            {
-                Kind = OperationKind.Replace,
-                Osds = { osd },
-                SkipDrain = skipDrain,
-            },
-            cancellationToken
-        );
+    )
+    {
+        OperationStart start = new()
+        {
+            Kind = OperationKind.Replace,
+            Osds = { osd },
+            SkipDrain = skipDrain,
+        };
+        return StartAsync(start, cancellationToken);
+    }
 
     /// <summary>Drains OSDs, then stops and removes them when that is safe.</summary>
     public async Task<OperationInfo> RetireAsync(
         IEnumerable<string> names,
         CancellationToken cancellationToken = default
-    ) =>
-        await StartAsync(
-            new() { Kind = OperationKind.Retire, Osds = { await _monitors.SelectOsdsAsync(names, cancellationToken) } },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await StartAsync(new() { Kind = OperationKind.Retire, Osds = { osds } }, cancellationToken);
+    }
 
     /// <summary>Retires all OSDs of a host, and removes the host from the CRUSH map.</summary>
     /// <exception cref="AdminException">The host runs a monitor, or the other OSDs cannot take its data.</exception>
@@ -73,18 +76,23 @@ public sealed class OperationAdmin
         StartAsync(new() { Kind = OperationKind.RemoveHost, Host = host }, cancellationToken);
 
     /// <summary>Lists the operations in progress and the last 100 that have ended, oldest first.</summary>
-    public async Task<IReadOnlyList<OperationInfo>> ListAsync(CancellationToken cancellationToken = default) =>
-        [
-            .. (
-                await _monitors.CallAsync(static (m, call) => m.ListOperationsAsync(new(), call), cancellationToken)
-            ).Operations.Select(OperationInfo.From),
-        ];
+    public async Task<IReadOnlyList<OperationInfo>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        ListOperationsReply reply = await _monitors.CallAsync(
+            static (m, call) => m.ListOperationsAsync(new(), call),
+            cancellationToken
+        );
+        return [.. reply.Operations.Select(OperationInfo.From)];
+    }
 
     /// <summary>Gets one operation.</summary>
     /// <exception cref="AdminException">It does not exist.</exception>
-    public async Task<OperationInfo> GetAsync(ulong id, CancellationToken cancellationToken = default) =>
-        (await ListAsync(cancellationToken)).FirstOrDefault(o => o.Id == id)
-        ?? throw new AdminException(ErrorCode.NotFound, $"operation {id} does not exist; see 'cairn operation ls'");
+    public async Task<OperationInfo> GetAsync(ulong id, CancellationToken cancellationToken = default)
+    {
+        IReadOnlyList<OperationInfo> operations = await ListAsync(cancellationToken);
+        return operations.FirstOrDefault(o => o.Id == id)
+            ?? throw new AdminException(ErrorCode.NotFound, $"operation {id} does not exist; see 'cairn operation ls'");
+    }
 
     /// <summary>
     /// Cancels an operation, or undoes a completed drain, and restores the weights of its OSDs. It starts no OSD.
@@ -94,18 +102,18 @@ public sealed class OperationAdmin
         ulong id,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        await (
-            await GetAsync(id, cancellationToken) is { Type: OperationType.RotateCa, EndedUnixMs: 0 }
-                ? new Auth.AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken)
-                : _monitors.ApplyAsync(
-                    new()
-                    {
-                        OperationCancel = new() { Id = id, Force = force },
-                    },
-                    cancellationToken
-                )
-        );
+    )
+    {
+        OperationInfo operation = await GetAsync(id, cancellationToken);
+        bool hasEnded = operation.EndedUnixMs != 0;
+        if (operation.Type == OperationType.RotateCa && !hasEnded)
+        {
+            return await new AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken);
+        }
+
+        OperationCancel cancel = new() { Id = id, Force = force };
+        return await _monitors.ApplyAsync(new() { OperationCancel = cancel }, cancellationToken);
+    }
 
     /// <summary>Waits until an operation has completed, and sends notices about its progress.</summary>
     /// <param name="timeout">Zero means no limit.</param>
@@ -119,26 +127,30 @@ public sealed class OperationAdmin
     )
     {
         long started = _monitors.Time.GetTimestamp();
-        for (TimeSpan nextReport = TimeSpan.Zero; ; )
+        TimeSpan nextReport = TimeSpan.Zero;
+        while (true)
         {
             OperationInfo operation = await GetAsync(id, cancellationToken);
             TimeSpan waited = _monitors.Time.GetElapsedTime(started);
             if (operation.EndedUnixMs > 0)
             {
-                return operation.State == OperationState.Completed
-                    ? operation
-                    : throw new AdminException(
-                        ErrorCode.ConcurrentChange,
-                        $"operation {id} did not complete: {operation.Status}"
-                    );
+                if (operation.State == OperationState.Completed)
+                {
+                    return operation;
+                }
+
+                throw new AdminException(
+                    ErrorCode.ConcurrentChange,
+                    $"operation {id} did not complete: {operation.Status}"
+                );
             }
 
             if (timeout > TimeSpan.Zero && waited > timeout)
             {
                 throw new AdminException(
                     ErrorCode.TimedOut,
-                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {operation.Status}. The operation continues; "
-                        + $"run 'cairn operation wait {id}' or 'cairn operation cancel {id}'"
+                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {operation.Status}. "
+                        + $"The operation continues; run 'cairn operation wait {id}' or 'cairn operation cancel {id}'"
                 );
             }
 
@@ -148,17 +160,20 @@ public sealed class OperationAdmin
                 nextReport = waited + ReportInterval;
             }
 
-            // Moving data takes hours.
-            TimeSpan delay = TimeSpan.FromTicks(
-                Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks)
-            );
-            await Task.Delay(delay, _monitors.Time, cancellationToken);
+            await Task.Delay(GetPollInterval(waited), _monitors.Time, cancellationToken);
         }
     }
 
-    private async Task<OperationInfo> StartAsync(OperationStart start, CancellationToken cancellationToken) =>
-        await GetAsync(
-            (await _monitors.ExecuteCommandAsync(new() { OperationStart = start }, cancellationToken)).Operation,
-            cancellationToken
-        );
+    /// <summary>Moving data takes hours, so the interval grows with the time that has been waited.</summary>
+    private static TimeSpan GetPollInterval(TimeSpan waited)
+    {
+        long ticks = Math.Clamp(waited.Ticks / 10, MinPollInterval.Ticks, MaxPollInterval.Ticks);
+        return TimeSpan.FromTicks(ticks);
+    }
+
+    private async Task<OperationInfo> StartAsync(OperationStart start, CancellationToken cancellationToken)
+    {
+        CommandResult result = await _monitors.ExecuteCommandAsync(new() { OperationStart = start }, cancellationToken);
+        return await GetAsync(result.Operation, cancellationToken);
+    }
 }

@@ -71,16 +71,16 @@ public sealed record OperationInfo(
 {
     internal static OperationInfo From(OperationStatus status)
     {
-        OperationRecord r = status.Record;
+        OperationRecord record = status.Record;
         return new(
-            r.Id,
-            (OperationType)r.Kind,
-            [.. r.Targets.Select(static t => t.Osd)],
-            r.Host,
-            r.Owner,
-            r.StartedUnixMs,
-            r.EndedUnixMs,
-            (OperationState)r.Phase,
+            record.Id,
+            (OperationType)record.Kind,
+            [.. record.Targets.Select(static t => t.Osd)],
+            record.Host,
+            record.Owner,
+            record.StartedUnixMs,
+            record.EndedUnixMs,
+            (OperationState)record.Phase,
             status.Progress,
             status.Message
         );

@@ -17,60 +17,61 @@ public sealed class PreviewAdmin
 
     /// <summary>Previews draining, replacing or retiring OSDs.</summary>
     /// <param name="skipDrain">See <see cref="OperationAdmin.ReplaceAsync"/>.</param>
-    public Task<ChangePreview> StartAsync(
+    public async Task<ChangePreview> StartAsync(
         OperationType type,
         IEnumerable<string> names,
         bool skipDrain = false,
         CancellationToken cancellationToken = default
-    ) =>
-        AskAsync(
-            names,
-            osds =>
-                new()
-                {
-                    OperationStart = new()
-                    {
-                        Kind = (OperationKind)type,
-                        Osds = { osds },
-                        SkipDrain = skipDrain,
-                    },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OperationStart start = new()
+        {
+            Kind = (OperationKind)type,
+            Osds = { osds },
+            SkipDrain = skipDrain,
+        };
+        return await PreviewChangeAsync(new() { OperationStart = start }, cancellationToken);
+    }
 
     /// <summary>Previews marking OSDs in or out.</summary>
-    public Task<ChangePreview> MarkAsync(
+    public async Task<ChangePreview> MarkAsync(
         IEnumerable<string> names,
         bool isIn,
         CancellationToken cancellationToken = default
-    ) =>
-        AskAsync(
-            names,
-            osds => isIn ? new() { OsdIn = new() { Osds = { osds } } } : new() { OsdOut = new() { Osds = { osds } } },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        Command command = new();
+        if (isIn)
+        {
+            command.OsdIn = new OsdIn { Osds = { osds } };
+        }
+        else
+        {
+            command.OsdOut = new OsdOut { Osds = { osds } };
+        }
+
+        return await PreviewChangeAsync(command, cancellationToken);
+    }
 
     /// <summary>Previews entering or leaving maintenance mode.</summary>
-    public Task<ChangePreview> SetMaintenanceAsync(
+    public async Task<ChangePreview> SetMaintenanceAsync(
         string host,
         bool isEntering,
         CancellationToken cancellationToken = default
-    ) =>
-        AskAsync(
-            [host],
-            osds =>
-                new()
-                {
-                    OsdMaintenance = new()
-                    {
-                        Osds = { osds },
-                        Maintenance = true,
-                        Release = !isEntering,
-                        DisplayName = host,
-                    },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        OsdMaintenance maintenance = new()
+        {
+            Osds = { osds },
+            Maintenance = true,
+            Release = !isEntering,
+            DisplayName = host,
+        };
+        return await PreviewChangeAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
+    }
 
     /// <summary>Previews changing a pool's setting.</summary>
     public async Task<ChangePreview> SetPoolAsync(
@@ -78,7 +79,11 @@ public sealed class PreviewAdmin
         string setting,
         string value,
         CancellationToken cancellationToken = default
-    ) => ToPreview(await AskAsync(PoolAdmin.GetSetCommand(pool, setting, value, force: false), cancellationToken));
+    )
+    {
+        Command command = PoolAdmin.GetSetCommand(pool, setting, value, force: false);
+        return await PreviewChangeAsync(command, cancellationToken);
+    }
 
     /// <summary>Previews creating a pool.</summary>
     public async Task<PoolPreview> CreatePoolAsync(
@@ -87,30 +92,33 @@ public sealed class PreviewAdmin
         CancellationToken cancellationToken = default
     )
     {
-        PreviewReply reply = await AskAsync(PoolAdmin.GetCreateCommand(name, layout, force: false), cancellationToken);
-        int needed = Math.Max(1, reply.DataShards);
-        return reply.Refusal.Length > 0
-            ? new(reply.Refusal, "", 0, 0, 0)
-            : new(
-                null,
-                reply.FailureDomain,
-                reply.Size - needed,
-                reply.Size - reply.MinSize,
-                (double)reply.Size / needed
-            );
+        Command command = PoolAdmin.GetCreateCommand(name, layout, force: false);
+        PreviewReply reply = await AskAsync(command, cancellationToken);
+        if (reply.Refusal.Length > 0)
+        {
+            return new PoolPreview(reply.Refusal, "", 0, 0, 0);
+        }
+
+        // Reading an object takes one replica in a replicated pool, and k shards in an erasure-coded pool.
+        int neededToRead = Math.Max(1, reply.DataShards);
+        return new PoolPreview(
+            Refusal: null,
+            reply.FailureDomain,
+            FailuresWithoutLoss: reply.Size - neededToRead,
+            FailuresWithoutOutage: reply.Size - reply.MinSize,
+            Overhead: (double)reply.Size / neededToRead
+        );
     }
 
-    private static ChangePreview ToPreview(PreviewReply reply) =>
-        new(reply.Refusal.Length > 0 ? reply.Refusal : null, reply.MovedPgs, reply.MovedBytes);
+    private async Task<ChangePreview> PreviewChangeAsync(Command command, CancellationToken cancellationToken)
+    {
+        PreviewReply reply = await AskAsync(command, cancellationToken);
+        string? refusal = reply.Refusal.Length > 0 ? reply.Refusal : null;
+        return new ChangePreview(refusal, reply.MovedPgs, reply.MovedBytes);
+    }
 
-    private async Task<ChangePreview> AskAsync(
-        IEnumerable<string> names,
-        Func<int[], Command> create,
-        CancellationToken token
-    ) => ToPreview(await AskAsync(create(await _monitors.SelectOsdsAsync(names, token)), token));
-
-    private Task<PreviewReply> AskAsync(Command command, CancellationToken token) =>
-        _monitors.CallAsync((m, call) => m.PreviewAsync(command, call), token);
+    private Task<PreviewReply> AskAsync(Command command, CancellationToken cancellationToken) =>
+        _monitors.CallAsync((m, call) => m.PreviewAsync(command, call), cancellationToken);
 }
 
 /// <summary>What a change of OSDs would do.</summary>

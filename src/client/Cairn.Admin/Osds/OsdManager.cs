@@ -15,6 +15,8 @@ namespace Cairn.Admin.Osds;
 /// </summary>
 public sealed class OsdManager
 {
+    private const string NamePrefix = "osd.";
+
     private readonly MonitorConnection _monitors;
 
     internal OsdManager(MonitorConnection monitors) => _monitors = monitors;
@@ -23,15 +25,16 @@ public sealed class OsdManager
     public static IReadOnlyList<string> FlagNames { get; } = [.. OsdMapFlagNames.Names];
 
     /// <summary>Parses "3" or "osd.3", and returns null for anything else.</summary>
-    public static int? ParseId(string text) =>
-        int.TryParse(
-            text.AsSpan(text.StartsWith("osd.", StringComparison.Ordinal) ? 4 : 0),
-            NumberStyles.None,
-            null,
-            out int id
-        )
-            ? id
-            : null;
+    public static int? ParseId(string text)
+    {
+        ReadOnlySpan<char> digits = text;
+        if (text.StartsWith(NamePrefix, StringComparison.Ordinal))
+        {
+            digits = digits[NamePrefix.Length..];
+        }
+
+        return int.TryParse(digits, NumberStyles.None, provider: null, out int id) ? id : null;
+    }
 
     /// <summary>Gets the OSD map.</summary>
     public Task<OsdMapInfo> GetMapAsync(CancellationToken cancellationToken = default) =>
@@ -42,39 +45,36 @@ public sealed class OsdManager
         _monitors.ReadMapAsync(OsdTreeRow.From, cancellationToken);
 
     /// <summary>Gets the utilization of each OSD.</summary>
-    public async Task<OsdUsageReport> GetUsageAsync(CancellationToken cancellationToken = default) =>
-        OsdUsageReport.From(await _monitors.GetDfAsync(cancellationToken));
+    public async Task<OsdUsageReport> GetUsageAsync(CancellationToken cancellationToken = default)
+    {
+        DfReply reply = await _monitors.GetDfAsync(cancellationToken);
+        return OsdUsageReport.From(reply);
+    }
 
     /// <summary>Gets the disk and heartbeat latencies of each OSD.</summary>
-    public async Task<OsdLatencyReport> GetLatenciesAsync(CancellationToken cancellationToken = default) =>
-        OsdLatencyReport.From(await _monitors.GetDfAsync(cancellationToken));
+    public async Task<OsdLatencyReport> GetLatenciesAsync(CancellationToken cancellationToken = default)
+    {
+        DfReply reply = await _monitors.GetDfAsync(cancellationToken);
+        return OsdLatencyReport.From(reply);
+    }
 
     /// <summary>Lists the client operations in flight on an OSD.</summary>
     public async Task<OsdOps> ListOpsAsync(
         int osd,
         bool onlySlow = false,
         CancellationToken cancellationToken = default
-    ) =>
-        ToOps(
-            await _monitors.CallOsdAsync(
-                await _monitors.GetMapAsync(cancellationToken),
-                new(osd),
-                static (o, call) => o.ListOpsAsync(new(), call),
-                cancellationToken
-            ),
-            onlySlow
-        );
+    )
+    {
+        ListOpsReply reply = await QueryOpsAsync(osd, new ListOpsRequest(), cancellationToken);
+        return ToOps(reply, onlySlow);
+    }
 
     /// <summary>Lists the slow operations that an OSD has completed.</summary>
-    public async Task<HistoricOps> ListHistoricOpsAsync(int osd, CancellationToken cancellationToken = default) =>
-        ToHistoricOps(
-            await _monitors.CallOsdAsync(
-                await _monitors.GetMapAsync(cancellationToken),
-                new(osd),
-                static (o, call) => o.ListOpsAsync(new() { History = true }, call),
-                cancellationToken
-            )
-        );
+    public async Task<HistoricOps> ListHistoricOpsAsync(int osd, CancellationToken cancellationToken = default)
+    {
+        ListOpsReply reply = await QueryOpsAsync(osd, new ListOpsRequest { History = true }, cancellationToken);
+        return ToHistoricOps(reply);
+    }
 
     /// <summary>
     /// Checks whether OSDs, and the monitors on any hosts among the names, can be stopped at the same time.
@@ -93,75 +93,59 @@ public sealed class OsdManager
     /// <summary>
     /// Marks OSDs out, so that their data moves to other OSDs. They stay out until they are marked in.
     /// </summary>
-    public Task<CommandOutcome> MarkOutAsync(
+    public async Task<CommandOutcome> MarkOutAsync(
         IEnumerable<string> names,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        ApplyAsync(
-            names,
-            osds =>
-                new()
-                {
-                    OsdOut = new() { Osds = { osds }, Force = force },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OsdOut change = new() { Osds = { osds }, Force = force };
+        return await _monitors.ApplyAsync(new() { OsdOut = change }, cancellationToken);
+    }
 
     /// <summary>Marks OSDs in, so that PGs are mapped to them again.</summary>
-    public Task<CommandOutcome> MarkInAsync(
+    public async Task<CommandOutcome> MarkInAsync(
         IEnumerable<string> names,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        ApplyAsync(
-            names,
-            osds =>
-                new()
-                {
-                    OsdIn = new() { Osds = { osds }, Force = force },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OsdIn change = new() { Osds = { osds }, Force = force };
+        return await _monitors.ApplyAsync(new() { OsdIn = change }, cancellationToken);
+    }
 
     /// <summary>Marks OSDs down. An OSD that is still running is marked up again automatically.</summary>
-    public Task<CommandOutcome> MarkDownAsync(
+    public async Task<CommandOutcome> MarkDownAsync(
         IEnumerable<string> names,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        ApplyAsync(
-            names,
-            osds =>
-                new()
-                {
-                    OsdDown = new() { Osds = { osds }, Force = force },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OsdDown change = new() { Osds = { osds }, Force = force };
+        return await _monitors.ApplyAsync(new() { OsdDown = change }, cancellationToken);
+    }
 
     /// <summary>
     /// Sets or unsets noout on specific OSDs, which keeps them from being marked out while they are down.
     /// </summary>
-    public Task<CommandOutcome> SetNoOutAsync(
+    public async Task<CommandOutcome> SetNoOutAsync(
         IReadOnlyCollection<string> names,
         bool isSet,
         CancellationToken cancellationToken = default
-    ) =>
-        ApplyAsync(
-            names,
-            osds =>
-                new()
-                {
-                    OsdMaintenance = new()
-                    {
-                        Osds = { osds },
-                        Release = !isSet,
-                        DisplayName = string.Join(' ', names),
-                    },
-                },
-            cancellationToken
-        );
+    )
+    {
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OsdMaintenance change = new()
+        {
+            Osds = { osds },
+            Release = !isSet,
+            DisplayName = string.Join(' ', names),
+        };
+        return await _monitors.ApplyAsync(new() { OsdMaintenance = change }, cancellationToken);
+    }
 
     /// <summary>Sets an OSD's override weight, from 0 (out) to 1.</summary>
     public Task<CommandOutcome> ReweightAsync(
@@ -169,53 +153,44 @@ public sealed class OsdManager
         double weight,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                OsdReweight = new()
-                {
-                    Osd = osd,
-                    Weight = weight,
-                    Force = force,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        OsdReweight change = new()
+        {
+            Osd = osd,
+            Weight = weight,
+            Force = force,
+        };
+        return _monitors.ApplyAsync(new() { OsdReweight = change }, cancellationToken);
+    }
 
     /// <summary>Sets how likely an OSD is to be chosen as primary, from 0 to 1.</summary>
     public Task<CommandOutcome> SetPrimaryAffinityAsync(
         int osd,
         double affinity,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                OsdPrimaryAffinity = new() { Osd = osd, Affinity = affinity },
-            },
-            cancellationToken
-        );
+    )
+    {
+        OsdPrimaryAffinity change = new() { Osd = osd, Affinity = affinity };
+        return _monitors.ApplyAsync(new() { OsdPrimaryAffinity = change }, cancellationToken);
+    }
 
     /// <summary>Marks a down OSD as lost, so that PGs stop waiting for it.</summary>
     /// <param name="confirm">Confirms that writes stored only on this OSD may be lost.</param>
-    public Task<CommandOutcome> MarkLostAsync(int osd, bool confirm, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                OsdLost = new() { Osd = osd, Confirm = confirm },
-            },
-            cancellationToken
-        );
+    public Task<CommandOutcome> MarkLostAsync(int osd, bool confirm, CancellationToken cancellationToken = default)
+    {
+        OsdLost change = new() { Osd = osd, Confirm = confirm };
+        return _monitors.ApplyAsync(new() { OsdLost = change }, cancellationToken);
+    }
 
     /// <summary>Allocates an OSD ID. Repeating the call with the same UUID returns the same ID.</summary>
     /// <param name="id">The ID to use, or null for the lowest free one.</param>
     public async Task<NewOsd> CreateAsync(Guid uuid, int? id = null, CancellationToken cancellationToken = default)
     {
         OsdCreate create = new() { Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)) };
-        if (id is { } requested)
+        if (id is not null)
         {
-            create.Id = requested;
+            create.Id = id.Value;
         }
 
         CommandResult result = await _monitors.ExecuteCommandAsync(new() { OsdCreate = create }, cancellationToken);
@@ -228,14 +203,11 @@ public sealed class OsdManager
         int osd,
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                OsdDestroy = new() { Osd = osd, Confirm = confirm },
-            },
-            cancellationToken
-        );
+    )
+    {
+        OsdDestroy change = new() { Osd = osd, Confirm = confirm };
+        return _monitors.ApplyAsync(new() { OsdDestroy = change }, cancellationToken);
+    }
 
     /// <summary>
     /// Removes down OSDs from the OSD map and the CRUSH map, one at a time, and then any bucket among the names.
@@ -247,18 +219,14 @@ public sealed class OsdManager
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        foreach (int osd in await _monitors.SelectOsdsAsync(names, cancellationToken))
+        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        foreach (int osd in osds)
         {
-            yield return await _monitors.ApplyAsync(
-                new()
-                {
-                    OsdRemove = new() { Osd = osd, Confirm = confirm },
-                },
-                cancellationToken
-            );
+            OsdRemove remove = new() { Osd = osd, Confirm = confirm };
+            yield return await _monitors.ApplyAsync(new() { OsdRemove = remove }, cancellationToken);
         }
 
-        foreach (string bucket in names.Where(static name => ParseId(name) is null))
+        foreach (string bucket in names.Where(IsBucketName))
         {
             yield return await _monitors.ApplyAsync(new() { CrushRemove = new() { Item = bucket } }, cancellationToken);
         }
@@ -269,14 +237,11 @@ public sealed class OsdManager
         IEnumerable<string> set,
         IEnumerable<string> unset,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                ChangeFlags = new() { Set = { set }, Unset = { unset } },
-            },
-            cancellationToken
-        );
+    )
+    {
+        ChangeFlags change = new() { Set = { set }, Unset = { unset } };
+        return _monitors.ApplyAsync(new() { ChangeFlags = change }, cancellationToken);
+    }
 
     /// <summary>
     /// Sets the full ratios, as ascending fractions of an OSD's capacity. A null ratio is left unchanged.
@@ -289,9 +254,21 @@ public sealed class OsdManager
     )
     {
         SetFullRatios ratios = new();
-        ratios.MergeFrom(nearfull is { } n ? new SetFullRatios { Nearfull = n } : null);
-        ratios.MergeFrom(backfillfull is { } b ? new SetFullRatios { Backfillfull = b } : null);
-        ratios.MergeFrom(full is { } f ? new SetFullRatios { Full = f } : null);
+        if (nearfull is not null)
+        {
+            ratios.Nearfull = nearfull.Value;
+        }
+
+        if (backfillfull is not null)
+        {
+            ratios.Backfillfull = backfillfull.Value;
+        }
+
+        if (full is not null)
+        {
+            ratios.Full = full.Value;
+        }
+
         return _monitors.ApplyAsync(new() { SetFullRatios = ratios }, cancellationToken);
     }
 
@@ -308,25 +285,22 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     )
     {
-        CommandOutcome added = await _monitors.ApplyAsync(
-            new()
-            {
-                BlocklistAdd = new() { Entity = client, DurationMs = (ulong)duration.TotalMilliseconds },
-            },
-            cancellationToken
-        );
+        BlocklistAdd change = new() { Entity = client, DurationMs = (ulong)duration.TotalMilliseconds };
+        CommandOutcome outcome = await _monitors.ApplyAsync(new() { BlocklistAdd = change }, cancellationToken);
+
         using OsdAdminClients osds = new(_monitors);
-        IReadOnlyList<OsdId> unconfirmed = await new EpochWaiter(_monitors, osds).WaitAsync(
-            new Epoch(added.Epoch),
-            cancellationToken
-        );
-        return unconfirmed.Count == 0
-            ? added
-            : throw new AdminException(
+        EpochWaiter waiter = new(_monitors, osds);
+        IReadOnlyList<OsdId> unconfirmed = await waiter.WaitAsync(new Epoch(outcome.Epoch), cancellationToken);
+        if (unconfirmed.Count > 0)
+        {
+            throw new AdminException(
                 ErrorCode.OutcomeUnknown,
-                $"{added.Message}, but {string.Join(", ", unconfirmed)} did not acknowledge the change and may still accept the client's "
-                    + "operations; run this command again, or mark those OSDs down"
+                $"{outcome.Message}, but {string.Join(", ", unconfirmed)} did not acknowledge the change "
+                    + "and may still accept the client's operations; run this command again, or mark those OSDs down"
             );
+        }
+
+        return outcome;
     }
 
     /// <summary>Removes a client from the blocklist.</summary>
@@ -342,72 +316,73 @@ public sealed class OsdManager
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
 
-        // Entries expire by the monitors' own clock.
-        long clockMs = (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
-        DateTimeOffset zero = _monitors.Time.GetUtcNow().AddMilliseconds(-clockMs);
-        return map.Blocklist.ToDictionary(static b => b.Key, b => zero.AddMilliseconds(b.Value));
+        // Entries expire by the monitors' own clock, so their times are converted to this host's wall clock.
+        MonStatReply monStat = await _monitors.GetMonStatAsync(cancellationToken);
+        DateTimeOffset clockOrigin = _monitors.Time.GetUtcNow().AddMilliseconds(-monStat.ClockMs);
+        return map.Blocklist.ToDictionary(static entry => entry.Key, entry => clockOrigin.AddMilliseconds(entry.Value));
     }
 
-    internal static OsdOps ToOps(ListOpsReply reply, bool onlySlow) =>
-        new(
-            reply.ComplaintMs,
-            [
-                .. reply
-                    .Ops.Select(o => new InFlightOp(
-                        o.Request,
-                        o.Pg,
-                        o.Object,
-                        o.Steps,
-                        o.Client,
-                        o.State,
-                        o.AgeMs,
-                        o.AgeMs >= reply.ComplaintMs
-                    ))
-                    .Where(o => o.Slow || !onlySlow),
-            ]
-        );
+    internal static OsdOps ToOps(ListOpsReply reply, bool onlySlow)
+    {
+        IEnumerable<InFlightOp> ops = reply.Ops.Select(op => new InFlightOp(
+            op.Request,
+            op.Pg,
+            op.Object,
+            op.Steps,
+            op.Client,
+            op.State,
+            op.AgeMs,
+            Slow: op.AgeMs >= reply.ComplaintMs
+        ));
+        if (onlySlow)
+        {
+            ops = ops.Where(static op => op.Slow);
+        }
 
-    internal static HistoricOps ToHistoricOps(ListOpsReply reply) =>
-        new(
-            reply.HistoryThresholdMs,
-            [
-                .. reply.Ops.Select(o => new HistoricOp(
-                    o.ArrivedUnixMs,
-                    o.AgeMs,
-                    o.QueuedMs,
-                    o.Request,
-                    o.Client,
-                    o.Pg,
-                    o.Object,
-                    o.Steps,
-                    o.State
-                )),
-            ]
+        return new OsdOps(reply.ComplaintMs, [.. ops]);
+    }
+
+    internal static HistoricOps ToHistoricOps(ListOpsReply reply)
+    {
+        IEnumerable<HistoricOp> ops = reply.Ops.Select(static op => new HistoricOp(
+            op.ArrivedUnixMs,
+            TookMs: op.AgeMs,
+            op.QueuedMs,
+            op.Request,
+            op.Client,
+            op.Pg,
+            op.Object,
+            op.Steps,
+            Outcome: op.State
+        ));
+        return new HistoricOps(reply.HistoryThresholdMs, [.. ops]);
+    }
+
+    private static bool IsBucketName(string name) => ParseId(name) is null;
+
+    private async Task<ListOpsReply> QueryOpsAsync(int osd, ListOpsRequest request, CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        return await _monitors.CallOsdAsync(
+            map,
+            new OsdId(osd),
+            (o, call) => o.ListOpsAsync(request, call),
+            cancellationToken
         );
+    }
 
     private Task<SafetyCheck> CheckAsync(
         SafetyCheckKind kind,
         IReadOnlyCollection<string> names,
         CancellationToken cancellationToken
-    ) =>
-        SafetyCheck.RunAsync(
-            _monitors,
-            new()
-            {
-                Kind = kind,
-                Osds = { names.Select(ParseId).OfType<int>() },
-                Buckets = { names.Where(static n => ParseId(n) is null) },
-            },
-            cancellationToken
-        );
-
-    private async Task<CommandOutcome> ApplyAsync(
-        IEnumerable<string> names,
-        Func<int[], Command> create,
-        CancellationToken cancellationToken
-    ) =>
-        await _monitors.ApplyAsync(
-            create(await _monitors.SelectOsdsAsync(names, cancellationToken)),
-            cancellationToken
-        );
+    )
+    {
+        SafetyRequest request = new()
+        {
+            Kind = kind,
+            Osds = { names.Select(ParseId).OfType<int>() },
+            Buckets = { names.Where(IsBucketName) },
+        };
+        return SafetyCheck.RunAsync(_monitors, request, cancellationToken);
+    }
 }

@@ -2,6 +2,7 @@ using System.Text.Json.Serialization;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Crush;
 using Cairn.Admin.Pools;
+using Cairn.Crush;
 using Cairn.Maps;
 
 namespace Cairn.Admin.Osds;
@@ -22,8 +23,15 @@ public sealed record OsdMapInfo(
     IReadOnlyDictionary<string, int[]> PgTemp
 )
 {
-    internal static OsdMapInfo From(OsdMap map) =>
-        new(
+    internal static OsdMapInfo From(OsdMap map)
+    {
+        IEnumerable<OsdInfo> osds = map.GetOsdIds().Select(id => ToInfo(id.Value, map.GetOsd(id)!));
+        IEnumerable<PoolInfo> pools = map.Pools.Values.Select(pool => PoolInfo.From(pool, map));
+        Dictionary<string, int[]> pgTemp = map.PgTemp.ToDictionary(
+            static entry => $"{entry.Key}",
+            static entry => entry.Value.Select(static osd => osd.Value).ToArray()
+        );
+        return new OsdMapInfo(
             map.Fsid,
             map.Epoch.Value,
             map.ModifiedUnixMs,
@@ -31,26 +39,27 @@ public sealed record OsdMapInfo(
             map.FullRatio,
             map.BackfillfullRatio,
             map.NearfullRatio,
-            [.. map.GetOsdIds().Select(id => ToInfo(id.Value, map.GetOsd(id)!))],
-            [.. map.Pools.Values.Select(p => PoolInfo.From(p, map))],
-            map.PgTemp.ToDictionary(static p => $"{p.Key}", static p => p.Value.Select(static o => o.Value).ToArray())
+            [.. osds],
+            [.. pools],
+            pgTemp
         );
+    }
 
-    private static OsdInfo ToInfo(int id, OsdState s) =>
+    private static OsdInfo ToInfo(int id, OsdState state) =>
         new(
             id,
-            s.Uuid,
-            s.Up,
-            s.In,
-            (double)s.Weight / OsdState.FullWeight,
-            (double)s.PrimaryAffinity / OsdState.FullWeight,
-            s.UpFrom.Value,
-            s.UpThru.Value,
-            s.DownAt.Value,
-            s.LostAt.Value,
-            s.DataAddress,
-            s.HeartbeatAddress,
-            s.AdminAddress
+            state.Uuid,
+            state.Up,
+            state.In,
+            (double)state.Weight / OsdState.FullWeight,
+            (double)state.PrimaryAffinity / OsdState.FullWeight,
+            state.UpFrom.Value,
+            state.UpThru.Value,
+            state.DownAt.Value,
+            state.LostAt.Value,
+            state.DataAddress,
+            state.HeartbeatAddress,
+            state.AdminAddress
         );
 }
 
@@ -114,42 +123,52 @@ public sealed record OsdTreeRow(
 {
     internal static IReadOnlyList<OsdTreeRow> From(OsdMap map)
     {
-        const double One = OsdState.FullWeight;
-        IEnumerable<CrushTreeRow> placed = map
-            .Crush.Tree.Roots.OrderByDescending(static b => b.Id)
-            .SelectMany(root => CrushTreeRow.ListSubtree(map.Crush, root.Id, root.Weight, 0));
-        IEnumerable<CrushTreeRow> unplaced = map.GetOsdIds()
-            .Where(o => map.Crush.Tree.GetWeight(o.Value) is null)
-            .Select(o => new CrushTreeRow(
-                o.Value,
-                $"{o}",
-                "osd",
-                0,
-                0,
-                map.Crush.Devices.GetValueOrDefault(o.Value)?.Class
-            ));
-        return
-        [
-            .. placed
-                .Concat(unplaced)
-                .Select(r =>
-                    r.Id < 0 ? new OsdTreeRow(r.Id, r.Name, r.Type, r.Depth, r.Weight)
-                    : map.GetOsd(new OsdId(r.Id)) is not { } osd
-                        ? new OsdTreeRow(r.Id, $"osd.{r.Id}", "osd", r.Depth, r.Weight, r.Class, OsdStatus.DoesNotExist)
-                    : new OsdTreeRow(
-                        r.Id,
-                        $"osd.{r.Id}",
-                        "osd",
-                        r.Depth,
-                        r.Weight,
-                        r.Class,
-                        osd.Destroyed ? OsdStatus.Destroyed
-                            : osd.Up ? OsdStatus.Up
-                            : OsdStatus.Down,
-                        osd.Weight / One,
-                        osd.PrimaryAffinity / One
-                    )
-                ),
-        ];
+        List<CrushTreeRow> rows = [];
+        foreach (CrushBucket root in map.Crush.Tree.Roots.OrderByDescending(static bucket => bucket.Id))
+        {
+            rows.AddRange(CrushTreeRow.ListSubtree(map.Crush, root.Id, root.Weight, depth: 0));
+        }
+
+        IEnumerable<OsdId> unplaced = map.GetOsdIds().Where(osd => map.Crush.Tree.GetWeight(osd.Value) is null);
+        foreach (OsdId osd in unplaced)
+        {
+            string? deviceClass = map.Crush.Devices.GetValueOrDefault(osd.Value)?.Class;
+            rows.Add(new CrushTreeRow(osd.Value, $"{osd}", "osd", Depth: 0, Weight: 0, deviceClass));
+        }
+
+        return [.. rows.Select(row => FromCrushRow(map, row))];
+    }
+
+    private static OsdTreeRow FromCrushRow(OsdMap map, CrushTreeRow item)
+    {
+        bool isBucket = item.Id < 0;
+        if (isBucket)
+        {
+            return new OsdTreeRow(item.Id, item.Name, item.Type, item.Depth, item.Weight);
+        }
+
+        OsdTreeRow row = new(item.Id, $"osd.{item.Id}", "osd", item.Depth, item.Weight, item.Class);
+        OsdState? state = map.GetOsd(new OsdId(item.Id));
+        if (state is null)
+        {
+            return row with { Status = OsdStatus.DoesNotExist };
+        }
+
+        return row with
+        {
+            Status = GetStatus(state),
+            Reweight = (double)state.Weight / OsdState.FullWeight,
+            PrimaryAffinity = (double)state.PrimaryAffinity / OsdState.FullWeight,
+        };
+    }
+
+    private static OsdStatus GetStatus(OsdState state)
+    {
+        if (state.Destroyed)
+        {
+            return OsdStatus.Destroyed;
+        }
+
+        return state.Up ? OsdStatus.Up : OsdStatus.Down;
     }
 }

@@ -13,31 +13,30 @@ public sealed record OsdUsageReport(
 )
 {
     internal static OsdUsageReport From(DfReply reply) =>
-        new(
-            [
-                .. reply.Osds.Select(static o => new OsdUsage(
-                    o.Osd_,
-                    o.Up ? OsdStatus.Up : OsdStatus.Down,
-                    o.In,
-                    o.Up && o.Stat is { Full: true },
-                    o.CrushWeight,
-                    o.Reweight,
-                    o.Stat?.CapacityBytes ?? 0,
-                    o.Stat?.UsedBytes ?? 0,
-                    o.Stat?.StoredBytes ?? 0,
-                    o.Stat?.AvailableBytes ?? 0,
-                    o.Pgs
-                )
-                {
-                    InMaintenance = o.InMaintenance,
-                    ReadErrors = o.Stat?.ReadErrors ?? 0,
-                    CommitLatencyMs = (o.Stat?.CommitLatencyUs ?? 0) / 1000.0,
-                }),
-            ],
-            reply.CapacityBytes,
-            reply.UsedBytes,
-            reply.AvailableBytes
-        );
+        new([.. reply.Osds.Select(ToUsage)], reply.CapacityBytes, reply.UsedBytes, reply.AvailableBytes);
+
+    private static OsdUsage ToUsage(DfReply.Types.Osd osd)
+    {
+        OsdStat stat = osd.Stat ?? new OsdStat();
+        return new OsdUsage(
+            osd.Osd_,
+            osd.Up ? OsdStatus.Up : OsdStatus.Down,
+            osd.In,
+            Full: osd.Up && stat.Full,
+            osd.CrushWeight,
+            osd.Reweight,
+            stat.CapacityBytes,
+            stat.UsedBytes,
+            stat.StoredBytes,
+            stat.AvailableBytes,
+            osd.Pgs
+        )
+        {
+            InMaintenance = osd.InMaintenance,
+            ReadErrors = stat.ReadErrors,
+            CommitLatencyMs = stat.CommitLatencyUs / 1000.0,
+        };
+    }
 }
 
 /// <summary>The utilization of one OSD. Its sizes are 0 until it has reported.</summary>
@@ -73,24 +72,25 @@ public sealed record OsdUsage(
 /// <summary>The latencies of each OSD, for finding a slow disk or network link.</summary>
 public sealed record OsdLatencyReport(IReadOnlyList<OsdLatency> Osds)
 {
-    internal static OsdLatencyReport From(DfReply reply) =>
-        new([
-            .. from osd in reply.Osds
-            let s = osd.Stat ?? new OsdStat()
-            select new OsdLatency(
-                osd.Osd_,
-                osd.DeviceClass,
-                s.CommitLatencyUs / 1000.0,
-                s.ReadLatencyUs / 1000.0,
-                s.SustainedCommitLatencyUs / 1000.0,
-                s.SustainedReadLatencyUs / 1000.0,
-                s.SlowestHeartbeatMs,
-                s.ReadErrors,
-                s.Version,
-                osd.Up ? OsdStatus.Up : OsdStatus.Down,
-                s.DiskIo
-            ),
-        ]);
+    internal static OsdLatencyReport From(DfReply reply) => new([.. reply.Osds.Select(ToLatency)]);
+
+    private static OsdLatency ToLatency(DfReply.Types.Osd osd)
+    {
+        OsdStat stat = osd.Stat ?? new OsdStat();
+        return new OsdLatency(
+            osd.Osd_,
+            osd.DeviceClass,
+            stat.CommitLatencyUs / 1000.0,
+            stat.ReadLatencyUs / 1000.0,
+            stat.SustainedCommitLatencyUs / 1000.0,
+            stat.SustainedReadLatencyUs / 1000.0,
+            stat.SlowestHeartbeatMs,
+            stat.ReadErrors,
+            stat.Version,
+            osd.Up ? OsdStatus.Up : OsdStatus.Down,
+            stat.DiskIo
+        );
+    }
 }
 
 /// <summary>The latencies of one OSD.</summary>

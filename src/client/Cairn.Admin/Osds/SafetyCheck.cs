@@ -24,7 +24,13 @@ public sealed record SafetyCheck(
     )
     {
         SafetyReply reply = await monitors.CallAsync((m, call) => m.AskSafetyAsync(request, call), cancellationToken);
-        string? code = reply.Safe ? null : (ErrorCodes.FromNumber(reply.ErrorNumber) ?? ErrorCode.Refused).GetName();
+        string? code = null;
+        if (!reply.Safe)
+        {
+            ErrorCode error = ErrorCodes.FromNumber(reply.ErrorNumber) ?? ErrorCode.Refused;
+            code = error.GetName();
+        }
+
         return new SafetyCheck(reply.Safe, code, reply.Reason, [.. reply.Daemons], [.. reply.Detail]);
     }
 }

@@ -9,6 +9,8 @@ namespace Cairn.Admin.Pgs;
 /// </summary>
 internal static class CleanStateChecker
 {
+    private const int MaxListedPgs = 5;
+
     /// <summary>Describes the PGs that are not clean, or returns null if all are.</summary>
     public static string? GetUncleanReason(OsdMap map, IReadOnlyList<PgStat> stats)
     {
@@ -21,30 +23,54 @@ internal static class CleanStateChecker
             {
                 total++;
                 PgId pg = new(pool.Id, seed);
-                if (GetUncleanReason(map, pool, pg, byPg.GetValueOrDefault(pg)) is { } reason)
+                string? reason = GetUncleanReason(map, pool, pg, byPg.GetValueOrDefault(pg));
+                if (reason is not null)
                 {
                     unclean.Add($"{pg} {reason}");
                 }
             }
         }
 
-        return unclean.Count == 0
-            ? null
-            : $"{unclean.Count} of {total} PGs are not clean: {string.Join(", ", unclean.Take(5))}{(unclean.Count > 5 ? ", ..." : "")}";
+        if (unclean.Count == 0)
+        {
+            return null;
+        }
+
+        string examples = string.Join(", ", unclean.Take(MaxListedPgs));
+        string ellipsis = unclean.Count > MaxListedPgs ? ", ..." : "";
+        return $"{unclean.Count} of {total} PGs are not clean: {examples}{ellipsis}";
     }
 
+    /// <summary>Says why one PG is not clean, or returns null if it is.</summary>
     private static string? GetUncleanReason(OsdMap map, Pool pool, PgId pg, PgStat? stat)
     {
         PgMapping expected = map.MapPg(pg);
         int copies = expected.Up.Count(o => o.IsValid);
-        return copies < pool.Size
-                ? $"maps to only {copies} of {pool.Size} OSDs (CRUSH cannot find enough OSDs that are up and in)"
-            : stat is null ? "has not reported its state"
-            : !stat.States.HasFlag(PgStates.Active | PgStates.Clean) ? stat.State
-            : !expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting)
-                ? "last reported an acting set that differs from its current up set"
-            : pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange)
-                ? "has split from its parent, and will migrate"
-            : null;
+        if (copies < pool.Size)
+        {
+            return $"maps to only {copies} of {pool.Size} OSDs (CRUSH cannot find enough OSDs that are up and in)";
+        }
+
+        if (stat is null)
+        {
+            return "has not reported its state";
+        }
+
+        if (!stat.States.HasFlag(PgStates.Active | PgStates.Clean))
+        {
+            return stat.State;
+        }
+
+        if (!expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting))
+        {
+            return "last reported an acting set that differs from its current up set";
+        }
+
+        if (pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange))
+        {
+            return "has split from its parent, and will migrate";
+        }
+
+        return null;
     }
 }

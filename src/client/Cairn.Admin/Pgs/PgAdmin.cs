@@ -12,6 +12,9 @@ namespace Cairn.Admin.Pgs;
 /// <summary>Inspects and scrubs placement groups. A PG is named POOL-ID.PG-NUMBER, such as "1.2f".</summary>
 public sealed class PgAdmin
 {
+    private const int MaxListedObjects = 5;
+    private const int MaxListedPgs = 8;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(15);
 
@@ -33,12 +36,14 @@ public sealed class PgAdmin
         PgDumpRequest request = new() { States = { states ?? [] }, Pgs = { pgs ?? [] } };
         if (osd is not null)
         {
-            request.Osd = (await _monitors.GetMapAsync(cancellationToken)).RequireOsd(osd).Value;
+            OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+            request.Osd = map.RequireOsd(osd).Value;
         }
 
         if (pool is not null)
         {
-            request.Pool = (await _monitors.GetMapAsync(cancellationToken)).RequirePool(pool).Id;
+            OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+            request.Pool = map.RequirePool(pool).Id;
         }
 
         List<PgStat> stats = await _monitors.GetPgStatsAsync(request, cancellationToken);
@@ -58,24 +63,34 @@ public sealed class PgAdmin
     )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        long id = map.RequirePool(pool).Id;
-        PgPlacement p = PgPlacement.From(map, map.ObjectToPg(id, nspace, name));
-        return new ObjectPlacement(p.Epoch, pool, id, name, p.Pgid, p.Up, p.UpPrimary, p.Acting, p.ActingPrimary);
+        long poolId = map.RequirePool(pool).Id;
+        PgId pg = map.ObjectToPg(poolId, nspace, name);
+        PgPlacement placement = PgPlacement.From(map, pg);
+        return new ObjectPlacement(
+            placement.Epoch,
+            pool,
+            poolId,
+            name,
+            placement.Pgid,
+            placement.Up,
+            placement.UpPrimary,
+            placement.Acting,
+            placement.ActingPrimary
+        );
     }
 
     /// <summary>
     /// Gets the detailed state of a PG from its primary. It is meant for diagnosis, and may change between releases.
     /// </summary>
-    public async Task<JsonElement> QueryAsync(string pg, CancellationToken cancellationToken = default) =>
-        JsonElement.Parse(
-            (
-                await CallPrimaryAsync(
-                    pg,
-                    static (o, id, call) => o.QueryPgAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
-                    cancellationToken
-                )
-            ).Json
+    public async Task<JsonElement> QueryAsync(string pg, CancellationToken cancellationToken = default)
+    {
+        QueryPgReply reply = await CallPrimaryAsync(
+            pg,
+            static (o, id, call) => o.QueryPgAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
+            cancellationToken
         );
+        return JsonElement.Parse(reply.Json);
+    }
 
     /// <summary>Lists the objects that scrubs found to be inconsistent.</summary>
     public async Task<InconsistentPg> ListInconsistentAsync(string pg, CancellationToken cancellationToken = default)
@@ -111,33 +126,25 @@ public sealed class PgAdmin
         CancellationToken cancellationToken = default
     )
     {
-        if (confirm)
+        if (!confirm)
         {
-            MarkUnfoundLostReply reply = await CallPrimaryAsync(
-                pg,
-                (o, id, call) =>
-                    o.MarkUnfoundLostAsync(
-                        new()
-                        {
-                            Pool = id.Pool,
-                            Seed = id.Seed,
-                            Delete = delete,
-                        },
-                        call
-                    ),
-                cancellationToken
-            );
-            return reply.Objects;
+            await ThrowIfAnyUnfoundAsync(pg, delete, cancellationToken);
+            return 0;
         }
 
-        JsonElement state = await QueryAsync(pg, cancellationToken);
-        return state.TryGetProperty("unfound", out JsonElement unfound) && unfound.GetArrayLength() > 0
-            ? throw new AdminException(
-                ErrorCode.ConfirmationRequired,
-                $"this would permanently {(delete ? "delete" : "discard the latest writes to")} the unfound objects of pg {pg}, such as "
-                    + $"{string.Join(", ", unfound.EnumerateArray().Take(5))}; pass --yes-i-really-mean-it to proceed"
-            )
-            : 0u;
+        MarkUnfoundLostReply reply = await CallPrimaryAsync(pg, MarkLost, cancellationToken);
+        return reply.Objects;
+
+        AsyncUnaryCall<MarkUnfoundLostReply> MarkLost(OsdAdmin.OsdAdminClient primary, PgId id, CallOptions call)
+        {
+            MarkUnfoundLostRequest request = new()
+            {
+                Pool = id.Pool,
+                Seed = id.Seed,
+                Delete = delete,
+            };
+            return primary.MarkUnfoundLostAsync(request, call);
+        }
     }
 
     /// <summary>Scrubs PGs and waits for the result. A PG defers its scrub until it is clean.</summary>
@@ -150,14 +157,13 @@ public sealed class PgAdmin
         CancellationToken cancellationToken = default
     )
     {
-        (TimeProvider time, long started) = (_monitors.Time, _monitors.Time.GetTimestamp());
+        TimeProvider time = _monitors.Time;
+        long started = time.GetTimestamp();
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        ScrubTracker tracker = new(
-            _monitors,
-            depth >= ScrubDepth.Deep,
-            depth == ScrubDepth.Repair,
-            [.. SelectPgs(map, targets)]
-        );
+
+        bool isDeep = depth >= ScrubDepth.Deep;
+        bool isRepair = depth == ScrubDepth.Repair;
+        ScrubTracker tracker = new(_monitors, isDeep, isRepair, [.. SelectPgs(map, targets)]);
         ScrubDelayReporter delayReporter = new(_monitors.Notify);
         using OsdAdminClients admins = new(_monitors);
         while (tracker.Waiting.Count > 0)
@@ -167,7 +173,7 @@ public sealed class PgAdmin
                 throw new AdminException(
                     ErrorCode.TimedOut,
                     $"{tracker.Waiting.Count} PG(s) were not scrubbed within {UnitFormatter.FormatDuration(timeout)}: "
-                        + string.Join(", ", tracker.Waiting.Take(8))
+                        + string.Join(", ", tracker.Waiting.Take(MaxListedPgs))
                 );
             }
 
@@ -177,30 +183,58 @@ public sealed class PgAdmin
             await delayReporter.ReportAsync(tracker.WaitingStats, () => _monitors.GetMapAsync(cancellationToken));
         }
 
-        return new ScrubResult(
-            depth >= ScrubDepth.Deep,
-            tracker.CompletedCount,
-            tracker.Inconsistent,
-            tracker.Errors,
-            time.GetElapsedTime(started).TotalSeconds
-        );
+        double seconds = time.GetElapsedTime(started).TotalSeconds;
+        return new ScrubResult(isDeep, tracker.CompletedCount, tracker.Inconsistent, tracker.Errors, seconds);
     }
 
-    private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets) =>
-        targets.Count == 0
-            ? map.EnumeratePgs()
-            : targets
-                .SelectMany(t =>
-                    (map.FindPool(t), OsdManager.ParseId(t)) switch
-                    {
-                        (null, not null) when map.RequireOsd(t) is var osd => map.EnumeratePgs()
-                            .Where(pg => map.MapPg(pg).Acting.Contains(osd)),
-                        (null, _) when PgId.TryParse(t, out _) => [map.RequirePg(t)],
-                        _ when map.RequirePool(t).Id is var pool => map.EnumeratePgs().Where(pg => pg.Pool == pool),
-                        _ => [],
-                    }
-                )
-                .Distinct();
+    private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets)
+    {
+        if (targets.Count == 0)
+        {
+            return map.EnumeratePgs();
+        }
+
+        return targets.SelectMany(target => SelectPgsOfTarget(map, target)).Distinct();
+    }
+
+    /// <summary>
+    /// Resolves the name of a pool, an OSD or a PG. A pool takes precedence if the name is ambiguous.
+    /// </summary>
+    private static IEnumerable<PgId> SelectPgsOfTarget(OsdMap map, string target)
+    {
+        bool isPool = map.FindPool(target) is not null;
+        if (!isPool && OsdManager.ParseId(target) is not null)
+        {
+            OsdId osd = map.RequireOsd(target);
+            return map.EnumeratePgs().Where(pg => map.MapPg(pg).Acting.Contains(osd));
+        }
+
+        if (!isPool && PgId.TryParse(target, out _))
+        {
+            return [map.RequirePg(target)];
+        }
+
+        long poolId = map.RequirePool(target).Id;
+        return map.EnumeratePgs().Where(pg => pg.Pool == poolId);
+    }
+
+    /// <summary>Asks the user for confirmation, by throwing, if the PG has unfound objects.</summary>
+    private async Task ThrowIfAnyUnfoundAsync(string pg, bool delete, CancellationToken cancellationToken)
+    {
+        JsonElement state = await QueryAsync(pg, cancellationToken);
+        if (!state.TryGetProperty("unfound", out JsonElement unfound) || unfound.GetArrayLength() == 0)
+        {
+            return;
+        }
+
+        string action = delete ? "delete" : "discard the latest writes to";
+        string examples = string.Join(", ", unfound.EnumerateArray().Take(MaxListedObjects));
+        throw new AdminException(
+            ErrorCode.ConfirmationRequired,
+            $"this would permanently {action} the unfound objects of pg {pg}, such as {examples}; "
+                + "pass --yes-i-really-mean-it to proceed"
+        );
+    }
 
     private async Task<T> CallPrimaryAsync<T>(
         string pg,
@@ -210,11 +244,7 @@ public sealed class PgAdmin
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         PgId id = map.RequirePg(pg);
-        return await _monitors.CallOsdAsync(
-            map,
-            map.RequirePrimary(id),
-            (osd, options) => call(osd, id, options),
-            cancellationToken
-        );
+        OsdId primary = map.RequirePrimary(id);
+        return await _monitors.CallOsdAsync(map, primary, (osd, options) => call(osd, id, options), cancellationToken);
     }
 }

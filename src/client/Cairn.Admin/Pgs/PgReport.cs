@@ -35,28 +35,28 @@ public sealed record PgReport(
     [JsonIgnore]
     public PgStates States => PgStateNames.Parse(State);
 
-    internal static PgReport From(PgStat s) =>
+    internal static PgReport From(PgStat stat) =>
         new(
-            $"{new PgId(s.Pool, s.Seed)}",
-            s.State.Length > 0 ? s.State : "unknown",
-            s.Objects,
-            s.Bytes,
-            s.ObjectsDegraded,
-            s.ObjectsMisplaced,
-            s.ObjectsUnfound,
-            $"{s.LastUpdateEpoch}'{s.LastUpdateVersion}",
-            s.ReportedEpoch,
-            [.. s.Up],
-            s.UpPrimary,
-            [.. s.Acting],
-            s.ActingPrimary,
-            s.LastEpochClean,
-            s.LogEntries,
-            s.ScrubErrors,
-            s.LastScrubUnixMs,
-            s.LastDeepScrubUnixMs,
-            [.. s.BlockedBy],
-            s.RecoveredBytes
+            $"{new PgId(stat.Pool, stat.Seed)}",
+            stat.State.Length > 0 ? stat.State : "unknown",
+            stat.Objects,
+            stat.Bytes,
+            stat.ObjectsDegraded,
+            stat.ObjectsMisplaced,
+            stat.ObjectsUnfound,
+            $"{stat.LastUpdateEpoch}'{stat.LastUpdateVersion}",
+            stat.ReportedEpoch,
+            [.. stat.Up],
+            stat.UpPrimary,
+            [.. stat.Acting],
+            stat.ActingPrimary,
+            stat.LastEpochClean,
+            stat.LogEntries,
+            stat.ScrubErrors,
+            stat.LastScrubUnixMs,
+            stat.LastDeepScrubUnixMs,
+            [.. stat.BlockedBy],
+            stat.RecoveredBytes
         );
 }
 
@@ -65,14 +65,14 @@ public record PgPlacement(uint Epoch, string Pgid, int[] Up, int UpPrimary, int[
 {
     internal static PgPlacement From(OsdMap map, PgId pg)
     {
-        PgMapping m = map.MapPg(pg);
+        PgMapping mapping = map.MapPg(pg);
         return new(
             map.Epoch.Value,
             $"{pg}",
-            [.. m.Up.Select(static o => o.Value)],
-            m.UpPrimary.Value,
-            [.. m.Acting.Select(static o => o.Value)],
-            m.ActingPrimary.Value
+            [.. mapping.Up.Select(static o => o.Value)],
+            mapping.UpPrimary.Value,
+            [.. mapping.Acting.Select(static o => o.Value)],
+            mapping.ActingPrimary.Value
         );
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Admin.Connection;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 
@@ -13,36 +14,61 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
 
     /// <summary>Reports the reason, once for each PG.</summary>
     /// <param name="waiting">The PGs that were asked to scrub and have not done so yet.</param>
-    /// <param name="getMapAsync">Fetches the map. Called only if there is something to report.</param>
+    /// <param name="getMapAsync">Fetches the map. It is called only if there is something to report.</param>
     public async Task ReportAsync(IEnumerable<PgStat> waiting, Func<Task<OsdMap>> getMapAsync)
     {
-        List<PgStat> delayed =
-        [
-            .. waiting.Where(s => !s.States.HasFlag(PgStates.Clean) && _reported.Add(new PgId(s.Pool, s.Seed))),
-        ];
-        foreach (PgStat repairing in delayed.Where(static s => s.States.HasFlag(PgStates.Repair)))
+        List<PgStat> delayed = [];
+        foreach (PgStat stat in waiting.Where(static s => !s.States.HasFlag(PgStates.Clean)))
         {
-            notify(
-                $"{new PgId(repairing.Pool, repairing.Seed)} is {repairing.State}; waiting for recovery to replace the bad copies"
-            );
+            PgId pg = new(stat.Pool, stat.Seed);
+            if (!_reported.Add(pg))
+            {
+                continue;
+            }
+
+            if (stat.States.HasFlag(PgStates.Repair))
+            {
+                notify($"{pg} is {stat.State}; waiting for recovery to replace the bad copies");
+            }
+            else
+            {
+                delayed.Add(stat);
+            }
         }
 
-        delayed.RemoveAll(static s => s.States.HasFlag(PgStates.Repair));
         if (delayed.Count == 0)
         {
             return;
         }
 
         OsdMap map = await getMapAsync();
-        IEnumerable<OsdId> all = Enumerable.Range(0, map.Osds.Length).Select(static i => new OsdId(i));
-        List<OsdId> down = [.. all.Where(o => map.GetOsd(o) is { Up: false, In: true })];
-        string example = $"{new PgId(delayed[0].Pool, delayed[0].Seed)} is {delayed[0].State}";
-        notify(
-            (
-                delayed.Count == 1
-                    ? $"{example} and will be scrubbed once it is clean"
-                    : $"{delayed.Count} PGs will be scrubbed once they are clean (for example, {example})"
-            ) + (down.Count == 0 ? "" : $"; {string.Join(", ", down)} {(down.Count == 1 ? "is" : "are")} down")
-        );
+        notify(DescribeDelayedPgs(delayed) + DescribeDownOsds(map));
+    }
+
+    private static string DescribeDelayedPgs(List<PgStat> delayed)
+    {
+        PgStat first = delayed[0];
+        string example = $"{new PgId(first.Pool, first.Seed)} is {first.State}";
+        if (delayed.Count == 1)
+        {
+            return $"{example} and will be scrubbed once it is clean";
+        }
+
+        return $"{delayed.Count} PGs will be scrubbed once they are clean (for example, {example})";
+    }
+
+    /// <summary>
+    /// Returns a clause that names the OSDs that are down but still in. It is empty if there are none.
+    /// </summary>
+    private static string DescribeDownOsds(OsdMap map)
+    {
+        List<OsdId> down = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Up: false, In: true })];
+        if (down.Count == 0)
+        {
+            return "";
+        }
+
+        string verb = down.Count == 1 ? "is" : "are";
+        return $"; {string.Join(", ", down)} {verb} down";
     }
 }

@@ -2,7 +2,6 @@ using Cairn.Admin.Connection;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
-using Cairn.Messaging.Wire;
 using Grpc.Core;
 
 namespace Cairn.Admin.Pgs;
@@ -16,10 +15,12 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     private readonly Dictionary<PgId, PendingScrub> _requested = [];
     private IReadOnlyList<PgStat> _stats = [];
 
+    /// <summary>The PGs that are not done yet.</summary>
     public SortedSet<PgId> Waiting { get; } = [.. pgs];
 
     public int CompletedCount { get; private set; }
 
+    /// <summary>The PGs that are done and have errors.</summary>
     public List<string> Inconsistent { get; } = [];
 
     public ulong Errors { get; private set; }
@@ -38,20 +39,9 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         CancellationToken cancellationToken
     )
     {
-        // A PG that is being scrubbed has evidently received its request.
-        HashSet<PgId> scrubbing =
-        [
-            .. _stats
-                .Where(static s => s.States.HasFlag(PgStates.Scrubbing))
-                .Select(static s => new PgId(s.Pool, s.Seed)),
-        ];
-        PgId[] due =
-        [
-            .. Waiting.Where(pg =>
-                !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
-                || (monitors.Time.GetElapsedTime(pendingScrub.CheckedAt) >= recheckInterval && !scrubbing.Contains(pg))
-            ),
-        ];
+        IEnumerable<PgStat> scrubbingStats = _stats.Where(static s => s.States.HasFlag(PgStates.Scrubbing));
+        HashSet<PgId> scrubbing = [.. scrubbingStats.Select(static s => new PgId(s.Pool, s.Seed))];
+        PgId[] due = [.. Waiting.Where(pg => NeedsRequest(pg, scrubbing, recheckInterval))];
         if (due.Length == 0)
         {
             return;
@@ -61,25 +51,21 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         await Task.WhenAll(due.Select(pg => RequestScrubAsync(admins, map, pg, cancellationToken)));
     }
 
+    /// <summary>
+    /// Fetches the latest statistics, and moves the PGs that are done from <see cref="Waiting"/> to the totals.
+    /// </summary>
     public async Task CollectResultsAsync(CancellationToken cancellationToken)
     {
         _stats = await monitors.GetPgStatsAsync(new(), cancellationToken);
         foreach (PgStat stat in _stats)
         {
             PgId pg = new(stat.Pool, stat.Seed);
-            long stamp = deep ? stat.LastDeepScrubUnixMs : stat.LastScrubUnixMs;
-            bool isRepairing =
-                repair && stat.States.HasFlag(PgStates.Repair) && !stat.States.HasFlag(PgStates.RecoveryUnfound);
-            if (
-                !_requested.TryGetValue(pg, out PendingScrub pendingScrub)
-                || stamp < pendingScrub.RequestedUnixMs
-                || isRepairing
-                || !Waiting.Remove(pg)
-            )
+            if (!Waiting.Contains(pg) || !IsDone(pg, stat))
             {
                 continue;
             }
 
+            Waiting.Remove(pg);
             CompletedCount++;
             Errors += stat.ScrubErrors;
             if (stat.ScrubErrors > 0)
@@ -89,6 +75,43 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
     }
 
+    private static bool IsPrimaryChanging(StatusCode status) =>
+        status
+            is StatusCode.FailedPrecondition
+                or StatusCode.Unavailable
+                or StatusCode.NotFound
+                or StatusCode.DeadlineExceeded;
+
+    private bool NeedsRequest(PgId pg, HashSet<PgId> scrubbing, TimeSpan recheckInterval)
+    {
+        if (!_requested.TryGetValue(pg, out PendingScrub pending))
+        {
+            return true;
+        }
+
+        // A PG that is being scrubbed has evidently received its request.
+        return monitors.Time.GetElapsedTime(pending.CheckedAt) >= recheckInterval && !scrubbing.Contains(pg);
+    }
+
+    private bool IsDone(PgId pg, PgStat stat)
+    {
+        if (!_requested.TryGetValue(pg, out PendingScrub pending))
+        {
+            return false;
+        }
+
+        long scrubbedUnixMs = deep ? stat.LastDeepScrubUnixMs : stat.LastScrubUnixMs;
+        if (scrubbedUnixMs < pending.RequestedUnixMs)
+        {
+            return false;
+        }
+
+        bool isRepairing =
+            repair && stat.States.HasFlag(PgStates.Repair) && !stat.States.HasFlag(PgStates.RecoveryUnfound);
+        return !isRepairing;
+    }
+
+    /// <summary>Sends a request to the PG's primary. The requests for several PGs run concurrently.</summary>
     private async Task RequestScrubAsync(
         OsdAdminClients admins,
         OsdMap map,
@@ -96,46 +119,40 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         CancellationToken cancellationToken
     )
     {
-        long first;
+        // The time is 0 if no primary has accepted a request yet.
+        long firstRequestedUnixMs;
         lock (_requested)
         {
-            first = _requested.GetValueOrDefault(pg).RequestedUnixMs;
+            firstRequestedUnixMs = _requested.GetValueOrDefault(pg).RequestedUnixMs;
         }
 
+        ScrubPgRequest request = new()
+        {
+            Pool = pg.Pool,
+            Seed = pg.Seed,
+            Deep = deep,
+            Repair = repair,
+            FirstRequestedUnixMs = firstRequestedUnixMs,
+        };
         try
         {
-            ScrubPgReply reply = await admins
-                .GetClient(map, map.MapPg(pg).ActingPrimary)
-                .ScrubPgAsync(
-                    new ScrubPgRequest
-                    {
-                        Pool = pg.Pool,
-                        Seed = pg.Seed,
-                        Deep = deep,
-                        Repair = repair,
-                        FirstRequestedUnixMs = first,
-                    },
-                    deadline: admins.Deadline,
-                    cancellationToken: cancellationToken
-                );
+            OsdAdmin.OsdAdminClient primary = admins.GetClient(map, map.MapPg(pg).ActingPrimary);
+            ScrubPgReply reply = await primary.ScrubPgAsync(
+                request,
+                deadline: admins.Deadline,
+                cancellationToken: cancellationToken
+            );
+
+            // The time of the first request is kept, because a scrub that it started may finish at any moment.
+            long requestedUnixMs = firstRequestedUnixMs > 0 ? firstRequestedUnixMs : reply.RequestedUnixMs;
             lock (_requested)
             {
-                // Keep the time of the first request: a scrub that it started may finish at any moment.
-                _requested[pg] = new PendingScrub(
-                    first > 0 ? first : reply.RequestedUnixMs,
-                    monitors.Time.GetTimestamp()
-                );
+                _requested[pg] = new PendingScrub(requestedUnixMs, monitors.Time.GetTimestamp());
             }
         }
-        catch (RpcException e)
-            when (e.StatusCode
-                    is StatusCode.FailedPrecondition
-                        or StatusCode.Unavailable
-                        or StatusCode.NotFound
-                        or StatusCode.DeadlineExceeded
-            )
+        catch (RpcException e) when (IsPrimaryChanging(e.StatusCode))
         {
-            // The primary is changing. The next iteration sends the request to the new one.
+            // The next round of requests goes to the new primary.
         }
         catch (RpcException e)
         {
@@ -148,5 +165,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
     }
 
+    /// <param name="RequestedUnixMs">When the first request was accepted, by the OSD's clock.</param>
+    /// <param name="CheckedAt">The local timestamp at which the latest request was accepted.</param>
     private readonly record struct PendingScrub(long RequestedUnixMs, long CheckedAt);
 }

@@ -5,6 +5,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Messaging;
+using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Pools;
 
@@ -31,7 +32,8 @@ public sealed class PoolAdmin
 
     internal static Command GetCreateCommand(string name, PoolLayout? layout, bool force)
     {
-        if (layout is { PgNum: 0 } or { Size: <= 0 } or { MinSize: <= 0 })
+        layout ??= new PoolLayout();
+        if (layout.PgNum is 0 || layout.Size is <= 0 || layout.MinSize is <= 0)
         {
             throw new AdminException(
                 ErrorCode.InvalidArgument,
@@ -42,26 +44,29 @@ public sealed class PoolAdmin
         PoolCreate create = new()
         {
             Name = name,
-            PgNum = layout?.PgNum ?? 0,
-            Size = layout?.Size ?? 0,
-            MinSize = layout?.MinSize ?? 0,
-            CrushRule = layout?.CrushRule ?? "",
+            PgNum = layout.PgNum ?? 0,
+            Size = layout.Size ?? 0,
+            MinSize = layout.MinSize ?? 0,
+            CrushRule = layout.CrushRule ?? "",
             Force = force,
         };
-        if (layout?.Erasure is { } erasure)
+
+        ErasureProfile? erasure = layout.Erasure;
+        if (erasure is not null)
         {
-            create.Size = layout.Size is null
-                ? erasure.DataShards + erasure.ParityShards
-                : throw new AdminException(
+            if (layout.Size is not null)
+            {
+                throw new AdminException(
                     ErrorCode.InvalidArgument,
                     "the size of an erasure-coded pool follows from its profile"
                 );
-            (create.Kind, create.DataShards, create.StripeUnitBytes, create.FailureDomain) = (
-                PoolKind.Erasure,
-                (uint)erasure.DataShards,
-                (uint)(erasure.UnitBytes ?? 0),
-                erasure.FailureDomain ?? ""
-            );
+            }
+
+            create.Size = erasure.DataShards + erasure.ParityShards;
+            create.Kind = PoolKind.Erasure;
+            create.DataShards = (uint)erasure.DataShards;
+            create.StripeUnitBytes = (uint)(erasure.UnitBytes ?? 0);
+            create.FailureDomain = erasure.FailureDomain ?? "";
         }
 
         return new() { PoolCreate = create };
@@ -93,9 +98,14 @@ public sealed class PoolAdmin
             Confirm = confirm,
             Force = force,
         };
-        if (!confirm && !force && await FindIfEmptyAsync(name, cancellationToken) is { } id)
+        if (!confirm && !force)
         {
-            (remove.ListedEmpty, remove.ExpectedId) = (true, id);
+            long? emptyPoolId = await FindIfEmptyAsync(name, cancellationToken);
+            if (emptyPoolId is not null)
+            {
+                remove.ListedEmpty = true;
+                remove.ExpectedId = emptyPoolId.Value;
+            }
         }
 
         return await _monitors.ApplyAsync(new() { PoolRemove = remove }, cancellationToken);
@@ -103,20 +113,17 @@ public sealed class PoolAdmin
 
     /// <summary>Removes a pool from <see cref="ListAsync"/> and all its objects, even if it is not empty.</summary>
     /// <exception cref="AdminException">Its name now refers to another pool, or its volumes are open.</exception>
-    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                PoolRemove = new()
-                {
-                    Name = pool.Name,
-                    ConfirmName = pool.Name,
-                    Confirm = true,
-                    ExpectedId = pool.Id,
-                },
-            },
-            cancellationToken
-        );
+    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default)
+    {
+        PoolRemove change = new()
+        {
+            Name = pool.Name,
+            ConfirmName = pool.Name,
+            Confirm = true,
+            ExpectedId = pool.Id,
+        };
+        return _monitors.ApplyAsync(new() { PoolRemove = change }, cancellationToken);
+    }
 
     /// <summary>Renames a pool.</summary>
     /// <param name="confirm">Whether to proceed even if clients lose access to volumes that they have open.</param>
@@ -125,19 +132,16 @@ public sealed class PoolAdmin
         string newName,
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                PoolRename = new()
-                {
-                    Name = name,
-                    NewName = newName,
-                    Confirm = confirm,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        PoolRename change = new()
+        {
+            Name = name,
+            NewName = newName,
+            Confirm = confirm,
+        };
+        return _monitors.ApplyAsync(new() { PoolRename = change }, cancellationToken);
+    }
 
     /// <summary>Changes a pool setting.</summary>
     /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>
@@ -166,6 +170,9 @@ public sealed class PoolAdmin
         return _monitors.ApplyAsync(command, cancellationToken);
     }
 
+    /// <summary>
+    /// Builds the command that changes a setting. A size or a duration is converted to bytes or seconds.
+    /// </summary>
     internal static Command GetSetCommand(string pool, string setting, string value, bool force)
     {
         long? number = PoolOptions.Find(setting)?.Unit switch
@@ -174,16 +181,14 @@ public sealed class PoolAdmin
             PoolOptionUnit.Seconds => (long?)QuantityParser.ParseDuration(value)?.TotalSeconds,
             _ => null,
         };
-        return new()
+        PoolSet change = new()
         {
-            PoolSet = new()
-            {
-                Pool = pool,
-                Variable = setting,
-                Value = number is null ? value : $"{number}",
-                Force = force,
-            },
+            Pool = pool,
+            Variable = setting,
+            Value = number is null ? value : $"{number}",
+            Force = force,
         };
+        return new Command { PoolSet = change };
     }
 
     /// <summary>Gets a pool's settings by name.</summary>
@@ -196,33 +201,45 @@ public sealed class PoolAdmin
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         Dictionary<string, string> all = PoolOptions.GetAll(map.RequirePool(pool), map).ToDictionary();
-        return setting is null ? all
-            : all.TryGetValue(setting, out string? value) ? new() { [setting] = value }
-            : throw new AdminException(
+        if (setting is null)
+        {
+            return all;
+        }
+
+        if (!all.TryGetValue(setting, out string? value))
+        {
+            throw new AdminException(
                 ErrorCode.OptionUnknown,
                 $"unknown pool setting '{setting}': expected one of {string.Join(", ", all.Keys)}"
             );
+        }
+
+        return new Dictionary<string, string> { [setting] = value };
     }
 
     /// <summary>Gets the PG autoscaler's plan for each pool.</summary>
     public async Task<IReadOnlyList<AutoscalePlan>> GetAutoscalePlansAsync(
         CancellationToken cancellationToken = default
-    ) =>
-        [
-            .. (
-                await _monitors.CallAsync(static (m, call) => m.AutoscaleStatusAsync(new(), call), cancellationToken)
-            ).Pools.Select(static p => new AutoscalePlan(
-                p.Name,
-                p.Enabled,
-                p.Bytes,
-                p.PgNum,
-                p.TargetPgNum,
-                p.Reason,
-                p.NextPgNum,
-                p.WaitReason
-            )),
-        ];
+    )
+    {
+        AutoscaleStatusReply reply = await _monitors.CallAsync(
+            static (m, call) => m.AutoscaleStatusAsync(new(), call),
+            cancellationToken
+        );
+        IEnumerable<AutoscalePlan> plans = reply.Pools.Select(static pool => new AutoscalePlan(
+            pool.Name,
+            pool.Enabled,
+            pool.Bytes,
+            pool.PgNum,
+            pool.TargetPgNum,
+            pool.Reason,
+            pool.NextPgNum,
+            pool.WaitReason
+        ));
+        return [.. plans];
+    }
 
+    /// <summary>Lists a pool to check that it is empty. The directory of a volume catalog does not count.</summary>
     /// <returns>The pool's ID, or null if it has an object or cannot be listed.</returns>
     private async Task<long?> FindIfEmptyAsync(string name, CancellationToken cancellationToken)
     {
@@ -231,10 +248,17 @@ public sealed class PoolAdmin
         {
             CairnClient client = await _monitors.GetClientAsync(limit.Token);
             PoolContext pool = await client.OpenPoolAsync(name, limit.Token);
-            bool hasDirectory = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
-            bool isEmpty = await pool.ListAllObjectsAsync(limit.Token)
-                .AllAsync(o => hasDirectory && o is { Namespace: "", Name: VolumeDirectory.ObjectName }, limit.Token);
-            return isEmpty ? pool.PoolId : null;
+            bool hasCatalog = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
+            await foreach (ListedObject entry in pool.ListAllObjectsAsync(limit.Token))
+            {
+                bool isDirectory = hasCatalog && entry is { Namespace: "", Name: VolumeDirectory.ObjectName };
+                if (!isDirectory)
+                {
+                    return null;
+                }
+            }
+
+            return pool.PoolId;
         }
         catch (Exception e) when (e is CairnException or AdminException or OperationCanceledException)
         {
@@ -255,7 +279,8 @@ public sealed class PoolAdmin
             // The administrator or an earlier attempt has created it.
         }
 
-        return await (await _monitors.GetClientAsync(token)).OpenPoolAsync(pool, token);
+        CairnClient client = await _monitors.GetClientAsync(token);
+        return await client.OpenPoolAsync(pool, token);
     }
 }
 
@@ -285,15 +310,23 @@ public sealed record ErasureProfile(
 {
     /// <summary>Parses a profile such as "4+2".</summary>
     /// <exception cref="AdminException">The text has another form.</exception>
-    public static ErasureProfile Parse(string text) =>
-        text.Split('+') is [var data, var parity]
-        && byte.TryParse(data, out byte k)
-        && byte.TryParse(parity, out byte m)
-            ? new(k, m)
-            : throw new AdminException(
-                ErrorCode.Usage,
-                $"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2"
-            );
+    public static ErasureProfile Parse(string text)
+    {
+        string[] parts = text.Split('+');
+        if (
+            parts.Length == 2
+            && byte.TryParse(parts[0], out byte dataShards)
+            && byte.TryParse(parts[1], out byte parityShards)
+        )
+        {
+            return new ErasureProfile(dataShards, parityShards);
+        }
+
+        throw new AdminException(
+            ErrorCode.Usage,
+            $"invalid profile '{text}': expected the numbers of data and parity shards, such as 4+2"
+        );
+    }
 }
 
 /// <summary>A pool. A quota of 0 means no limit.</summary>
@@ -320,8 +353,10 @@ public sealed record PoolInfo(
     /// <summary>The stripe unit of an erasure-coded pool, and otherwise 0.</summary>
     public int StripeUnitBytes { get; init; }
 
-    internal static PoolInfo From(Pool pool, OsdMap map) =>
-        new(
+    internal static PoolInfo From(Pool pool, OsdMap map)
+    {
+        string rule = map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}";
+        return new PoolInfo(
             pool.Id,
             pool.Name,
             $"{pool.Type}".ToLowerInvariant(),
@@ -329,9 +364,8 @@ public sealed record PoolInfo(
             pool.MinSize,
             pool.PgNum,
             pool.PgpNum,
-            map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}",
-            string.Join(',', Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && pool.Flags.HasFlag(f)))
-                .ToLowerInvariant(),
+            rule,
+            FormatFlags(pool.Flags),
             pool.QuotaMaxBytes,
             pool.QuotaMaxObjects,
             pool.CreatedIn.Value,
@@ -341,6 +375,13 @@ public sealed record PoolInfo(
             DataShards = pool.DataShards,
             StripeUnitBytes = pool.StripeUnitBytes,
         };
+    }
+
+    private static string FormatFlags(PoolFlags flags)
+    {
+        IEnumerable<PoolFlags> set = Enum.GetValues<PoolFlags>().Where(f => f != PoolFlags.None && flags.HasFlag(f));
+        return string.Join(',', set).ToLowerInvariant();
+    }
 }
 
 /// <summary>What the PG autoscaler plans for a pool.</summary>

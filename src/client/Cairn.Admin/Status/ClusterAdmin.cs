@@ -3,9 +3,9 @@ using Cairn.Admin.Connection;
 using Cairn.Admin.Pgs;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
-using Cairn.Messaging;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 
@@ -14,6 +14,10 @@ namespace Cairn.Admin.Status;
 /// <summary>Reports the state and the history of the cluster as a whole.</summary>
 public sealed class ClusterAdmin
 {
+    private const uint EventsReplayedAfterReconnect = 100;
+    private const double MinQuerySeconds = 5;
+    private const double MaxQuerySeconds = TimeSpan.SecondsPerDay;
+
     private static readonly TimeSpan WaitInterval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan LogPollInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ReconnectDelay = TimeSpan.FromMilliseconds(500);
@@ -23,17 +27,19 @@ public sealed class ClusterAdmin
     internal ClusterAdmin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>Gets an overview of the cluster.</summary>
-    public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
-        ClusterStatus.From(await _monitors.GetStatusAsync(cancellationToken));
+    public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        StatusReply reply = await _monitors.GetStatusAsync(cancellationToken);
+        return ClusterStatus.From(reply);
+    }
 
     /// <summary>Gets the failed health checks.</summary>
     /// <param name="detail">Whether to include a line for every affected OSD and PG.</param>
     public async Task<ClusterHealth> GetHealthAsync(bool detail = false, CancellationToken cancellationToken = default)
     {
         HealthRequest request = new() { Detail = detail, CertificateExpiryUnixMs = _monitors.Identity.ExpiresUnixMs };
-        return ClusterHealth.From(
-            await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken)
-        );
+        HealthReport report = await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken);
+        return ClusterHealth.From(report);
     }
 
     /// <summary>Shows a service's problems in the cluster's health for a minute, or until its next report.</summary>
@@ -60,19 +66,16 @@ public sealed class ClusterAdmin
         TimeSpan duration = default,
         bool sticky = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                HealthMute = new()
-                {
-                    Code = code,
-                    DurationMs = (ulong)duration.TotalMilliseconds,
-                    Sticky = sticky,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        HealthMute change = new()
+        {
+            Code = code,
+            DurationMs = (ulong)duration.TotalMilliseconds,
+            Sticky = sticky,
+        };
+        return _monitors.ApplyAsync(new() { HealthMute = change }, cancellationToken);
+    }
 
     /// <summary>Unmutes a health check.</summary>
     public Task<CommandOutcome> UnmuteAsync(string code, CancellationToken cancellationToken = default) =>
@@ -100,10 +103,12 @@ public sealed class ClusterAdmin
 
     /// <summary>Gets the busiest pools, clients and OSDs.</summary>
     /// <param name="rows">The maximum number of clients and of OSDs, from 1 to 1000.</param>
-    public async Task<ClusterLoad> GetLoadAsync(int rows = 10, CancellationToken cancellationToken = default) =>
-        ClusterLoad.From(
-            await _monitors.CallAsync((m, call) => m.LoadAsync(new() { Rows = (uint)rows }, call), cancellationToken)
-        );
+    public async Task<ClusterLoad> GetLoadAsync(int rows = 10, CancellationToken cancellationToken = default)
+    {
+        LoadRequest request = new() { Rows = (uint)rows };
+        LoadReply reply = await _monitors.CallAsync((m, call) => m.LoadAsync(request, call), cancellationToken);
+        return ClusterLoad.From(reply);
+    }
 
     /// <summary>Gets the release of each daemon.</summary>
     public async Task<ClusterVersions> GetVersionsAsync(CancellationToken cancellationToken = default)
@@ -139,6 +144,7 @@ public sealed class ClusterAdmin
             Text = filter.Text,
             Last = filter.Last,
         };
+        TimeSpan pollInterval = follow ? LogPollInterval : TimeSpan.Zero;
         do
         {
             List<ClusterRecord> records = [];
@@ -153,11 +159,13 @@ public sealed class ClusterAdmin
 
             foreach (ClusterRecord record in records)
             {
-                (request.After, request.Last) = (record.Number, 0);
+                // The next request continues after this record, without a limit on the number of records.
+                request.After = record.Number;
+                request.Last = 0;
                 yield return LogRecord.From(record);
             }
 
-            await Task.Delay(follow ? LogPollInterval : TimeSpan.Zero, _monitors.Time, cancellationToken);
+            await Task.Delay(pollInterval, _monitors.Time, cancellationToken);
         } while (follow);
     }
 
@@ -171,42 +179,16 @@ public sealed class ClusterAdmin
         CancellationToken cancellationToken = default
     )
     {
-        // After a reconnect, any events missed in the meantime are among the last hundred.
-        for (EventDeduplicator shown = new(); ; recent = 100)
+        EventDeduplicator shown = new();
+        uint replayCount = recent;
+        while (true)
         {
             shown.StartNewStream();
             try
             {
-                (_, AsyncServerStreamingCall<ClusterEvent> opened) = await _monitors.OpenStreamAsync(
-                    (m, call) => m.Watch(new() { ReplayCount = recent }, call),
-                    cancellationToken
-                );
-                using AsyncServerStreamingCall<ClusterEvent> stream = opened;
-                await foreach (
-                    ClusterEvent e in stream.ResponseStream.ReadAllAsync(cancellationToken).Where(shown.TryAdd)
-                )
-                {
-                    onEvent(
-                        new(
-                            e.UnixMs,
-                            $"{e.Kind}",
-                            ClusterHealth.ToStatus(e.Severity),
-                            e.Message,
-                            e.Epoch,
-                            e.Osd < 0 ? null : e.Osd,
-                            e.Code
-                        )
-                    );
-                }
+                await WatchOneMonitorAsync(onEvent, replayCount, shown, cancellationToken);
             }
-            catch (Exception e)
-                when (e
-                        is AdminException { Reason: ErrorCode.MonitorUnreachable }
-                            or RpcException
-                            {
-                                StatusCode: StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled
-                            }
-                )
+            catch (Exception e) when (IsConnectionLost(e))
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 _monitors.Notify("lost the connection to the monitor; trying another monitor");
@@ -217,26 +199,21 @@ public sealed class ClusterAdmin
             }
 
             await Task.Delay(ReconnectDelay, _monitors.Time, cancellationToken);
+
+            // Any events that were missed while there was no connection are among those that are replayed.
+            replayCount = EventsReplayedAfterReconnect;
         }
     }
 
     /// <summary>Lists the crash reports, oldest first.</summary>
-    public async Task<IReadOnlyList<CrashInfo>> ListCrashesAsync(CancellationToken cancellationToken = default) =>
-        [
-            .. (
-                await _monitors.ReadStreamAsync(static (m, call) => m.ReadCrashes(new(), call), cancellationToken)
-            ).Select(static r => new CrashInfo(
-                r.Id,
-                r.Daemon,
-                r.UnixMs,
-                r.Version,
-                r.CrashCount,
-                r.Archived,
-                r.Reason,
-                r.Stack,
-                [.. r.Log]
-            )),
-        ];
+    public async Task<IReadOnlyList<CrashInfo>> ListCrashesAsync(CancellationToken cancellationToken = default)
+    {
+        List<CrashReport> reports = await _monitors.ReadStreamAsync(
+            static (m, call) => m.ReadCrashes(new(), call),
+            cancellationToken
+        );
+        return [.. reports.Select(ToCrashInfo)];
+    }
 
     /// <summary>Archives crash reports, so that they no longer raise a health warning.</summary>
     /// <param name="ids">The reports, or none for all of them.</param>
@@ -249,41 +226,14 @@ public sealed class ClusterAdmin
     /// <returns>The time waited.</returns>
     /// <exception cref="AdminException">The wait timed out. The message gives the reason.</exception>
     public Task<TimeSpan> WaitUntilCleanAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
-        WaitAsync(
-            async token =>
-                CleanStateChecker.GetUncleanReason(
-                    await _monitors.GetMapAsync(token),
-                    await _monitors.GetPgStatsAsync(new(), token)
-                ),
-            timeout,
-            cancellationToken
-        );
+        WaitAsync(GetUncleanReasonAsync, timeout, cancellationToken);
 
     /// <summary>
     /// Waits until the cluster's health is <see cref="HealthStatus.Ok"/> and all PGs have reported their state.
     /// </summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
     public Task<TimeSpan> WaitUntilHealthyAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
-        WaitAsync(
-            async token =>
-            {
-                StatusReply status = await _monitors.CallAsync(static (m, call) => m.StatusAsync(new(), call), token);
-
-                // A newly elected leader does not warn about unknown PGs for a while.
-                long unreported = status
-                    .PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
-                    .Sum(static s => s.Pgs);
-                return status.Health.Status != HealthSeverity.HealthOk
-                        ? string.Join(
-                            "; ",
-                            status.Health.Checks.Where(static c => !c.Muted).Select(static c => c.Summary)
-                        )
-                    : unreported == 0 ? null
-                    : $"{unreported} PG(s) have not reported their state yet";
-            },
-            timeout,
-            cancellationToken
-        );
+        WaitAsync(GetUnhealthyReasonAsync, timeout, cancellationToken);
 
     /// <summary>
     /// Waits until the monitors use the highest feature level that all of them support. The leader enables it a moment
@@ -291,20 +241,7 @@ public sealed class ClusterAdmin
     /// </summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
     public Task<TimeSpan> WaitForFeatureLevelAsync(TimeSpan timeout, CancellationToken cancellationToken = default) =>
-        WaitAsync(
-            async token =>
-            {
-                ClusterVersions versions = await GetVersionsAsync(token);
-                uint supported = versions
-                    .Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
-                    .Min(static d => d.FeatureLevel);
-                return versions.FeatureLevel < supported
-                    ? $"the monitors use feature level {versions.FeatureLevel} of {supported}"
-                    : null;
-            },
-            timeout,
-            cancellationToken
-        );
+        WaitAsync(GetFeatureLevelLagAsync, timeout, cancellationToken);
 
     /// <summary>Waits until an OSD is in the given states. A null state is ignored.</summary>
     /// <inheritdoc cref="WaitUntilCleanAsync"/>
@@ -314,17 +251,144 @@ public sealed class ClusterAdmin
         bool? isIn,
         TimeSpan timeout,
         CancellationToken cancellationToken = default
-    ) =>
-        WaitAsync(
-            async token =>
-                (await _monitors.GetMapAsync(token)).GetOsd(new OsdId(osd)) is not { } state
-                    ? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist")
-                : (isUp ?? state.Up, isIn ?? state.In) == (state.Up, state.In) ? null
-                : $"osd.{osd} is {(state.Up ? "up" : "down")} and {(state.In ? "in" : "out")}",
-            timeout,
+    ) => WaitAsync(token => GetOsdStateMismatchAsync(osd, isUp, isIn, token), timeout, cancellationToken);
+
+    private static bool IsConnectionLost(Exception exception) =>
+        exception switch
+        {
+            AdminException admin => admin.Reason == ErrorCode.MonitorUnreachable,
+            RpcException rpc => rpc.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Cancelled,
+            _ => false,
+        };
+
+    private static EventInfo ToEventInfo(ClusterEvent clusterEvent) =>
+        new(
+            clusterEvent.UnixMs,
+            $"{clusterEvent.Kind}",
+            ClusterHealth.ToStatus(clusterEvent.Severity),
+            clusterEvent.Message,
+            clusterEvent.Epoch,
+            clusterEvent.Osd < 0 ? null : clusterEvent.Osd,
+            clusterEvent.Code
+        );
+
+    private static CrashInfo ToCrashInfo(CrashReport report) =>
+        new(
+            report.Id,
+            report.Daemon,
+            report.UnixMs,
+            report.Version,
+            report.CrashCount,
+            report.Archived,
+            report.Reason,
+            report.Stack,
+            [.. report.Log]
+        );
+
+    /// <summary>
+    /// Reports the events of one monitor's stream that have not been shown yet, until the stream ends.
+    /// </summary>
+    private async Task WatchOneMonitorAsync(
+        Action<EventInfo> onEvent,
+        uint replayCount,
+        EventDeduplicator shown,
+        CancellationToken cancellationToken
+    )
+    {
+        (_, AsyncServerStreamingCall<ClusterEvent> opened) = await _monitors.OpenStreamAsync(
+            (m, call) => m.Watch(new() { ReplayCount = replayCount }, call),
+            cancellationToken
+        );
+        using AsyncServerStreamingCall<ClusterEvent> stream = opened;
+        await foreach (ClusterEvent clusterEvent in stream.ResponseStream.ReadAllAsync(cancellationToken))
+        {
+            if (shown.TryAdd(clusterEvent))
+            {
+                onEvent(ToEventInfo(clusterEvent));
+            }
+        }
+    }
+
+    /// <returns>Null if all PGs are clean.</returns>
+    private async Task<string?> GetUncleanReasonAsync(CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        List<PgStat> stats = await _monitors.GetPgStatsAsync(new(), cancellationToken);
+        return CleanStateChecker.GetUncleanReason(map, stats);
+    }
+
+    /// <returns>Null if the cluster is healthy, and all PGs have reported their state.</returns>
+    private async Task<string?> GetUnhealthyReasonAsync(CancellationToken cancellationToken)
+    {
+        StatusReply status = await _monitors.CallAsync(
+            static (m, call) => m.StatusAsync(new(), call),
             cancellationToken
         );
 
+        // A newly elected leader does not warn about unknown PGs for a while, so they are counted here.
+        long unreported = status
+            .PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
+            .Sum(static s => s.Pgs);
+
+        if (status.Health.Status != HealthSeverity.HealthOk)
+        {
+            IEnumerable<string> problems = status
+                .Health.Checks.Where(static c => !c.Muted)
+                .Select(static c => c.Summary);
+            return string.Join("; ", problems);
+        }
+
+        if (unreported > 0)
+        {
+            return $"{unreported} PG(s) have not reported their state yet";
+        }
+
+        return null;
+    }
+
+    /// <returns>Null unless all monitors support a higher feature level than they use.</returns>
+    private async Task<string?> GetFeatureLevelLagAsync(CancellationToken cancellationToken)
+    {
+        ClusterVersions versions = await GetVersionsAsync(cancellationToken);
+        uint supported = versions
+            .Daemons.Where(static d => EntityName.Parse(d.Name).Type == EntityType.Monitor)
+            .Min(static d => d.FeatureLevel);
+        if (versions.FeatureLevel >= supported)
+        {
+            return null;
+        }
+
+        return $"the monitors use feature level {versions.FeatureLevel} of {supported}";
+    }
+
+    /// <returns>A description of the OSD's states, or null if they are the requested ones.</returns>
+    private async Task<string?> GetOsdStateMismatchAsync(
+        int osd,
+        bool? isUp,
+        bool? isIn,
+        CancellationToken cancellationToken
+    )
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        OsdState? state = map.GetOsd(new OsdId(osd));
+        if (state is null)
+        {
+            throw new AdminException(ErrorCode.OsdNotFound, $"osd.{osd} does not exist");
+        }
+
+        bool upMatches = isUp is null || isUp == state.Up;
+        bool inMatches = isIn is null || isIn == state.In;
+        if (upMatches && inMatches)
+        {
+            return null;
+        }
+
+        string upOrDown = state.Up ? "up" : "down";
+        string inOrOut = state.In ? "in" : "out";
+        return $"osd.{osd} is {upOrDown} and {inOrOut}";
+    }
+
+    /// <summary>Polls until a state is reached, and returns the time waited.</summary>
     /// <param name="getBlocker">Returns the reason to keep waiting, or null when the state is reached.</param>
     private async Task<TimeSpan> WaitAsync(
         Func<CancellationToken, Task<string?>> getBlocker,
@@ -333,32 +397,15 @@ public sealed class ClusterAdmin
     )
     {
         long started = _monitors.Time.GetTimestamp();
-
-        // A query to unreachable monitors would outlast a short timeout. The last query still gets enough time to be
-        // answered.
-        async Task<string?> QueryAsync()
+        while (true)
         {
-            double remaining = (timeout - _monitors.Time.GetElapsedTime(started)).TotalSeconds;
-            using CancellationTokenSource limit = new(
-                TimeSpan.FromSeconds(Math.Clamp(remaining, 5, 86_400)),
-                _monitors.Time
-            );
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
-            try
+            TimeSpan remaining = timeout - _monitors.Time.GetElapsedTime(started);
+            string? blocker = await QueryBlockerAsync(getBlocker, remaining, cancellationToken);
+            if (blocker is null)
             {
-                return await getBlocker(either.Token);
+                return _monitors.Time.GetElapsedTime(started);
             }
-            catch (Exception e)
-                when (!cancellationToken.IsCancellationRequested
-                    && (limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable })
-                )
-            {
-                return "the monitors are not responding";
-            }
-        }
 
-        while (await QueryAsync() is { } blocker)
-        {
             if (_monitors.Time.GetElapsedTime(started) > timeout)
             {
                 throw new AdminException(
@@ -369,7 +416,32 @@ public sealed class ClusterAdmin
 
             await Task.Delay(WaitInterval, _monitors.Time, cancellationToken);
         }
+    }
 
-        return _monitors.Time.GetElapsedTime(started);
+    /// <summary>
+    /// Runs one query of a wait with a time limit, because a query to unreachable monitors would outlast a short
+    /// timeout. Monitors that do not respond are a reason to keep waiting.
+    /// </summary>
+    private async Task<string?> QueryBlockerAsync(
+        Func<CancellationToken, Task<string?>> getBlocker,
+        TimeSpan remaining,
+        CancellationToken cancellationToken
+    )
+    {
+        // The last query of a wait still gets enough time to be answered.
+        double seconds = Math.Clamp(remaining.TotalSeconds, MinQuerySeconds, MaxQuerySeconds);
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(seconds), _monitors.Time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        try
+        {
+            return await getBlocker(either.Token);
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && IsUnanswered(e))
+        {
+            return "the monitors are not responding";
+        }
+
+        bool IsUnanswered(Exception e) =>
+            limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable };
     }
 }

@@ -25,20 +25,18 @@ public enum HealthStatus
 /// <param name="Checks">The failed checks, most severe first.</param>
 public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHealthCheck> Checks)
 {
-    internal static ClusterHealth From(HealthReport report) =>
-        new(
-            ToStatus(report.Status),
-            [
-                .. report.Checks.Select(c => new FailedHealthCheck(
-                    c.Code,
-                    ToStatus(c.Severity),
-                    c.Summary,
-                    [.. c.Detail],
-                    c.Muted,
-                    c.SinceUnixMs
-                )),
-            ]
-        );
+    internal static ClusterHealth From(HealthReport report)
+    {
+        IEnumerable<FailedHealthCheck> checks = report.Checks.Select(static check => new FailedHealthCheck(
+            check.Code,
+            ToStatus(check.Severity),
+            check.Summary,
+            [.. check.Detail],
+            check.Muted,
+            check.SinceUnixMs
+        ));
+        return new ClusterHealth(ToStatus(report.Status), [.. checks]);
+    }
 
     internal static HealthStatus ToStatus(HealthSeverity severity) =>
         severity switch

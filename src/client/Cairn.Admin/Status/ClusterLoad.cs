@@ -15,23 +15,16 @@ public sealed record ClusterLoad(
     /// </summary>
     public IReadOnlyList<LoadRow> Volumes { get; init; } = [];
 
-    internal static ClusterLoad From(LoadReply reply) =>
-        new(
-            [.. reply.Pools.Select(ToRow)],
-            [
-                .. reply.Clients.Select(static r => new ClientLoadRow(
-                    r.Load.Client,
-                    r.Load.Host,
-                    r.Name,
-                    GetReads(r.Load),
-                    GetWrites(r.Load)
-                )),
-            ],
-            [.. reply.Osds.Select(ToRow)]
-        )
-        {
-            Volumes = [.. reply.Volumes.Select(ToRow)],
-        };
+    internal static ClusterLoad From(LoadReply reply)
+    {
+        IReadOnlyList<LoadRow> pools = [.. reply.Pools.Select(ToRow)];
+        IReadOnlyList<ClientLoadRow> clients = [.. reply.Clients.Select(ToClientRow)];
+        IReadOnlyList<LoadRow> osds = [.. reply.Osds.Select(ToRow)];
+        return new ClusterLoad(pools, clients, osds) { Volumes = [.. reply.Volumes.Select(ToRow)] };
+    }
+
+    private static ClientLoadRow ToClientRow(LoadReply.Types.Row row) =>
+        new(row.Load.Client, row.Load.Host, Pool: row.Name, GetReads(row.Load), GetWrites(row.Load));
 
     private static LoadRow ToRow(LoadReply.Types.Row row) => new(row.Name, GetReads(row.Load), GetWrites(row.Load));
 
@@ -39,8 +32,11 @@ public sealed record ClusterLoad(
 
     private static IoStats GetWrites(ClientLoad load) => ToStats(load.WriteOps, load.WriteBytes, load.WriteSeconds);
 
-    private static IoStats ToStats(double ops, double bytes, double seconds) =>
-        new(ops, bytes, ops > 0 ? 1000 * seconds / ops : 0);
+    private static IoStats ToStats(double ops, double bytes, double seconds)
+    {
+        double latencyMs = ops > 0 ? 1000 * seconds / ops : 0;
+        return new IoStats(ops, bytes, latencyMs);
+    }
 }
 
 /// <summary>The reads or the writes of the last few seconds.</summary>

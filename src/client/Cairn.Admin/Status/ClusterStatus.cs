@@ -1,5 +1,4 @@
 using Cairn.Admin.Monitors;
-using Cairn.Maps;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Status;
@@ -16,38 +15,53 @@ public sealed record ClusterStatus(
     RecoveryProgress? Recovery
 )
 {
-    internal static ClusterStatus From(StatusReply r) =>
+    internal static ClusterStatus From(StatusReply reply) =>
         new(
-            new Guid(r.Fsid.Span, bigEndian: true),
-            ClusterHealth.From(r.Health),
-            QuorumStatus.From(r.Monitors),
-            new OsdCounts(r.Epoch, r.Osds, r.OsdsUp, r.OsdsIn, [.. r.Flags]),
-            new DataSummary(
-                r.Pools,
-                r.Pgs,
-                r.PgStates.ToDictionary(static s => s.State, static s => s.Pgs),
-                r.Objects,
-                r.Bytes,
-                r.ObjectCopies,
-                r.ObjectsDegraded,
-                r.ObjectsMisplaced,
-                r.ObjectsUnfound,
-                r.CapacityBytes,
-                r.UsedBytes,
-                r.AvailableBytes
-            ),
-            new IoRates(
-                r.ReadBytesPerSecond,
-                r.WriteBytesPerSecond,
-                r.ReadOpsPerSecond,
-                r.WriteOpsPerSecond,
-                r.RecoveredBytesPerSecond,
-                r.RecoveredObjectsPerSecond
-            ),
-            r.Recovery is { } left
-                ? new RecoveryProgress(left.BytesLeft, left.MsLeft > 0 ? left.MsLeft / 1000.0 : null)
-                : null
+            new Guid(reply.Fsid.Span, bigEndian: true),
+            ClusterHealth.From(reply.Health),
+            QuorumStatus.From(reply.Monitors),
+            new OsdCounts(reply.Epoch, reply.Osds, reply.OsdsUp, reply.OsdsIn, [.. reply.Flags]),
+            GetDataSummary(reply),
+            GetIoRates(reply),
+            GetRecoveryProgress(reply)
         );
+
+    private static DataSummary GetDataSummary(StatusReply reply) =>
+        new(
+            reply.Pools,
+            reply.Pgs,
+            reply.PgStates.ToDictionary(static s => s.State, static s => s.Pgs),
+            reply.Objects,
+            reply.Bytes,
+            reply.ObjectCopies,
+            reply.ObjectsDegraded,
+            reply.ObjectsMisplaced,
+            reply.ObjectsUnfound,
+            reply.CapacityBytes,
+            reply.UsedBytes,
+            reply.AvailableBytes
+        );
+
+    private static IoRates GetIoRates(StatusReply reply) =>
+        new(
+            reply.ReadBytesPerSecond,
+            reply.WriteBytesPerSecond,
+            reply.ReadOpsPerSecond,
+            reply.WriteOpsPerSecond,
+            reply.RecoveredBytesPerSecond,
+            reply.RecoveredObjectsPerSecond
+        );
+
+    private static RecoveryProgress? GetRecoveryProgress(StatusReply reply)
+    {
+        if (reply.Recovery is null)
+        {
+            return null;
+        }
+
+        double? secondsLeft = reply.Recovery.MsLeft > 0 ? reply.Recovery.MsLeft / 1000.0 : null;
+        return new RecoveryProgress(reply.Recovery.BytesLeft, secondsLeft);
+    }
 }
 
 /// <summary>The number of OSDs in a map epoch, and the cluster flags that are set.</summary>

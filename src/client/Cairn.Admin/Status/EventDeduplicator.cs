@@ -9,36 +9,64 @@ namespace Cairn.Admin.Status;
 /// </summary>
 internal sealed class EventDeduplicator
 {
+    /// <summary>The events that have been shown since <see cref="_shownEpoch"/> last increased.</summary>
     private readonly HashSet<ClusterEvent> _newest = [];
-    private (uint Epoch, long UnixMs) _shown;
-    private (uint Epoch, long UnixMs) _overlapEnd;
+
+    /// <summary>The highest epoch that has been shown.</summary>
+    private uint _shownEpoch;
+
+    /// <summary>The time of the latest event without an epoch that has been shown.</summary>
+    private long _shownUnixMs;
+
+    // These two fields record what had been shown when the current stream started.
+    private uint _overlapEndEpoch;
+    private long _overlapEndUnixMs;
 
     /// <summary>Marks the start of a new stream.</summary>
-    public void StartNewStream() => _overlapEnd = _shown;
+    public void StartNewStream()
+    {
+        _overlapEndEpoch = _shownEpoch;
+        _overlapEndUnixMs = _shownUnixMs;
+    }
 
+    /// <summary>Records that an event is being shown.</summary>
     /// <returns>False if the event has already been shown.</returns>
     public bool TryAdd(ClusterEvent clusterEvent)
     {
-        // Leader and health events have no epoch, so they are compared by time.
-        int order =
-            clusterEvent.Epoch > 0
-                ? clusterEvent.Epoch.CompareTo(_overlapEnd.Epoch)
-                : clusterEvent.UnixMs.CompareTo(_overlapEnd.UnixMs);
-        if (order < 0 || (order == 0 && _newest.Contains(clusterEvent)))
+        if (WasShown(clusterEvent))
         {
             return false;
         }
 
-        if (clusterEvent.Epoch > _shown.Epoch)
+        if (clusterEvent.Epoch > _shownEpoch)
         {
             _newest.Clear();
+            _shownEpoch = clusterEvent.Epoch;
+        }
+
+        if (clusterEvent.Epoch == 0)
+        {
+            _shownUnixMs = Math.Max(_shownUnixMs, clusterEvent.UnixMs);
         }
 
         _newest.Add(clusterEvent);
-        _shown = (
-            Math.Max(_shown.Epoch, clusterEvent.Epoch),
-            clusterEvent.Epoch > 0 ? _shown.UnixMs : Math.Max(_shown.UnixMs, clusterEvent.UnixMs)
-        );
         return true;
+    }
+
+    private bool WasShown(ClusterEvent clusterEvent)
+    {
+        // Leader and health events have no epoch, so they are compared by time.
+        int order =
+            clusterEvent.Epoch > 0
+                ? clusterEvent.Epoch.CompareTo(_overlapEndEpoch)
+                : clusterEvent.UnixMs.CompareTo(_overlapEndUnixMs);
+
+        // Several events can share an epoch or a time, and the previous stream may have ended among them.
+        if (order == 0)
+        {
+            return _newest.Contains(clusterEvent);
+        }
+
+        return order < 0;
     }
 }

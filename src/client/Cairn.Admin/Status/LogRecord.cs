@@ -1,6 +1,4 @@
 using System.Text.Json.Serialization;
-using Cairn.Maps;
-using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 
 namespace Cairn.Admin.Status;
@@ -17,24 +15,30 @@ public sealed record LogRecord(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] LoggedOsdChange? Osd
 )
 {
-    internal static LogRecord From(ClusterRecord record) =>
+    internal static LogRecord From(ClusterRecord record)
+    {
+        LoggedCommand? command = record.Command is null ? null : ToCommand(record.Command);
+        LoggedHealthChange? health = record.Health is null ? null : ToHealthChange(record.Health);
+        LoggedOsdChange? osd = record.Osd is null ? null : ToOsdChange(record.Osd);
+        return new LogRecord(record.Number, record.UnixMs, command, health, osd);
+    }
+
+    private static LoggedCommand ToCommand(CommandRecord command) =>
+        new(command.Entity, command.Address, command.CommandLine, command.Epoch, command.Via);
+
+    private static LoggedHealthChange ToHealthChange(HealthRecord health) =>
         new(
-            record.Number,
-            record.UnixMs,
-            record.Command is { } c ? new LoggedCommand(c.Entity, c.Address, c.CommandLine, c.Epoch, c.Via) : null,
-            record.Health is { } h
-                ? new(
-                    h.Code,
-                    ClusterHealth.ToStatus(h.Severity),
-                    h.Summary,
-                    h.SinceUnixMs,
-                    h.IsFlapping,
-                    h.OmittedEpisodes,
-                    h.OmittedSinceUnixMs
-                )
-                : null,
-            record.Osd is { } o ? new LoggedOsdChange(o.Osd, (OsdChangeKind)o.Change, o.Host, o.Reason, o.Epoch) : null
+            health.Code,
+            ClusterHealth.ToStatus(health.Severity),
+            health.Summary,
+            health.SinceUnixMs,
+            health.IsFlapping,
+            health.OmittedEpisodes,
+            health.OmittedSinceUnixMs
         );
+
+    private static LoggedOsdChange ToOsdChange(OsdChangeRecord change) =>
+        new(change.Osd, (OsdChangeKind)change.Change, change.Host, change.Reason, change.Epoch);
 }
 
 /// <summary>A change of an OSD's state.</summary>

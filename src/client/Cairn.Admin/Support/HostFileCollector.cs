@@ -22,17 +22,16 @@ internal static class HostFileCollector
         CancellationToken cancellationToken
     )
     {
-        bundle.Add(
-            "host/about.txt",
-            $"created {Timestamp.Format(time.GetLocalNow())} on {Environment.MachineName} by cairn {ReleaseVersion.Text}\n"
-                + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, {Environment.ProcessorCount} CPUs\n"
-        );
+        bundle.Add("host/about.txt", DescribeHost(time));
         if (config.Path is not null)
         {
             AddFileTail(bundle, "host/cairn.conf", config.Path);
         }
 
-        if (Path.GetDirectoryName(config.Path) is not { } directory || DevCluster.TryLoad(directory) is not { } dev)
+        // The daemons of a dev cluster log to files, and all others to the journal.
+        string? directory = Path.GetDirectoryName(config.Path);
+        DevCluster? dev = directory is null ? null : DevCluster.TryLoad(directory);
+        if (dev is null)
         {
             await AddJournalAsync(bundle, cancellationToken);
             return;
@@ -44,11 +43,21 @@ internal static class HostFileCollector
         }
     }
 
+    private static string DescribeHost(TimeProvider time)
+    {
+        string now = Timestamp.Format(time.GetLocalNow());
+        return $"created {now} on {Environment.MachineName} by cairn {ReleaseVersion.Text}\n"
+            + $"{RuntimeInformation.OSDescription}, kernel {Environment.OSVersion.Version}, "
+            + $"{Environment.ProcessorCount} CPUs\n";
+    }
+
     private static void AddFileTail(SupportBundleWriter bundle, string name, string path)
     {
         try
         {
-            bundle.Add(name, string.Concat(File.ReadLines(path).TakeLast(MaxLines).Select(static line => line + "\n")));
+            IEnumerable<string> lines = File.ReadLines(path).TakeLast(MaxLines);
+            string text = string.Concat(lines.Select(static line => line + "\n"));
+            bundle.Add(name, text);
         }
         catch (Exception e)
             when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
@@ -60,10 +69,8 @@ internal static class HostFileCollector
     private static async Task AddJournalAsync(SupportBundleWriter bundle, CancellationToken cancellationToken)
     {
         const string Name = "host/journal.log";
-        ProcessStartInfo start = new(
-            "journalctl",
-            ["--no-pager", "--output=short-iso-precise", $"--lines={MaxLines}", "--unit=cairn*"]
-        )
+        string[] arguments = ["--no-pager", "--output=short-iso-precise", $"--lines={MaxLines}", "--unit=cairn*"];
+        ProcessStartInfo start = new("journalctl", arguments)
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -71,16 +78,18 @@ internal static class HostFileCollector
         try
         {
             using Process journal = Process.Start(start)!;
-            Task<string> error = journal.StandardError.ReadToEndAsync(cancellationToken);
+            Task<string> readErrors = journal.StandardError.ReadToEndAsync(cancellationToken);
             string lines = await journal.StandardOutput.ReadToEndAsync(cancellationToken);
             await journal.WaitForExitAsync(cancellationToken);
+            string errors = await readErrors;
+
             if (journal.ExitCode == 0)
             {
-                bundle.Add(Name, lines + await error);
+                bundle.Add(Name, lines + errors);
             }
             else
             {
-                bundle.RecordMissing(Name, await error);
+                bundle.RecordMissing(Name, errors);
             }
         }
         catch (Win32Exception e)

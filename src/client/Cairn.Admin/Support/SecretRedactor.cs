@@ -10,12 +10,12 @@ internal static partial class SecretRedactor
 {
     private const string Placeholder = "(removed)";
 
-    public static string Redact(string text) =>
-        UrlCredentialsRegex()
-            .Replace(
-                NamedSecretRegex().Replace(KeyOrTokenRegex().Replace(text, Placeholder), $"${{name}}{Placeholder}"),
-                $"://{Placeholder}@"
-            );
+    public static string Redact(string text)
+    {
+        text = KeyOrTokenRegex().Replace(text, Placeholder);
+        text = NamedSecretRegex().Replace(text, "${name}" + Placeholder);
+        return UrlCredentialsRegex().Replace(text, $"://{Placeholder}@");
+    }
 
     // If a key's end marker is missing, everything after its start is redacted.
     [GeneratedRegex(
@@ -24,9 +24,11 @@ internal static partial class SecretRedactor
     )]
     private static partial Regex KeyOrTokenRegex();
 
-    // Matches "db_password = x" and "token: x", as well as "my_secret  x" as it appears in tables and the cluster log.
+    // This pattern matches "db_password = x" and "token: x", as well as "my_secret x" as it appears in tables and the
+    // cluster log.
     [GeneratedRegex(
-        @"(?<name>(?:(?<![a-z])(?:secret|password|passphrase|token)|_key)""?(?:[ \t]*[=:][ \t]*|[ \t]+)|\bkey[ \t]*=[ \t]*)[^\r\n]+",
+        @"(?<name>(?:(?<![a-z])(?:secret|password|passphrase|token)|_key)""?(?:[ \t]*[=:][ \t]*|[ \t]+)"
+            + @"|\bkey[ \t]*=[ \t]*)[^\r\n]+",
         RegexOptions.IgnoreCase
     )]
     private static partial Regex NamedSecretRegex();

@@ -29,15 +29,21 @@ internal static class SupportBundleCollector
         using SupportBundleWriter bundle = new(path);
         try
         {
-            await Task.WhenAll([
-                .. reports.Select(report =>
-                    CollectAsync(bundle, report.Key, async text => text.Write(await report.Value()))
-                ),
-                CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken)),
-                HostFileCollector.CollectAsync(bundle, config, monitors.Time, cancellationToken),
-            ]);
+            List<Task> collectors = [];
+            foreach ((string name, Func<Task<string>> createReport) in reports)
+            {
+                collectors.Add(CollectAsync(bundle, name, text => WriteReportAsync(text, createReport)));
+            }
+
+            collectors.Add(
+                CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken))
+            );
+            collectors.Add(HostFileCollector.CollectAsync(bundle, config, monitors.Time, cancellationToken));
+            await Task.WhenAll(collectors);
             cancellationToken.ThrowIfCancellationRequested();
-            bundle.Add("missing.txt", string.Concat(bundle.Missing.Select(static line => line + "\n")));
+
+            string missing = string.Concat(bundle.Missing.Select(static line => line + "\n"));
+            bundle.Add("missing.txt", missing);
             return new SupportBundle(path, bundle.FileCount, [.. bundle.Missing.Select(SecretRedactor.Redact)]);
         }
         catch
@@ -73,32 +79,55 @@ internal static class SupportBundleCollector
     )
     {
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        Task members = Task.WhenAll(
-            map.Monitors.Members.Select(m => CollectAsync(bundle, $"config-show-mon.{m.Name}.txt", async text =>
-                {
-                    foreach (
-                        EffectiveOption option in await new ConfigAdmin(monitors).GetEffectiveAsync(
-                            m.Name,
-                            cancellationToken: cancellationToken
-                        )
-                    )
-                    {
-                        text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
-                    }
-                }))
+        Task allMonitors = Task.WhenAll(
+            map.Monitors.Members.Select(m => CollectMonitorAsync(monitors, bundle, m.Name, cancellationToken))
         );
-        foreach (OsdId[] ids in map.GetOsdIds().Chunk(MaxConcurrentOsds))
+
+        foreach (OsdId[] batch in map.GetOsdIds().Chunk(MaxConcurrentOsds))
         {
             using OsdAdminClients admins = new(monitors);
             CallOptions call = new(deadline: admins.Deadline, cancellationToken: cancellationToken);
-            await Task.WhenAll(
-                ids.Select(id =>
-                    CollectAsync(bundle, $"osds/{id}.txt", text => WriteOsdAsync(text, admins.GetClient(map, id), call))
-                )
-            );
+            List<Task> collectors = [];
+            foreach (OsdId osd in batch)
+            {
+                // The client is requested inside the collector, so that an OSD that is down is recorded as missing.
+                Task WriteAsync(TextWriter text) => WriteOsdAsync(text, admins.GetClient(map, osd), call);
+                collectors.Add(CollectAsync(bundle, $"osds/{osd}.txt", WriteAsync));
+            }
+
+            await Task.WhenAll(collectors);
         }
 
-        await members;
+        await allMonitors;
+    }
+
+    private static Task CollectMonitorAsync(
+        MonitorConnection monitors,
+        SupportBundleWriter bundle,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        return CollectAsync(bundle, $"config-show-mon.{name}.txt", WriteOptionsAsync);
+
+        async Task WriteOptionsAsync(TextWriter text)
+        {
+            ConfigAdmin config = new(monitors);
+            IReadOnlyList<EffectiveOption> options = await config.GetEffectiveAsync(
+                name,
+                cancellationToken: cancellationToken
+            );
+            foreach (EffectiveOption option in options)
+            {
+                text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
+            }
+        }
+    }
+
+    private static async Task WriteReportAsync(TextWriter text, Func<Task<string>> createReport)
+    {
+        string report = await createReport();
+        text.Write(report);
     }
 
     private static async Task WriteOsdAsync(TextWriter text, OsdAdmin.OsdAdminClient osd, CallOptions call)
@@ -106,14 +135,19 @@ internal static class SupportBundleCollector
         OsdStatusReply status = await osd.OsdStatusAsync(new(), call);
         text.WriteLine($"{status.State} at e{status.Epoch} with {status.Pgs} PGs, up for {status.UptimeMs / 1000} s");
         text.WriteLine($"{UnitFormatter.FormatBytes(status.Usage?.MemoryBytes ?? 0)} of memory\n");
-        foreach (ShowConfigReply.Types.Option option in (await osd.ShowConfigAsync(new(), call)).Options)
+
+        ShowConfigReply config = await osd.ShowConfigAsync(new(), call);
+        foreach (ShowConfigReply.Types.Option option in config.Options)
         {
             text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
         }
 
-        HistoricOps slow = OsdManager.ToHistoricOps(await osd.ListOpsAsync(new() { History = true }, call));
+        ListOpsReply history = await osd.ListOpsAsync(new() { History = true }, call);
+        HistoricOps slow = OsdManager.ToHistoricOps(history);
         text.WriteLine($"\nslow ops: {JsonSerializer.Serialize(slow, AdminJsonContext.Default.HistoricOps)}");
-        OsdOps current = OsdManager.ToOps(await osd.ListOpsAsync(new(), call), onlySlow: false);
+
+        ListOpsReply inFlight = await osd.ListOpsAsync(new(), call);
+        OsdOps current = OsdManager.ToOps(inFlight, onlySlow: false);
         text.WriteLine($"ops in flight: {JsonSerializer.Serialize(current, AdminJsonContext.Default.OsdOps)}");
     }
 }

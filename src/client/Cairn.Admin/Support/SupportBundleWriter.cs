@@ -25,7 +25,8 @@ internal sealed class SupportBundleWriter : IDisposable
             Access = FileAccess.Write,
             UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
         };
-        _tar = new TarWriter(new GZipStream(new FileStream(path, options), CompressionLevel.Optimal));
+        FileStream file = new(path, options);
+        _tar = new TarWriter(new GZipStream(file, CompressionLevel.Optimal));
     }
 
     /// <summary>The number of files in the archive.</summary>
@@ -36,7 +37,8 @@ internal sealed class SupportBundleWriter : IDisposable
 
     public void Add(string name, string text)
     {
-        using MemoryStream data = new(Encoding.UTF8.GetBytes(SecretRedactor.Redact(text)));
+        string redacted = SecretRedactor.Redact(text);
+        using MemoryStream data = new(Encoding.UTF8.GetBytes(redacted));
         lock (_lock)
         {
             _tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, $"{RootDirectory}/{name}") { DataStream = data });
@@ -50,11 +52,12 @@ internal sealed class SupportBundleWriter : IDisposable
     /// </summary>
     public void RecordMissing(string name, string reason)
     {
+        string line = string.IsNullOrWhiteSpace(reason)
+            ? "it failed without a message"
+            : reason.Trim().ReplaceLineEndings(" ");
         lock (_lock)
         {
-            _missing.Add(
-                $"{name}: {(string.IsNullOrWhiteSpace(reason) ? "it failed without a message" : reason.Trim().ReplaceLineEndings(" "))}"
-            );
+            _missing.Add($"{name}: {line}");
         }
     }
 

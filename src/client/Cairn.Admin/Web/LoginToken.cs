@@ -28,12 +28,17 @@ internal sealed record LoginToken(
     /// <summary>Keeps a signature that the key has made for anything else from passing as a token.</summary>
     private const string Purpose = "cairn-web-login";
 
+    private const int NonceLength = 24;
+
     public static string Create(EntityIdentity signer, string user, OsdMap map)
     {
+        uint generation = map.Revocations.Generations.GetValueOrDefault(user);
+        long issuedUnixMs = signer.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        string nonce = RandomNumberGenerator.GetHexString(NonceLength);
         byte[] statement = Encoding.UTF8.GetBytes(
-            $"{Purpose} {user} {map.Epoch.Value} {map.Revocations.Generations.GetValueOrDefault(user)} "
-                + $"{signer.Time.GetUtcNow().ToUnixTimeMilliseconds()} {RandomNumberGenerator.GetHexString(24)}"
+            $"{Purpose} {user} {map.Epoch.Value} {generation} {issuedUnixMs} {nonce}"
         );
+
         byte[][] parts = [statement, signer.Sign(statement), signer.Certificate.RawData];
         return string.Join('.', parts.Select(static part => Base64Url.EncodeToString(part)));
     }
@@ -45,34 +50,54 @@ internal sealed record LoginToken(
     {
         try
         {
-            if (
-                Array.ConvertAll(text.Split('.'), static part => Base64Url.DecodeFromChars(part))
-                is not [var statement, var proof, var der]
-            )
+            byte[][] parts = Array.ConvertAll(text.Split('.'), static part => Base64Url.DecodeFromChars(part));
+            if (parts is not [var statement, var signature, var certificateDer])
             {
                 return null;
             }
 
-            using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(der);
-            return
-                verifier.TryVerify(certificate, out Credential signer, out _)
-                && EntityIdentity.VerifySignature(certificate, statement, proof)
-                && Encoding.UTF8.GetString(statement).Split(' ')
-                    is [Purpose, var user, var epoch, var keys, var at, { Length: 24 } nonce]
-                ? new(
-                    signer,
-                    user,
-                    uint.Parse(epoch, null),
-                    uint.Parse(keys, null),
-                    DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(at, null)),
-                    nonce
-                )
-                : null;
+            using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(certificateDer);
+            if (!verifier.TryVerify(certificate, out Credential signer, out _))
+            {
+                return null;
+            }
+
+            if (!EntityIdentity.VerifySignature(certificate, statement, signature))
+            {
+                return null;
+            }
+
+            return ParseStatement(Encoding.UTF8.GetString(statement), signer);
         }
         catch (Exception e)
             when (e is FormatException or CryptographicException or ArgumentException or OverflowException)
         {
             return null;
         }
+    }
+
+    /// <summary>Parses the statement that <see cref="Create"/> writes. It throws if a number is malformed.</summary>
+    /// <returns>Null if the statement has another purpose or form.</returns>
+    private static LoginToken? ParseStatement(string statement, Credential signer)
+    {
+        string[] fields = statement.Split(' ');
+        if (fields is not [Purpose, var user, var epoch, var generation, var issuedUnixMs, var nonce])
+        {
+            return null;
+        }
+
+        if (nonce.Length != NonceLength)
+        {
+            return null;
+        }
+
+        return new LoginToken(
+            signer,
+            user,
+            uint.Parse(epoch, provider: null),
+            uint.Parse(generation, provider: null),
+            DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(issuedUnixMs, provider: null)),
+            nonce
+        );
     }
 }

@@ -35,20 +35,19 @@ public sealed class WebAdmin
         CancellationToken cancellationToken = default
     )
     {
-        await EditAsync(
-            static mon => mon.Length > 0 ? mon.Union(["allow r"]) : ["allow r", GetGrant(Wildcard)],
-            cancellationToken
-        );
+        await EditMonGrantsAsync(AddSetupGrants, cancellationToken);
+
+        IReadOnlyList<string> certificateHosts = hosts.Count > 0 ? hosts : [Dns.GetHostName()];
         return await new AuthAdmin(_monitors).IssueForServiceAsync(
             Client,
             tlsDirectory,
             cancellationToken,
             ifNeeded: hosts.Count == 0,
-            hosts.Count > 0 ? hosts : [Dns.GetHostName()]
+            certificateHosts
         );
     }
 
-    /// <summary>Allows a client to log in, or ends that and its sessions.</summary>
+    /// <summary>Allows a client to log in, or revokes that permission and ends its sessions.</summary>
     /// <remarks>
     /// A client named client.web-NAME can log in without this, unless it has the mon capability <c>allow *</c>.
     /// </remarks>
@@ -67,11 +66,15 @@ public sealed class WebAdmin
             );
         }
 
-        await EditAsync(
-            mon => isAllowed ? mon.Union([GetGrant(user)]) : mon.Except([GetGrant(user)]),
-            cancellationToken
-        );
-        if (!isAllowed && WebGate.GetDenial(await _monitors.GetMapAsync(cancellationToken), user) is null)
+        if (isAllowed)
+        {
+            await EditMonGrantsAsync(grants => grants.Union([GetGrant(user)]), cancellationToken);
+            return;
+        }
+
+        await EditMonGrantsAsync(grants => grants.Except([GetGrant(user)]), cancellationToken);
+        OsdMap updatedMap = await _monitors.GetMapAsync(cancellationToken);
+        if (WebGate.GetDenial(updatedMap, user) is null)
         {
             throw new AdminException(
                 ErrorCode.Refused,
@@ -96,23 +99,19 @@ public sealed class WebAdmin
     {
         _monitors.ThrowIfActingForUser("create a login link");
         url ??= Dev.DevServices.FindWebUrl(_monitors.Config) ?? $"https://{Dns.GetHostName()}:{DefaultPort}";
-        if (
-            !Uri.TryCreate(url, UriKind.Absolute, out Uri? address)
-            || address is not { Scheme: "http" or "https", PathAndQuery: "/" }
-        )
-        {
-            throw new AdminException(ErrorCode.InvalidArgument, $"invalid address '{url}': expected https://HOST:PORT");
-        }
+        Uri address = ParseConsoleUrl(url);
 
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         RequireSetUp(map);
         user ??= _monitors.Identity.Name.ToString();
-        return WebGate.GetDenial(map, user, _monitors.Identity.Credential) is { } denial
-            ? throw new AdminException(ErrorCode.PermissionDenied, denial)
-            : new(
-                user,
-                $"{address.GetLeftPart(UriPartial.Authority)}/#login={LoginToken.Create(_monitors.Identity, user, map)}"
-            );
+        string? denial = WebGate.GetDenial(map, user, _monitors.Identity.Credential);
+        if (denial is not null)
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, denial);
+        }
+
+        string token = LoginToken.Create(_monitors.Identity, user, map);
+        return new LoginLink(user, $"{address.GetLeftPart(UriPartial.Authority)}/#login={token}");
     }
 
     /// <summary>
@@ -125,10 +124,40 @@ public sealed class WebAdmin
         return gate;
     }
 
-    private static string GetGrant(string user) =>
-        EntityName.TryParse(user, out _) || user == Wildcard
-            ? $"profile gateway user={user}"
-            : throw new AdminException(ErrorCode.InvalidName, $"invalid client name '{user}': expected client.NAME");
+    private static Uri ParseConsoleUrl(string url)
+    {
+        if (
+            Uri.TryCreate(url, UriKind.Absolute, out Uri? address)
+            && address is { Scheme: "http" or "https", PathAndQuery: "/" }
+        )
+        {
+            return address;
+        }
+
+        throw new AdminException(ErrorCode.InvalidArgument, $"invalid address '{url}': expected https://HOST:PORT");
+    }
+
+    /// <summary>The console can always read. It gets the wildcard only if it has no grants yet.</summary>
+    private static IEnumerable<string> AddSetupGrants(string[] grants)
+    {
+        if (grants.Length == 0)
+        {
+            return ["allow r", GetGrant(Wildcard)];
+        }
+
+        return grants.Union(["allow r"]);
+    }
+
+    /// <summary>Returns the mon grant that lets the console act on behalf of a user.</summary>
+    private static string GetGrant(string user)
+    {
+        if (!EntityName.TryParse(user, out _) && user != Wildcard)
+        {
+            throw new AdminException(ErrorCode.InvalidName, $"invalid client name '{user}': expected client.NAME");
+        }
+
+        return $"profile gateway user={user}";
+    }
 
     private static void RequireSetUp(OsdMap map)
     {
@@ -141,7 +170,7 @@ public sealed class WebAdmin
         }
     }
 
-    private Task EditAsync(Func<string[], IEnumerable<string>> editMon, CancellationToken token) =>
+    private Task EditMonGrantsAsync(Func<string[], IEnumerable<string>> editMon, CancellationToken token) =>
         new AuthAdmin(_monitors).EditGrantsAsync(Client, editMon, static osd => osd.Distinct(), token);
 }
 

@@ -13,14 +13,20 @@ namespace Cairn.Admin.Web;
 public sealed class WebGate
 {
     private const int MaxLinksPerSigner = 100;
+    private const int MaxPrintedNameLength = 100;
 
     private static readonly TimeSpan LinkLifetime = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan MapPollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly EntityIdentity _identity;
     private readonly long _started;
-    private readonly List<(LoginToken Token, long At)> _redeemed = [];
+    private readonly List<RedeemedLink> _redeemed = [];
 
-    internal WebGate(EntityIdentity identity) => (_identity, _started) = (identity, identity.Time.GetTimestamp());
+    internal WebGate(EntityIdentity identity)
+    {
+        _identity = identity;
+        _started = identity.Time.GetTimestamp();
+    }
 
     /// <summary>Raised for each map, so that a revocation is not missed even if the next map undoes it.</summary>
     public event Action? Changed
@@ -45,47 +51,27 @@ public sealed class WebGate
     /// </exception>
     public async Task<WebUser> RedeemAsync(string token, CancellationToken cancellationToken = default)
     {
-        static AdminException Refuse(string reason) =>
-            new(ErrorCode.TokenInvalid, $"the login link {reason}; create another with 'cairn web login'");
-        LoginToken link = LoginToken.Verify(token, _identity)
-            ?? throw Refuse("is incomplete, or is for another cluster");
-        TimeProvider time = _identity.Time;
-        TimeSpan age = time.GetUtcNow() - link.Issued;
-
-        // Used links are remembered only in memory, so one that is older than this process may have been used.
-        if (age < TimeSpan.Zero || age > LinkLifetime || age > time.GetElapsedTime(_started))
+        LoginToken? link = LoginToken.Verify(token, _identity);
+        if (link is null)
         {
-            throw Refuse(
-                age < TimeSpan.Zero
-                    ? "is from a host whose clock is ahead"
-                    : "has expired, or is older than the console"
-            );
+            throw InvalidLink("is incomplete, or is for another cluster");
         }
 
-        while (!(Sink.Map?.Epoch.Value >= link.Epoch))
+        ThrowIfNotCurrent(link);
+
+        // The user may not exist in a map that is older than the signer's.
+        while (!HasEpoch(link.Epoch))
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(50), time, cancellationToken);
+            await Task.Delay(MapPollInterval, _identity.Time, cancellationToken);
         }
 
-        WebUser user =
-            Admit(link.User, link.Signer) is var admitted && admitted.Generation == link.Generation
-                ? admitted
-                : throw Refuse("has been revoked");
-        lock (_redeemed)
+        WebUser user = Admit(link.User, link.Signer);
+        if (user.Generation != link.Generation)
         {
-            // Twice the lifetime, because another request with the same link may have been waiting for a map.
-            _redeemed.RemoveAll(used => time.GetElapsedTime(used.At) > 2 * LinkLifetime);
-            _redeemed.Add(
-                _redeemed.Exists(used => used.Token.Nonce == link.Nonce) ? throw Refuse("has already been used")
-                : _redeemed.Count(used => used.Token.Signer.Name == link.Signer.Name) >= MaxLinksPerSigner
-                    ? throw new AdminException(
-                        ErrorCode.LimitExceeded,
-                        $"{link.Signer.Name} has logged in too often; try again later"
-                    )
-                : (link, time.GetTimestamp())
-            );
+            throw InvalidLink("has been revoked");
         }
 
+        RecordRedemption(link);
         return user;
     }
 
@@ -96,35 +82,127 @@ public sealed class WebGate
     /// <summary>
     /// Whether a session can continue. It ends with any change of the user's capabilities, and with any revocation.
     /// </summary>
-    public bool IsAdmitted(WebUser user) =>
-        GetDenial(Map, user.Name, user.Signer) is null && user == Describe(Map, user.Name, user.Signer);
+    public bool IsAdmitted(WebUser user)
+    {
+        if (GetDenial(Map, user.Name, user.Signer) is not null)
+        {
+            return false;
+        }
+
+        return user == Describe(Map, user.Name, user.Signer);
+    }
 
     /// <param name="signer">The certificate with which a link was signed, or null.</param>
     /// <returns>Why the user cannot log in, or null.</returns>
     internal static string? GetDenial(OsdMap map, string user, Credential? signer = null)
     {
+        if (!ClientCaps.Exists(map, user))
+        {
+            string printableName = PrintableText.Truncate(user, MaxPrintedNameLength);
+            return $"{printableName} does not exist; create it with 'cairn auth add'";
+        }
+
         string issuer = signer?.Name.ToString() ?? user;
-        return !ClientCaps.Exists(map, user)
-                ? $"{PrintableText.Truncate(user, 100)} does not exist; create it with 'cairn auth add'"
-            : issuer != user && !MonCaps.Parse(ClientCaps.Get(map, issuer).Mon).Allows(Access.All)
-                ? $"{issuer} cannot create a login link for {user}; that requires the mon capability 'allow *'"
-            : MonCaps.GetActAsDenial(map, WebAdmin.Client, user) is not null
-                ? $"{user} is not allowed to log in to the console; run 'cairn web allow {user}'"
-            : map.Blocklist.ContainsKey(user) ? $"{user} is blocklisted"
-            : signer?.GetRevocationReason(map);
+        if (issuer != user && !HasFullAccess(map, issuer))
+        {
+            return $"{issuer} cannot create a login link for {user}; that requires the mon capability 'allow *'";
+        }
+
+        if (MonCaps.GetActAsDenial(map, WebAdmin.Client, user) is not null)
+        {
+            return $"{user} is not allowed to log in to the console; run 'cairn web allow {user}'";
+        }
+
+        if (map.Blocklist.ContainsKey(user))
+        {
+            return $"{user} is blocklisted";
+        }
+
+        return signer?.GetRevocationReason(map);
     }
 
-    private static WebUser Describe(OsdMap map, string user, Credential? signer) =>
-        new(user, ClientCaps.Get(map, user).Mon, ClientCaps.Get(map, user).Osd)
+    private static bool HasFullAccess(OsdMap map, string client)
+    {
+        ClientCaps caps = ClientCaps.Get(map, client);
+        return MonCaps.Parse(caps.Mon).Allows(Access.All);
+    }
+
+    private static WebUser Describe(OsdMap map, string user, Credential? signer)
+    {
+        ClientCaps caps = ClientCaps.Get(map, user);
+        return new WebUser(user, caps.Mon, caps.Osd)
         {
             Signer = signer,
             Generation = map.Revocations.Generations.GetValueOrDefault(user),
         };
+    }
 
-    private WebUser Admit(string user, Credential? signer) =>
-        GetDenial(Map, user, signer) is { } denial
-            ? throw new AdminException(ErrorCode.PermissionDenied, denial)
-            : Describe(Map, user, signer);
+    private static AdminException InvalidLink(string reason) =>
+        new(ErrorCode.TokenInvalid, $"the login link {reason}; create another with 'cairn web login'");
+
+    private WebUser Admit(string user, Credential? signer)
+    {
+        string? denial = GetDenial(Map, user, signer);
+        if (denial is not null)
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, denial);
+        }
+
+        return Describe(Map, user, signer);
+    }
+
+    private bool HasEpoch(uint epoch)
+    {
+        OsdMap? map = Sink.Map;
+        return map is not null && map.Epoch.Value >= epoch;
+    }
+
+    private void ThrowIfNotCurrent(LoginToken link)
+    {
+        TimeProvider time = _identity.Time;
+        TimeSpan age = time.GetUtcNow() - link.Issued;
+        if (age < TimeSpan.Zero)
+        {
+            throw InvalidLink("is from a host whose clock is ahead");
+        }
+
+        // Used links are remembered only in memory, so one that is older than this process may have been used.
+        if (age > LinkLifetime || age > time.GetElapsedTime(_started))
+        {
+            throw InvalidLink("has expired, or is older than the console");
+        }
+    }
+
+    /// <summary>Remembers that a link has been used.</summary>
+    /// <exception cref="AdminException">It has been used before, or its signer has used too many links.</exception>
+    private void RecordRedemption(LoginToken link)
+    {
+        TimeProvider time = _identity.Time;
+        lock (_redeemed)
+        {
+            // A link is remembered for twice its lifetime, because another request with the same link may have been
+            // waiting for a map.
+            _redeemed.RemoveAll(used => time.GetElapsedTime(used.Timestamp) > 2 * LinkLifetime);
+
+            if (_redeemed.Exists(used => used.Token.Nonce == link.Nonce))
+            {
+                throw InvalidLink("has already been used");
+            }
+
+            int usedBySigner = _redeemed.Count(used => used.Token.Signer.Name == link.Signer.Name);
+            if (usedBySigner >= MaxLinksPerSigner)
+            {
+                throw new AdminException(
+                    ErrorCode.LimitExceeded,
+                    $"{link.Signer.Name} has logged in too often; try again later"
+                );
+            }
+
+            _redeemed.Add(new RedeemedLink(link, time.GetTimestamp()));
+        }
+    }
+
+    private readonly record struct RedeemedLink(LoginToken Token, long Timestamp);
 
     internal sealed class LatestMap : IMapSink
     {
@@ -149,11 +227,19 @@ public sealed record WebUser(string Name, string Mon, string Osd)
     public bool CanReadStatus => MonCaps.Parse(Mon).Allows(Access.Read);
 
     /// <summary>Whether its capabilities allow no change at all.</summary>
-    public bool IsReadOnly =>
-        MonCaps.Parse(Mon) is var mon
-        && !mon.Allows(Access.Write)
-        && !mon.Has(~Role.Viewer)
-        && !OsdCaps.Parse(Osd).AllowsAnyObject(Access.Write);
+    public bool IsReadOnly
+    {
+        get
+        {
+            MonCaps monCaps = MonCaps.Parse(Mon);
+            if (monCaps.Allows(Access.Write) || monCaps.Has(~Role.Viewer))
+            {
+                return false;
+            }
+
+            return !OsdCaps.Parse(Osd).AllowsAnyObject(Access.Write);
+        }
+    }
 
     internal Credential? Signer { get; init; }
 
