@@ -22,12 +22,15 @@ public sealed class ClusterMapping
     /// <param name="previous">
     /// The mapping of another epoch, if available. Only the parts that may have changed are then recomputed.
     /// </param>
-    public static ClusterMapping Compute(OsdMap map, ClusterMapping? previous) =>
-        new(
-            map,
-            map.Pools.Keys.ToImmutableDictionary(
-                static id => id,
-                id => previous?._pools.GetValueOrDefault(id)?.Update(map) ?? PoolMapping.Compute(map, id)
-            )
-        );
+    public static ClusterMapping Compute(OsdMap map, ClusterMapping? previous)
+    {
+        var pools = ImmutableDictionary.CreateBuilder<long, PoolMapping>();
+        foreach (long pool in map.Pools.Keys)
+        {
+            PoolMapping? earlier = previous?._pools.GetValueOrDefault(pool);
+            pools[pool] = earlier is null ? PoolMapping.Compute(map, pool) : earlier.Update(map);
+        }
+
+        return new ClusterMapping(map, pools.ToImmutable());
+    }
 }

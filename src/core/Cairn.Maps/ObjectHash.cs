@@ -15,6 +15,13 @@ namespace Cairn.Maps;
 public static class ObjectHash
 {
     private const byte NamespaceSeparator = 0x1f;
+    private const int MaxStackBytes = 512;
+
+    /// <summary>The arbitrary initial value of Jenkins's hash: the fractional part of the golden ratio.</summary>
+    private const uint GoldenRatio = 0x9e3779b9;
+
+    /// <summary>The hash consumes three 32-bit words at a time.</summary>
+    private const int BlockBytes = 12;
 
     /// <summary>
     /// Computes the placement hash of an object from the UTF-8 bytes of its name, or of its namespace, the byte 0x1f
@@ -22,14 +29,16 @@ public static class ObjectHash
     /// </summary>
     public static uint Compute(string nspace, string name)
     {
-        int max = Encoding.UTF8.GetMaxByteCount(nspace.Length + name.Length + 1);
-        byte[]? rented = null;
-        Span<byte> bytes = max <= 512 ? stackalloc byte[512] : (rented = ArrayPool<byte>.Shared.Rent(max));
+        int maxBytes = Encoding.UTF8.GetMaxByteCount(nspace.Length + name.Length + 1);
+        byte[]? rented = maxBytes > MaxStackBytes ? ArrayPool<byte>.Shared.Rent(maxBytes) : null;
+        Span<byte> bytes = rented is null ? stackalloc byte[MaxStackBytes] : rented;
+
         int length = 0;
         if (nspace.Length > 0)
         {
             length = Encoding.UTF8.GetBytes(nspace, bytes);
-            bytes[length++] = NamespaceSeparator;
+            bytes[length] = NamespaceSeparator;
+            length++;
         }
 
         length += Encoding.UTF8.GetBytes(name, bytes[length..]);
@@ -60,19 +69,20 @@ public static class ObjectHash
     /// <summary>Computes the raw string hash.</summary>
     public static uint Rjenkins(ReadOnlySpan<byte> key)
     {
-        uint a = 0x9e3779b9,
-            b = a,
-            c = 0;
-        uint total = (uint)key.Length;
-        for (; key.Length >= 12; key = key[12..])
+        uint a = GoldenRatio;
+        uint b = GoldenRatio;
+        uint c = 0;
+        uint totalLength = (uint)key.Length;
+        while (key.Length >= BlockBytes)
         {
             a += BinaryPrimitives.ReadUInt32LittleEndian(key);
             b += BinaryPrimitives.ReadUInt32LittleEndian(key[4..]);
             c += BinaryPrimitives.ReadUInt32LittleEndian(key[8..]);
             Mix(ref a, ref b, ref c);
+            key = key[BlockBytes..];
         }
 
-        c += total;
+        c += totalLength;
         for (int i = key.Length - 1; i >= 0; i--)
         {
             // Byte 8 of the tail goes into the second byte of c, because the first byte holds the length.

@@ -27,13 +27,20 @@ public sealed partial record OsdMap
     /// <inheritdoc cref="Apply(OsdMapIncremental)"/>
     public OsdMap ApplyAll(IEnumerable<OsdMapIncremental> incrementals)
     {
-        (OsdMap map, OsdMapIncremental? last) = (this, null);
+        // Each incremental is held back until the next one shows that it is not the last.
+        OsdMap map = this;
+        OsdMapIncremental? pending = null;
         foreach (OsdMapIncremental next in incrementals)
         {
-            (map, last) = (last is null ? map : map.Apply(last, verifyCrc: false), next);
+            if (pending is not null)
+            {
+                map = map.Apply(pending, verifyCrc: false);
+            }
+
+            pending = next;
         }
 
-        return last is null ? map : map.Apply(last);
+        return pending is null ? map : map.Apply(pending, verifyCrc: true);
     }
 
     private OsdMap Apply(OsdMapIncremental incremental, bool verifyCrc)
@@ -41,7 +48,8 @@ public sealed partial record OsdMap
         if (incremental.Fsid != Fsid)
         {
             throw new OsdMapMismatchException(
-                $"incremental {incremental.Epoch} belongs to cluster {incremental.Fsid}, but the map belongs to cluster {Fsid}"
+                $"incremental {incremental.Epoch} belongs to cluster {incremental.Fsid}, "
+                    + $"but the map belongs to cluster {Fsid}"
             );
         }
 
@@ -50,20 +58,40 @@ public sealed partial record OsdMap
             throw new OsdMapMismatchException($"incremental {incremental.Epoch} does not follow epoch {Epoch}");
         }
 
-        if (incremental.Parent != 0 ? incremental.Parent != Digest : Parent != 0)
+        if (!IsParentOf(incremental))
         {
             throw new DivergentMapException($"incremental {incremental.Epoch} is not based on the local map {Version}");
         }
 
         OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, Apply);
-        if (verifyCrc && next.ComputeCrc() is var crc && crc != incremental.FullCrc)
+        if (verifyCrc)
+        {
+            VerifyCrc(next, incremental);
+        }
+
+        return next.WithDigest(incremental.Digest);
+    }
+
+    private bool IsParentOf(OsdMapIncremental incremental)
+    {
+        if (incremental.Parent == 0)
+        {
+            // Once monitors record the parent of a map, they always do.
+            return Parent == 0;
+        }
+
+        return incremental.Parent == Digest;
+    }
+
+    private static void VerifyCrc(OsdMap result, OsdMapIncremental incremental)
+    {
+        uint crc = result.ComputeCrc();
+        if (crc != incremental.FullCrc)
         {
             throw new OsdMapMismatchException(
                 $"incremental {incremental.Epoch} produced a map with CRC {crc:x8}, expected {incremental.FullCrc:x8}"
             );
         }
-
-        return next.WithDigest(incremental.Digest);
     }
 
     private OsdMap Apply(Wire.OsdMapDelta delta) =>
@@ -73,28 +101,17 @@ public sealed partial record OsdMap
             ModifiedUnixMs = delta.ModifiedUnixMs,
             Flags = delta.HasFlags ? (OsdMapFlags)delta.Flags : Flags,
             Osds = ApplyOsdChanges(delta),
-            Pools = Pools
-                .RemoveRange(delta.RemovedPools)
-                .SetItems(delta.Pools.Select(p => KeyValuePair.Create(p.Id, PoolCodec.FromWire(p)))),
-            PoolIdentities = PoolIdentities
-                .RemoveRange(delta.RemovedPools)
-                .SetItems(delta.PoolIdentities.Select(static p => KeyValuePair.Create(p.Pool, p.Identity))),
+            Pools = ApplyPoolChanges(delta),
+            PoolIdentities = ApplyPoolIdentityChanges(delta),
             MaxPoolId = delta.HasMaxPoolId ? delta.MaxPoolId : MaxPoolId,
             Crush = delta.HasCrush ? CrushCodec.Decode(delta.Crush) : Crush,
             PgTemp = ApplyPgOverrides(PgTemp, delta.PgTemp, PoolCodec.DecodeOsds),
             PrimaryTemp = ApplyPgOverrides(PrimaryTemp, delta.PrimaryTemp, PoolCodec.DecodeOsd),
             PgUpmap = ApplyPgOverrides(PgUpmap, delta.PgUpmap, PoolCodec.DecodeOsds),
             PgUpmapItems = ApplyPgOverrides(PgUpmapItems, delta.PgUpmapItems, PoolCodec.DecodeUpmapItems),
-            Blocklist = Blocklist
-                .RemoveRange(delta.RemovedBlocklist)
-                .SetItems(delta.Blocklist.Select(b => KeyValuePair.Create(b.Entity, b.UntilUnixMs))),
-            Auth = Auth.RemoveRange(delta.RemovedAuth)
-                .SetItems(delta.Auth.Select(a => KeyValuePair.Create(a.Entity, new ClientCaps(a.Mon, a.Osd)))),
-            ErasureProfiles = ErasureProfiles
-                .RemoveRange(delta.RemovedErasureProfiles)
-                .SetItems(
-                    delta.ErasureProfiles.Select(p => KeyValuePair.Create(p.Name, PoolCodec.FromWire(p.Options)))
-                ),
+            Blocklist = ApplyBlocklistChanges(delta),
+            Auth = ApplyAuthChanges(delta),
+            ErasureProfiles = ApplyErasureProfileChanges(delta),
             FullRatio = delta.HasFullRatio ? delta.FullRatio : FullRatio,
             NearfullRatio = delta.HasNearfullRatio ? delta.NearfullRatio : NearfullRatio,
             BackfillfullRatio = delta.HasBackfillfullRatio ? delta.BackfillfullRatio : BackfillfullRatio,
@@ -102,7 +119,7 @@ public sealed partial record OsdMap
             Milestone = delta.HasMilestone ? delta.Milestone : Milestone,
             RemovedPools =
                 delta.RemovedPoolRanges.Count > 0 ? IdRangeSet.FromWire(delta.RemovedPoolRanges) : RemovedPools,
-            Monitors = delta.Monitors is { } monitors ? MonitorMap.FromWire(monitors) : Monitors,
+            Monitors = delta.Monitors is null ? Monitors : MonitorMap.FromWire(delta.Monitors),
             Namespaces = NamespaceCodec.Apply(Namespaces, delta.Namespaces),
             NamespacesPrunedIn = delta.HasNamespacesPrunedIn ? new Epoch(delta.NamespacesPrunedIn) : NamespacesPrunedIn,
             Snapshots = SnapshotSetCodec.Apply(Snapshots, delta.Snapshots),
@@ -111,21 +128,58 @@ public sealed partial record OsdMap
             SnapshotTrims = ApplySnapshotTrims(SnapshotTrims, delta.SnapshotTrims),
             SnapshotSchedules = SnapshotScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
             VolumeFences = Volumes.VolumeFences.Apply(VolumeFences, delta.VolumeFences),
-            Revocations = delta.Keys is { } keys ? RevocationList.FromWire(keys) : Revocations,
+            Revocations = delta.Keys is null ? Revocations : RevocationList.FromWire(delta.Keys),
         };
 
+    /// <summary>Applies changed snapshot trims. An entry without an epoch removes the pool's trim.</summary>
     internal static ImmutableSortedDictionary<long, Epoch> ApplySnapshotTrims(
         ImmutableSortedDictionary<long, Epoch> old,
         IReadOnlyCollection<Wire.SnapshotTrim> changes
-    ) =>
-        changes.Count == 0
-            ? old
-            : old.RemoveRange(changes.Select(static t => t.Pool))
-                .AddRange(
-                    changes
-                        .Where(static t => t.Since != 0)
-                        .Select(static t => KeyValuePair.Create(t.Pool, new Epoch(t.Since)))
-                );
+    )
+    {
+        if (changes.Count == 0)
+        {
+            return old;
+        }
+
+        IEnumerable<long> changedPools = changes.Select(static trim => trim.Pool);
+        IEnumerable<KeyValuePair<long, Epoch>> newTrims = changes
+            .Where(static trim => trim.Since != 0)
+            .Select(static trim => KeyValuePair.Create(trim.Pool, new Epoch(trim.Since)));
+        return old.RemoveRange(changedPools).AddRange(newTrims);
+    }
+
+    private ImmutableSortedDictionary<long, Pool> ApplyPoolChanges(Wire.OsdMapDelta delta)
+    {
+        var changed = delta.Pools.Select(p => KeyValuePair.Create(p.Id, PoolCodec.FromWire(p)));
+        return Pools.RemoveRange(delta.RemovedPools).SetItems(changed);
+    }
+
+    private ImmutableSortedDictionary<long, ulong> ApplyPoolIdentityChanges(Wire.OsdMapDelta delta)
+    {
+        var changed = delta.PoolIdentities.Select(static p => KeyValuePair.Create(p.Pool, p.Identity));
+        return PoolIdentities.RemoveRange(delta.RemovedPools).SetItems(changed);
+    }
+
+    private ImmutableSortedDictionary<string, long> ApplyBlocklistChanges(Wire.OsdMapDelta delta)
+    {
+        var changed = delta.Blocklist.Select(b => KeyValuePair.Create(b.Entity, b.UntilUnixMs));
+        return Blocklist.RemoveRange(delta.RemovedBlocklist).SetItems(changed);
+    }
+
+    private ImmutableSortedDictionary<string, ClientCaps> ApplyAuthChanges(Wire.OsdMapDelta delta)
+    {
+        var changed = delta.Auth.Select(a => KeyValuePair.Create(a.Entity, new ClientCaps(a.Mon, a.Osd)));
+        return Auth.RemoveRange(delta.RemovedAuth).SetItems(changed);
+    }
+
+    private ImmutableSortedDictionary<string, ImmutableSortedDictionary<string, string>> ApplyErasureProfileChanges(
+        Wire.OsdMapDelta delta
+    )
+    {
+        var changed = delta.ErasureProfiles.Select(p => KeyValuePair.Create(p.Name, PoolCodec.FromWire(p.Options)));
+        return ErasureProfiles.RemoveRange(delta.RemovedErasureProfiles).SetItems(changed);
+    }
 
     private ImmutableArray<OsdState?> ApplyOsdChanges(Wire.OsdMapDelta delta)
     {
@@ -134,8 +188,10 @@ public sealed partial record OsdMap
             return Osds;
         }
 
-        var osds = new OsdState?[delta.HasMaxOsd ? MapLimits.ValidateMaxOsd(delta.MaxOsd) : Osds.Length];
-        Osds.AsSpan(0, Math.Min(Osds.Length, osds.Length)).CopyTo(osds);
+        int maxOsd = delta.HasMaxOsd ? MapLimits.ValidateMaxOsd(delta.MaxOsd) : Osds.Length;
+        var osds = new OsdState?[maxOsd];
+        Osds.AsSpan(0, Math.Min(Osds.Length, maxOsd)).CopyTo(osds);
+
         foreach (uint id in delta.RemovedOsds)
         {
             osds[id] = null;
@@ -143,12 +199,13 @@ public sealed partial record OsdMap
 
         foreach (Wire.OsdState osd in delta.Osds)
         {
-            osds[osd.Id] = OsdStateCodec.Decode(osd, osds[osd.Id]);
+            osds[osd.Id] = OsdStateCodec.Decode(osd, from: osds[osd.Id]);
         }
 
         return ImmutableArray.Create(osds);
     }
 
+    /// <summary>Applies changed temp or upmap entries. An entry without OSDs removes the PG's override.</summary>
     private static ImmutableSortedDictionary<PgId, T> ApplyPgOverrides<T>(
         ImmutableSortedDictionary<PgId, T> old,
         IEnumerable<Wire.PgOsds> changes,
@@ -158,10 +215,8 @@ public sealed partial record OsdMap
         ImmutableSortedDictionary<PgId, T> updated = old;
         foreach (Wire.PgOsds change in changes)
         {
-            updated =
-                change.Osds.Count == 0
-                    ? updated.Remove(PoolCodec.DecodePg(change))
-                    : updated.SetItem(PoolCodec.DecodePg(change), decode(change));
+            PgId pg = PoolCodec.DecodePg(change);
+            updated = change.Osds.Count == 0 ? updated.Remove(pg) : updated.SetItem(pg, decode(change));
         }
 
         return updated;

@@ -4,6 +4,7 @@ namespace Cairn.Maps;
 
 public sealed partial record OsdMap
 {
+    // `with` copies this field. It stays valid as long as the OSD array is the same instance.
     private DerivedState? _derived;
 
     /// <summary>
@@ -13,9 +14,20 @@ public sealed partial record OsdMap
 
     internal bool HasPrimaryAffinity => Derived.HasPrimaryAffinity;
 
-    // `with` copies this field. It stays valid as long as the OSD array is the same instance.
-    private DerivedState Derived =>
-        _derived is { } derived && derived.Osds == Osds ? derived : _derived = new DerivedState(Osds);
+    private DerivedState Derived
+    {
+        get
+        {
+            DerivedState? derived = _derived;
+            if (derived is null || derived.Osds != Osds)
+            {
+                derived = new DerivedState(Osds);
+                _derived = derived;
+            }
+
+            return derived;
+        }
+    }
 
     /// <summary>
     /// Whether CRUSH is known to produce the same results for both maps. OSDs going down or coming up make no
@@ -27,9 +39,15 @@ public sealed partial record OsdMap
         && Weights.SequenceEqual(other.Weights);
 
     /// <summary>Two maps are equal if their canonical encodings are.</summary>
-    public bool Equals(OsdMap? other) =>
-        ReferenceEquals(this, other)
-        || (other is not null && Epoch == other.Epoch && Encoding.IsSameAs(other.Encoding));
+    public bool Equals(OsdMap? other)
+    {
+        if (ReferenceEquals(this, other))
+        {
+            return true;
+        }
+
+        return other is not null && Epoch == other.Epoch && Encoding.IsSameAs(other.Encoding);
+    }
 
     public override int GetHashCode() => HashCode.Combine(Fsid, Epoch);
 
@@ -41,7 +59,8 @@ public sealed partial record OsdMap
             Weights = new uint[osds.Length];
             for (int i = 0; i < osds.Length; i++)
             {
-                if (osds[i] is { } osd)
+                OsdState? osd = osds[i];
+                if (osd is not null)
                 {
                     Weights[i] = osd.Weight;
                     HasPrimaryAffinity |= osd.PrimaryAffinity != OsdState.FullWeight;

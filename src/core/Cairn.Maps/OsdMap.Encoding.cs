@@ -7,10 +7,20 @@ public sealed partial record OsdMap
     // `with` copies this field, so the next map can reuse what it has in common with this one.
     private MapEncoding? _encoding;
 
-    private MapEncoding Encoding =>
-        _encoding is { } cached && ReferenceEquals(cached.Map, this)
-            ? cached
-            : _encoding = new MapEncoding(this, _encoding);
+    private MapEncoding Encoding
+    {
+        get
+        {
+            MapEncoding? encoding = _encoding;
+            if (encoding is null || !ReferenceEquals(encoding.Map, this))
+            {
+                encoding = new MapEncoding(this, previous: _encoding);
+                _encoding = encoding;
+            }
+
+            return encoding;
+        }
+    }
 
     /// <summary>Returns the canonical encoding. Equal maps encode to identical bytes.</summary>
     public byte[] Encode() => Encoding.ToArray();
@@ -23,9 +33,7 @@ public sealed partial record OsdMap
 
     /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
     public static OsdMap Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.DecodeOrThrow("OSDMap", bytes.ToArray(), static b =>
-            OsdMapDecoder.FromWire(Wire.OsdMapFull.Parser.ParseFrom(b)).WithDigest(MapEncoding.ComputeDigest(b))
-        );
+        MapFormatException.DecodeOrThrow("OSDMap", bytes.ToArray(), Parse);
 
     /// <summary>
     /// Decodes a map that may have been re-encoded by a release that dropped unknown fields. The given digest is that
@@ -33,4 +41,11 @@ public sealed partial record OsdMap
     /// </summary>
     /// <exception cref="MapFormatException">The bytes are not a valid OSDMap.</exception>
     public static OsdMap Decode(ReadOnlySpan<byte> bytes, ulong digest) => Decode(bytes).WithDigest(digest);
+
+    private static OsdMap Parse(byte[] bytes)
+    {
+        Wire.OsdMapFull wire = Wire.OsdMapFull.Parser.ParseFrom(bytes);
+        OsdMap map = OsdMapDecoder.FromWire(wire);
+        return map.WithDigest(MapEncoding.ComputeDigest(bytes));
+    }
 }

@@ -1,3 +1,4 @@
+using Cairn.Maps.Auth;
 using Cairn.Maps.Wire;
 
 namespace Cairn.Maps;
@@ -14,11 +15,12 @@ public sealed partial record OsdMap
     {
         EncryptionPolicy changed = Encryption.Clone();
         change(changed);
-        return changed.Equals(Encryption)
-            ? this
-            : this with
-            {
-                Revocations = Revocations with { Encryption = changed },
-            };
+        if (changed.Equals(Encryption))
+        {
+            return this;
+        }
+
+        RevocationList revocations = Revocations with { Encryption = changed };
+        return this with { Revocations = revocations };
     }
 }

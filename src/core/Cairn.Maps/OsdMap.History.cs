@@ -27,10 +27,20 @@ public sealed partial record OsdMap
     /// <summary>
     /// A digest that identifies this map and, because it covers <see cref="Parent"/>, its entire history. Never 0.
     /// </summary>
-    public ulong Digest =>
-        _digest is { } cached && ReferenceEquals(cached.Map, this)
-            ? cached.Value
-            : (_digest = new CachedDigest(this, Encoding.ComputeDigest())).Value;
+    public ulong Digest
+    {
+        get
+        {
+            CachedDigest? cached = _digest;
+            if (cached is null || !ReferenceEquals(cached.Map, this))
+            {
+                cached = new CachedDigest(this, Encoding.ComputeDigest());
+                _digest = cached;
+            }
+
+            return cached.Value;
+        }
+    }
 
     public MapVersion Version => new(Epoch, Digest);
 
@@ -41,8 +51,17 @@ public sealed partial record OsdMap
     /// <summary>
     /// Whether a pool was removed. A pool that is merely absent may be unknown to this map, so its data must be kept.
     /// </summary>
-    public bool IsPoolRemoved(long pool) =>
-        Parent != 0 ? RemovedPools.Contains(pool) : pool <= MaxPoolId && !Pools.ContainsKey(pool); // IDs are assigned in ascending order.
+    public bool IsPoolRemoved(long pool)
+    {
+        if (Parent != 0)
+        {
+            return RemovedPools.Contains(pool);
+        }
+
+        // A map without a parent does not list removed pools. IDs are assigned in ascending order, so an absent pool
+        // was removed if its ID has been assigned.
+        return pool <= MaxPoolId && !Pools.ContainsKey(pool);
+    }
 
     /// <summary>Returns this map as the successor of another, with that map's digest as its parent.</summary>
     public OsdMap AsSuccessorOf(OsdMap previous)
@@ -53,15 +72,19 @@ public sealed partial record OsdMap
             // This is the first map to list removed pools explicitly. Older maps only omit them.
             for (long id = 1; id <= previous.MaxPoolId; id++)
             {
-                removed = previous.Pools.ContainsKey(id) ? removed : removed.Add(id);
+                if (!previous.Pools.ContainsKey(id))
+                {
+                    removed = removed.Add(id);
+                }
             }
         }
 
+        bool followsMilestone = previous.Epoch.Value % MilestoneInterval == 0;
         return this with
         {
             Epoch = previous.Epoch.Next,
             Parent = previous.Digest,
-            Milestone = previous.Epoch.Value % MilestoneInterval == 0 ? previous.Digest : previous.Milestone,
+            Milestone = followsMilestone ? previous.Digest : previous.Milestone,
             RemovedPools = removed,
         };
     }

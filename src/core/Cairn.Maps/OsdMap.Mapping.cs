@@ -8,8 +8,13 @@ public sealed partial record OsdMap
     /// <param name="hash">The hash of the object's name and namespace, from <see cref="ObjectHash.Compute"/>.</param>
     public PgId ObjectToPg(long pool, uint hash)
     {
-        Pool found = GetPoolOrThrow(pool);
-        return new PgId(pool, ObjectHash.StableMod(hash, found.PgNum, ObjectHash.GetPgNumMask(found.PgNum)));
+        if (!Pools.TryGetValue(pool, out Pool? found))
+        {
+            throw new ArgumentException($"pool {pool} does not exist in {Epoch}", nameof(pool));
+        }
+
+        uint seed = ObjectHash.StableMod(hash, found.PgNum, ObjectHash.GetPgNumMask(found.PgNum));
+        return new PgId(pool, seed);
     }
 
     /// <inheritdoc cref="ObjectToPg(long, uint)"/>
@@ -20,9 +25,4 @@ public sealed partial record OsdMap
     /// the PG is beyond its <c>pg_num</c>.
     /// </summary>
     public PgMapping MapPg(PgId pg) => PgPlacement.ComputeMapping(this, pg);
-
-    private Pool GetPoolOrThrow(long pool) =>
-        Pools.TryGetValue(pool, out Pool? found)
-            ? found
-            : throw new ArgumentException($"pool {pool} does not exist in {Epoch}", nameof(pool));
 }

@@ -6,7 +6,7 @@ namespace Cairn.Maps;
 public sealed partial record OsdMap
 {
     // `with` copies this field. It stays valid as long as the namespaces are the same.
-    private PurgeEpochCache? _removals;
+    private PurgeEpochCache? _purgeEpochs;
 
     /// <summary>The namespaces that have state in the map: their writers, and whether they are being removed.</summary>
     public ImmutableSortedDictionary<NamespaceId, NamespaceState> Namespaces { get; init; } =
@@ -25,13 +25,16 @@ public sealed partial record OsdMap
 
     /// <summary>Returns this map with a namespace's state, or without it if the state is empty.</summary>
     /// <param name="epoch">The epoch that the change will be part of.</param>
-    public OsdMap WithNamespace(NamespaceState state, Epoch epoch) =>
-        this with
+    public OsdMap WithNamespace(NamespaceState state, Epoch epoch)
+    {
+        if (state.IsEmpty)
         {
-            Namespaces = state.IsEmpty
-                ? Namespaces.Remove(state.Id)
-                : Namespaces.SetItem(state.Id, state with { Generation = epoch }),
-        };
+            return this with { Namespaces = Namespaces.Remove(state.Id) };
+        }
+
+        NamespaceState changed = state with { Generation = epoch };
+        return this with { Namespaces = Namespaces.SetItem(state.Id, changed) };
+    }
 
     public NamespaceState? FindNamespace(long pool, string name) =>
         Namespaces.GetValueOrDefault(new NamespaceId(pool, name));
@@ -49,16 +52,26 @@ public sealed partial record OsdMap
             return null;
         }
 
-        return FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { } state
-                ? state.GetFenceReason(entity, incarnation, startedIn)
-            : isVolume ? VolumeNamespace.FormatNotLockedError(ns)
-            : null;
+        NamespaceState? state = FindNamespace(pool, StripeNamespace.GetParentNamespace(ns));
+        if (state is not null)
+        {
+            return state.GetFenceReason(entity, incarnation, startedIn);
+        }
+
+        return isVolume ? VolumeNamespace.FormatNotLockedError(ns) : null;
     }
 
     /// <summary>Whether the objects of a namespace are being purged.</summary>
-    public bool IsNamespacePurging(long pool, string ns) =>
-        !Namespaces.IsEmpty
-        && FindNamespace(pool, StripeNamespace.GetParentNamespace(ns)) is { Removal.IsBeingDeleted: true };
+    public bool IsNamespacePurging(long pool, string ns)
+    {
+        if (Namespaces.IsEmpty)
+        {
+            return false;
+        }
+
+        NamespaceState? state = FindNamespace(pool, StripeNamespace.GetParentNamespace(ns));
+        return state?.Removal is { IsBeingDeleted: true };
+    }
 
     /// <summary>
     /// Returns the latest epoch in which the purge of one of the pool's namespaces started, or none if no namespace is
@@ -66,11 +79,14 @@ public sealed partial record OsdMap
     /// </summary>
     public Epoch GetLastPurgeEpoch(long pool)
     {
-        PurgeEpochCache removals =
-            _removals is { } cached && ReferenceEquals(cached.Namespaces, Namespaces)
-                ? cached
-                : _removals = new PurgeEpochCache(Namespaces);
-        return removals.NewestByPool.GetValueOrDefault(pool);
+        PurgeEpochCache? cache = _purgeEpochs;
+        if (cache is null || !ReferenceEquals(cache.Namespaces, Namespaces))
+        {
+            cache = new PurgeEpochCache(Namespaces);
+            _purgeEpochs = cache;
+        }
+
+        return cache.NewestByPool.GetValueOrDefault(pool);
     }
 
     private sealed class PurgeEpochCache
@@ -80,10 +96,13 @@ public sealed partial record OsdMap
             Namespaces = namespaces;
             foreach (NamespaceState state in namespaces.Values)
             {
-                if (
-                    state.Removal is { IsBeingDeleted: true } removal
-                    && removal.PurgeStartedIn > NewestByPool.GetValueOrDefault(state.Id.Pool)
-                )
+                NamespaceTrashInfo? removal = state.Removal;
+                if (removal is null || !removal.IsBeingDeleted)
+                {
+                    continue;
+                }
+
+                if (removal.PurgeStartedIn > NewestByPool.GetValueOrDefault(state.Id.Pool))
                 {
                     NewestByPool[state.Id.Pool] = removal.PurgeStartedIn;
                 }

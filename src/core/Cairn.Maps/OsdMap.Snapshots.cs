@@ -40,11 +40,14 @@ public sealed partial record OsdMap
     /// Returns the snapshots that apply to the objects of a namespace. This is called for every write and costs nothing
     /// if the map has no snapshots.
     /// </summary>
-    public SnapshotSet GetSnapshots(long pool, string ns) =>
-        Snapshots.IsEmpty
-            ? SnapshotSet.Empty
-            : Snapshots.GetValueOrDefault(
-                new NamespaceId(pool, StripeNamespace.GetParentNamespace(ns)),
-                SnapshotSet.Empty
-            );
+    public SnapshotSet GetSnapshots(long pool, string ns)
+    {
+        if (Snapshots.IsEmpty)
+        {
+            return SnapshotSet.Empty;
+        }
+
+        var id = new NamespaceId(pool, StripeNamespace.GetParentNamespace(ns));
+        return Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
+    }
 }

@@ -91,10 +91,7 @@ public sealed partial record OsdMap
     public uint GetNextCertGeneration(string entity) =>
         Math.Max(Epoch.Value, Revocations.Generations.GetValueOrDefault(entity));
 
-    public IEnumerable<PgId> EnumeratePgs() =>
-        Pools.Values.SelectMany(static p =>
-            Enumerable.Range(0, (int)p.PgNum).Select(seed => new PgId(p.Id, (uint)seed))
-        );
+    public IEnumerable<PgId> EnumeratePgs() => Pools.Values.SelectMany(EnumeratePoolPgs);
 
     public Pool? FindPool(string name) => Pools.Values.FirstOrDefault(p => p.Name == name);
 
@@ -104,4 +101,7 @@ public sealed partial record OsdMap
 
     /// <summary>Returns a pool's entry in <see cref="PoolIdentities"/>, or 0 if it has none.</summary>
     public ulong GetPoolIdentity(long pool) => PoolIdentities.GetValueOrDefault(pool);
+
+    private static IEnumerable<PgId> EnumeratePoolPgs(Pool pool) =>
+        Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed));
 }

@@ -40,10 +40,7 @@ public sealed class OsdMapIncremental
 
     /// <exception cref="MapFormatException">The bytes are not a valid incremental.</exception>
     public static OsdMapIncremental Decode(ReadOnlySpan<byte> bytes) =>
-        MapFormatException.DecodeOrThrow("OSDMap incremental", bytes.ToArray(), static b => new OsdMapIncremental(
-            Maps.Wire.OsdMapDelta.Parser.ParseFrom(b),
-            b
-        ));
+        MapFormatException.DecodeOrThrow("OSDMap incremental", bytes.ToArray(), Parse);
 
     /// <summary>
     /// Computes the incremental that transforms <paramref name="previous"/> into <paramref name="next"/>.
@@ -54,9 +51,12 @@ public sealed class OsdMapIncremental
     {
         Invariant.Require(previous.Fsid == next.Fsid, "both maps of an incremental must belong to the same cluster");
         Invariant.Require(next.Epoch == previous.Epoch.Next, "the maps of an incremental must have consecutive epochs");
+
         Wire.OsdMapDelta wire = OsdMapDiff.Compute(previous, next);
         wire.FullCrc = next.ComputeCrc();
         wire.Digest = next.Parent == 0 ? 0 : next.Digest;
         return new OsdMapIncremental(wire, wire.ToByteArray());
     }
+
+    private static OsdMapIncremental Parse(byte[] bytes) => new(Maps.Wire.OsdMapDelta.Parser.ParseFrom(bytes), bytes);
 }

@@ -12,6 +12,8 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
     /// <summary>A pool has far fewer PGs than this, which leaves the high bits of a seed for the shard.</summary>
     private const int SeedBits = 27;
 
+    private const uint SeedMask = (1u << SeedBits) - 1;
+
     public PgId WithoutShard => new(Pool, Seed);
 
     /// <summary>
@@ -19,31 +21,53 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
     /// </summary>
     public uint ShardedSeed => Seed | ((uint)(Shard.Value + 1) << SeedBits);
 
-    public static PgId FromShardedSeed(long pool, uint value) =>
-        new(pool, value & ((1u << SeedBits) - 1), new ShardId((int)(value >> SeedBits) - 1));
+    /// <summary>The reverse of <see cref="ShardedSeed"/>.</summary>
+    public static PgId FromShardedSeed(long pool, uint value)
+    {
+        int shard = (int)(value >> SeedBits) - 1;
+        return new PgId(pool, value & SeedMask, new ShardId(shard));
+    }
 
-    public int CompareTo(PgId other) =>
-        Pool != other.Pool ? Pool.CompareTo(other.Pool)
-        : Seed != other.Seed ? Seed.CompareTo(other.Seed)
-        : Shard.Value.CompareTo(other.Shard.Value);
+    public int CompareTo(PgId other)
+    {
+        if (Pool != other.Pool)
+        {
+            return Pool.CompareTo(other.Pool);
+        }
+
+        if (Seed != other.Seed)
+        {
+            return Seed.CompareTo(other.Seed);
+        }
+
+        return Shard.Value.CompareTo(other.Shard.Value);
+    }
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Pool}.{Seed:x}{Shard}");
 
     /// <summary>Parses an ID that may have a shard.</summary>
     public static bool TryParseWithShard(string text, out PgId pg)
     {
-        (string[] parts, int shard) = (text.Split('s', 2), -1);
-        bool isValid =
-            TryParse(parts[0], out pg)
-            && (
-                parts is [_]
-                || (
-                    int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out shard)
-                    && shard < ShardId.MaxCount
-                )
-            );
-        pg = isValid ? pg with { Shard = new ShardId(shard) } : default;
-        return isValid;
+        string[] parts = text.Split('s', 2);
+        if (parts.Length == 1)
+        {
+            return TryParse(text, out pg);
+        }
+
+        pg = default;
+        if (!TryParse(parts[0], out PgId withoutShard))
+        {
+            return false;
+        }
+
+        bool isNumber = int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out int shard);
+        if (!isNumber || shard >= ShardId.MaxCount)
+        {
+            return false;
+        }
+
+        pg = withoutShard with { Shard = new ShardId(shard) };
+        return true;
     }
 
     /// <summary>Parses an ID without a shard.</summary>
@@ -51,16 +75,19 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
     {
         pg = default;
         int dot = text?.IndexOf('.', StringComparison.Ordinal) ?? -1;
-        if (
-            dot <= 0
-            || !long.TryParse(text.AsSpan(0, dot), NumberStyles.None, CultureInfo.InvariantCulture, out long pool)
-            || !uint.TryParse(
-                text.AsSpan(dot + 1),
-                NumberStyles.AllowHexSpecifier,
-                CultureInfo.InvariantCulture,
-                out uint seed
-            )
-        )
+        if (dot <= 0)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> poolText = text.AsSpan(0, dot);
+        if (!long.TryParse(poolText, NumberStyles.None, CultureInfo.InvariantCulture, out long pool))
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> seedText = text.AsSpan(dot + 1);
+        if (!uint.TryParse(seedText, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out uint seed))
         {
             return false;
         }

@@ -13,6 +13,7 @@ namespace Cairn.Maps;
 public static class PgPlacement
 {
     private const int Hole = CrushMap.NoItem;
+    private const int NoPrimary = -1;
 
     public static PgMapping ComputeMapping(OsdMap map, PgId pg)
     {
@@ -34,7 +35,8 @@ public static class PgPlacement
         int actingPrimary = FindFirstOsd(acting);
         if (!acting.Any(static osd => osd.IsValid))
         {
-            (acting, actingPrimary) = (upSet, upPrimary);
+            acting = upSet;
+            actingPrimary = upPrimary;
         }
 
         if (map.PrimaryTemp.TryGetValue(pg, out OsdId primaryTemp))
@@ -62,13 +64,8 @@ public static class PgPlacement
     /// <summary>Runs CRUSH for a PG and drops the OSDs that do not exist.</summary>
     public static int ComputeRawSet(this OsdMap map, Pool pool, PgId pg, Span<int> raw)
     {
-        int count = map.Crush.Mapper.Map(
-            pool.CrushRule,
-            GetCrushInput(pool, pg),
-            raw[..pool.Size],
-            map.Weights,
-            pool.Id
-        );
+        uint input = GetCrushInput(pool, pg);
+        int count = map.Crush.Mapper.Map(pool.CrushRule, input, raw[..pool.Size], map.Weights, pool.Id);
         return map.RemoveUnavailableOsds(pool, raw, count, mustBeUp: false);
     }
 
@@ -110,36 +107,47 @@ public static class PgPlacement
         return pool.Flags.HasFlag(PoolFlags.HashPsPool) ? CrushHash.Hash(seed, (uint)pool.Id) : seed + (uint)pool.Id;
     }
 
+    /// <summary>
+    /// Removes the OSDs that do not exist from a set, in place. An erasure-coded pool gets holes in their positions,
+    /// and a replicated pool closes the gaps.
+    /// </summary>
+    /// <param name="mustBeUp">Whether the OSDs that are down are removed too.</param>
+    /// <returns>The new length of the set, including holes.</returns>
     public static int RemoveUnavailableOsds(this OsdMap map, Pool pool, Span<int> set, int count, bool mustBeUp)
     {
         int kept = 0;
         for (int i = 0; i < count; i++)
         {
-            bool stays = (uint)set[i] < (uint)map.Osds.Length && map.Osds[set[i]] is { } osd && (osd.Up || !mustBeUp);
-            if (pool.Type == PoolType.Erasure)
+            int id = set[i];
+            OsdState? osd = map.GetOsd(new OsdId(id));
+            bool isAvailable = osd is not null && (osd.Up || !mustBeUp);
+            if (isAvailable)
             {
-                set[i] = stays ? set[i] : Hole;
+                set[kept] = id;
                 kept++;
             }
-            else if (stays)
+            else if (pool.Type == PoolType.Erasure)
             {
-                set[kept++] = set[i];
+                set[kept] = Hole;
+                kept++;
             }
         }
 
         return kept;
     }
 
+    /// <summary>
+    /// Applies a PG's upmaps to its set, in place. <c>pg_upmap</c> replaces the whole set, and then
+    /// <c>pg_upmap_items</c> replaces individual OSDs.
+    /// </summary>
+    /// <returns>The new length of the set.</returns>
     public static int ApplyUpmap(this OsdMap map, PgId pg, Span<int> set, int count)
     {
         if (map.PgUpmap.TryGetValue(pg, out ImmutableArray<OsdId> upmap))
         {
-            foreach (OsdId osd in upmap)
+            if (map.IsAnyOut(upmap))
             {
-                if (map.IsOut(osd))
-                {
-                    return count; // The entire upmap is ignored, including its items.
-                }
+                return count; // The entire upmap is ignored, including its items.
             }
 
             count = upmap.Length;
@@ -153,10 +161,11 @@ public static class PgPlacement
         {
             foreach ((OsdId from, OsdId to) in items)
             {
-                int at = set[..count].IndexOf(from.Value);
-                if (at >= 0 && !map.IsOut(to) && !set[..count].Contains(to.Value))
+                Span<int> members = set[..count];
+                int position = members.IndexOf(from.Value);
+                if (position >= 0 && !map.IsOut(to) && !members.Contains(to.Value))
                 {
-                    set[at] = to.Value;
+                    members[position] = to.Value;
                 }
             }
         }
@@ -164,11 +173,28 @@ public static class PgPlacement
         return count;
     }
 
-    // Only an id within the map can be out. An upmap to an id beyond it is kept, and its target is dropped because it
+    private static bool IsAnyOut(this OsdMap map, ImmutableArray<OsdId> osds)
+    {
+        foreach (OsdId osd in osds)
+        {
+            if (map.IsOut(osd))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    // Only an ID within the map can be out. An upmap to an ID beyond it is kept, and its target is dropped because it
     // does not exist.
     private static bool IsOut(this OsdMap map, OsdId osd) =>
         (uint)osd.Value < (uint)map.Osds.Length && map.Weights[osd.Value] == 0;
 
+    /// <summary>
+    /// Chooses the primary according to the OSDs' affinities. In a replicated pool, it is moved to the front of the
+    /// set.
+    /// </summary>
     private static void ApplyPrimaryAffinity(this OsdMap map, Pool pool, PgId pg, Span<int> set, ref int primary)
     {
         if (!map.HasNonDefaultAffinity(set))
@@ -176,25 +202,7 @@ public static class PgPlacement
             return;
         }
 
-        uint input = GetCrushInput(pool, pg);
-        int chosen = -1;
-        for (int i = 0; i < set.Length; i++)
-        {
-            if (set[i] == Hole)
-            {
-                continue;
-            }
-
-            uint affinity = map.Osds[set[i]]!.PrimaryAffinity;
-            if (affinity >= OsdState.FullWeight || CrushHash.Hash(input, (uint)set[i]) >> 16 < affinity)
-            {
-                chosen = i;
-                break;
-            }
-
-            chosen = chosen < 0 ? i : chosen; // Rejected, but used as the fallback if all are rejected.
-        }
-
+        int chosen = map.ChoosePrimaryPosition(set, GetCrushInput(pool, pg));
         if (chosen < 0)
         {
             return;
@@ -206,6 +214,42 @@ public static class PgPlacement
             set[..chosen].CopyTo(set[1..]);
             set[0] = primary;
         }
+    }
+
+    /// <summary>
+    /// Returns the position of the first OSD that passes a pseudorandom test whose probability is its affinity. If all
+    /// OSDs fail, the first one is chosen. Returns -1 if the set has only holes.
+    /// </summary>
+    private static int ChoosePrimaryPosition(this OsdMap map, ReadOnlySpan<int> set, uint crushInput)
+    {
+        int firstRejected = -1;
+        for (int i = 0; i < set.Length; i++)
+        {
+            if (set[i] == Hole)
+            {
+                continue;
+            }
+
+            uint affinity = map.Osds[set[i]]!.PrimaryAffinity;
+            if (affinity >= OsdState.FullWeight)
+            {
+                return i;
+            }
+
+            // The upper half of the hash is a fraction in 16.16 fixed point, like the affinity.
+            uint draw = CrushHash.Hash(crushInput, (uint)set[i]) >> 16;
+            if (draw < affinity)
+            {
+                return i;
+            }
+
+            if (firstRejected < 0)
+            {
+                firstRejected = i;
+            }
+        }
+
+        return firstRejected;
     }
 
     private static bool HasNonDefaultAffinity(this OsdMap map, ReadOnlySpan<int> set)
@@ -247,6 +291,25 @@ public static class PgPlacement
         return set.MoveToImmutable();
     }
 
+    /// <summary>Whether two sets have the same OSDs in the same positions.</summary>
+    internal static bool AreSameSet(ImmutableArray<OsdId> osds, ReadOnlySpan<int> ids)
+    {
+        if (osds.Length != ids.Length)
+        {
+            return false;
+        }
+
+        for (int i = 0; i < ids.Length; i++)
+        {
+            if (osds[i].Value != ids[i])
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
     private static int FindFirstOsd(ReadOnlySpan<int> set)
     {
         foreach (int osd in set)
@@ -257,7 +320,7 @@ public static class PgPlacement
             }
         }
 
-        return -1;
+        return NoPrimary;
     }
 
     private static int FindFirstOsd(ImmutableArray<OsdId> set)
@@ -270,6 +333,6 @@ public static class PgPlacement
             }
         }
 
-        return -1;
+        return NoPrimary;
     }
 }

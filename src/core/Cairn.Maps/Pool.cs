@@ -85,7 +85,9 @@ public sealed record Pool
             return bytes * Size;
         }
 
-        double parity = Math.Max(bytes / DataShards, Math.Min(bytes, objects * StripeUnitBytes));
-        return bytes + (parity * (Size - DataShards));
+        double firstStripeUnitBytes = Math.Min(bytes, objects * StripeUnitBytes);
+        double bytesPerParityShard = Math.Max(bytes / DataShards, firstStripeUnitBytes);
+        int parityShards = Size - DataShards;
+        return bytes + (bytesPerParityShard * parityShards);
     }
 }

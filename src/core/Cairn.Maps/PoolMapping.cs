@@ -15,8 +15,12 @@ namespace Cairn.Maps;
 /// </remarks>
 public sealed class PoolMapping
 {
+    // The raw CRUSH results, with Pool.Size slots for each PG, and the number of slots that each PG uses. The arrays
+    // are shared between epochs, and must not be modified.
     private readonly int[] _crush;
     private readonly int[] _crushCounts;
+
+    // The up sets, with _maxSetSize slots for each PG, and the length and the primary of each set.
     private readonly int[] _up;
     private readonly int[] _upCounts;
     private readonly int[] _upPrimaries;
@@ -41,9 +45,14 @@ public sealed class PoolMapping
     /// <summary>Reuses a mapping for a later map in which nothing that affects placement has changed.</summary>
     private PoolMapping(PoolMapping source, OsdMap map)
     {
-        (Map, Pool, _maxSetSize) = (map, source.Pool, source._maxSetSize);
-        (_crush, _crushCounts) = (source._crush, source._crushCounts);
-        (_up, _upCounts, _upPrimaries) = (source._up, source._upCounts, source._upPrimaries);
+        Map = map;
+        Pool = source.Pool;
+        _crush = source._crush;
+        _crushCounts = source._crushCounts;
+        _maxSetSize = source._maxSetSize;
+        _up = source._up;
+        _upCounts = source._upCounts;
+        _upPrimaries = source._upPrimaries;
     }
 
     public OsdMap Map { get; }
@@ -68,14 +77,8 @@ public sealed class PoolMapping
     {
         var pg = new PgId(Pool.Id, seed);
         Span<int> set = stackalloc int[map.GetMaxSetSize(Pool)];
-        _crush.AsSpan((int)seed * Pool.Size, _crushCounts[seed]).CopyTo(set);
-        int count = map.ConvertRawToUp(
-            Pool,
-            pg,
-            set,
-            map.RemoveUnavailableOsds(Pool, set, _crushCounts[seed], mustBeUp: false),
-            out int primary
-        );
+        int count = CopyRawSet(map, seed, set);
+        count = map.ConvertRawToUp(Pool, pg, set, count, out int primary);
         return map.ApplyTempMappings(Pool, pg, set[..count], primary);
     }
 
@@ -85,18 +88,19 @@ public sealed class PoolMapping
     public bool IsUnchanged(uint seed, PgMapping earlier)
     {
         ReadOnlySpan<int> up = GetUpSet(seed);
-        bool isSame =
-            earlier.Up == earlier.Acting
-            && earlier.Up.Length == up.Length
-            && earlier.UpPrimary == GetUpPrimary(seed)
-            && earlier.ActingPrimary == earlier.UpPrimary;
-        for (int i = 0; isSame && i < up.Length; i++)
+        bool wasServedByUpSet = earlier.Up == earlier.Acting && earlier.ActingPrimary == earlier.UpPrimary;
+        if (!wasServedByUpSet)
         {
-            isSame = earlier.Up[i].Value == up[i];
+            return false;
+        }
+
+        if (!PgPlacement.AreSameSet(earlier.Up, up) || earlier.UpPrimary != GetUpPrimary(seed))
+        {
+            return false;
         }
 
         var pg = new PgId(Pool.Id, seed);
-        return isSame && !Map.PgTemp.ContainsKey(pg) && !Map.PrimaryTemp.ContainsKey(pg);
+        return !Map.PgTemp.ContainsKey(pg) && !Map.PrimaryTemp.ContainsKey(pg);
     }
 
     /// <summary>
@@ -116,19 +120,19 @@ public sealed class PoolMapping
     /// </summary>
     public static PoolMapping ComputeRaw(OsdMap map, long pool) => Compute(map, pool, mustBeUp: false);
 
-    private static PoolMapping Compute(OsdMap map, long pool, bool mustBeUp)
+    private static PoolMapping Compute(OsdMap map, long poolId, bool mustBeUp)
     {
-        Pool found = map.Pools[pool];
-        var crush = new int[found.PgNum * found.Size];
-        var counts = new int[found.PgNum];
-        var inputs = new uint[found.PgNum];
-        for (uint seed = 0; seed < found.PgNum; seed++)
+        Pool pool = map.Pools[poolId];
+        var crush = new int[pool.PgNum * pool.Size];
+        var counts = new int[pool.PgNum];
+        var inputs = new uint[pool.PgNum];
+        for (uint seed = 0; seed < pool.PgNum; seed++)
         {
-            inputs[seed] = PgPlacement.GetCrushInput(found, new PgId(pool, seed));
+            inputs[seed] = PgPlacement.GetCrushInput(pool, new PgId(poolId, seed));
         }
 
-        map.Crush.Mapper.MapMany(found.CrushRule, inputs, found.Size, crush, counts, map.Weights, pool);
-        return new PoolMapping(map, found, crush, counts, mustBeUp) { RecomputedCount = inputs.Length };
+        map.Crush.Mapper.MapMany(pool.CrushRule, inputs, pool.Size, crush, counts, map.Weights, poolId);
+        return new PoolMapping(map, pool, crush, counts, mustBeUp) { RecomputedCount = inputs.Length };
     }
 
     /// <summary>Returns the mapping for a later map, recomputing only what may have changed.</summary>
@@ -136,26 +140,13 @@ public sealed class PoolMapping
     public PoolMapping Update(OsdMap next)
     {
         Pool pool = next.Pools[Pool.Id];
-        bool isSame =
-            ReferenceEquals(pool, Pool)
-            && next.Osds == Map.Osds
-            && ReferenceEquals(next.Crush, Map.Crush)
-            && ReferenceEquals(next.PgUpmap, Map.PgUpmap)
-            && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
-        if (isSame)
+        if (HasSameUpSetInputs(next, pool))
         {
-            return new PoolMapping(this, next); // This is common, because most snapshots create their own epoch.
+            // This case is common, because most snapshots create their own epoch.
+            return new PoolMapping(this, next);
         }
 
-        bool samePlacement =
-            ReferenceEquals(Map.Crush, next.Crush)
-            && pool.PgNum == Pool.PgNum
-            && pool.PgpNum == Pool.PgpNum
-            && pool.Size == Pool.Size
-            && pool.CrushRule == Pool.CrushRule
-            && pool.Type == Pool.Type
-            && pool.Flags == Pool.Flags;
-        if (!samePlacement || !TryFindLoweredWeights(next, out HashSet<int> lowered))
+        if (!HasSameCrushSettings(next, pool) || !TryFindLoweredWeights(next, out HashSet<int> lowered))
         {
             return Compute(next, Pool.Id);
         }
@@ -165,9 +156,30 @@ public sealed class PoolMapping
             return new PoolMapping(next, pool, _crush, _crushCounts);
         }
 
-        int[] crush = [.. _crush];
-        int[] counts = [.. _crushCounts];
-        List<int> affected = FindAffectedPgs(lowered);
+        return RerunCrush(next, pool, FindAffectedPgs(lowered));
+    }
+
+    /// <summary>Whether everything that determines the up sets is the same instance in the next map.</summary>
+    private bool HasSameUpSetInputs(OsdMap next, Pool pool) =>
+        ReferenceEquals(pool, Pool)
+        && next.Osds == Map.Osds
+        && ReferenceEquals(next.Crush, Map.Crush)
+        && ReferenceEquals(next.PgUpmap, Map.PgUpmap)
+        && ReferenceEquals(next.PgUpmapItems, Map.PgUpmapItems);
+
+    /// <summary>Whether CRUSH has the same inputs in the next map, apart from the override weights.</summary>
+    private bool HasSameCrushSettings(OsdMap next, Pool pool) =>
+        ReferenceEquals(Map.Crush, next.Crush)
+        && pool.PgNum == Pool.PgNum
+        && pool.PgpNum == Pool.PgpNum
+        && pool.Size == Pool.Size
+        && pool.CrushRule == Pool.CrushRule
+        && pool.Type == Pool.Type
+        && pool.Flags == Pool.Flags;
+
+    /// <summary>Runs CRUSH for the PGs with the given seeds, and keeps the results of all other PGs.</summary>
+    private PoolMapping RerunCrush(OsdMap next, Pool pool, List<int> affected)
+    {
         var inputs = new uint[affected.Count];
         for (int i = 0; i < inputs.Length; i++)
         {
@@ -177,16 +189,22 @@ public sealed class PoolMapping
         var results = new int[inputs.Length * pool.Size];
         var resultCounts = new int[inputs.Length];
         next.Crush.Mapper.MapMany(pool.CrushRule, inputs, pool.Size, results, resultCounts, next.Weights, pool.Id);
+
+        int[] crush = [.. _crush];
+        int[] counts = [.. _crushCounts];
         for (int i = 0; i < inputs.Length; i++)
         {
-            results.AsSpan(i * pool.Size, pool.Size).CopyTo(crush.AsSpan(affected[i] * pool.Size));
-            counts[affected[i]] = resultCounts[i];
+            int seed = affected[i];
+            Span<int> result = results.AsSpan(i * pool.Size, pool.Size);
+            result.CopyTo(crush.AsSpan(seed * pool.Size));
+            counts[seed] = resultCounts[i];
         }
 
         return new PoolMapping(next, pool, crush, counts) { RecomputedCount = inputs.Length };
     }
 
-    // Returns false if any override weight increased, which can move any PG to that OSD.
+    /// <summary>Finds the OSDs whose override weight is lower in the next map.</summary>
+    /// <returns>False if any override weight increased, which can move any PG to that OSD.</returns>
     private bool TryFindLoweredWeights(OsdMap next, out HashSet<int> lowered)
     {
         lowered = [];
@@ -210,6 +228,7 @@ public sealed class PoolMapping
         return true;
     }
 
+    /// <summary>Returns the seeds of the PGs that CRUSH mapped to any of the given OSDs.</summary>
     private List<int> FindAffectedPgs(HashSet<int> lowered)
     {
         var affected = new List<int>();
@@ -232,11 +251,24 @@ public sealed class PoolMapping
     {
         var pg = new PgId(Pool.Id, seed);
         Span<int> set = _up.AsSpan((int)seed * _maxSetSize, _maxSetSize);
+        int count = CopyRawSet(Map, seed, set);
+        if (mustBeUp)
+        {
+            _upCounts[seed] = Map.ConvertRawToUp(Pool, pg, set, count, out int primary);
+            _upPrimaries[seed] = primary;
+        }
+        else
+        {
+            _upCounts[seed] = Map.ApplyUpmap(pg, set, count);
+        }
+    }
+
+    /// <summary>Copies a PG's CRUSH result into a set, and drops the OSDs that do not exist in the map.</summary>
+    /// <returns>The length of the set, including holes.</returns>
+    private int CopyRawSet(OsdMap map, uint seed, Span<int> set)
+    {
         int count = _crushCounts[seed];
         _crush.AsSpan((int)seed * Pool.Size, count).CopyTo(set);
-        count = Map.RemoveUnavailableOsds(Pool, set, count, mustBeUp: false);
-        _upCounts[seed] = mustBeUp
-            ? Map.ConvertRawToUp(Pool, pg, set, count, out _upPrimaries[seed])
-            : Map.ApplyUpmap(pg, set, count);
+        return map.RemoveUnavailableOsds(Pool, set, count, mustBeUp: false);
     }
 }

@@ -54,7 +54,8 @@ public static class PoolOptions
         new(
             "pgp_num",
             PoolOptionUnit.None,
-            "Effective number of placement groups used to calculate data placement. Raised automatically to match pg_num."
+            "Effective number of placement groups used to calculate data placement. "
+                + "Raised automatically to match pg_num."
         )
         {
             Getter = static (p, _) => Format(p.PgpNum),
@@ -94,9 +95,12 @@ public static class PoolOptions
     /// <summary>
     /// Returns all settings of a pool by name, including unknown ones that are stored for other software.
     /// </summary>
-    public static IEnumerable<KeyValuePair<string, string>> GetAll(Pool pool, OsdMap map) =>
-        All.Select(o => KeyValuePair.Create(o.Name, o.GetValue(pool, map)))
-            .Concat(pool.Options.Where(static o => Find(o.Key) is null));
+    public static IEnumerable<KeyValuePair<string, string>> GetAll(Pool pool, OsdMap map)
+    {
+        var known = All.Select(option => KeyValuePair.Create(option.Name, option.GetValue(pool, map)));
+        var unknown = pool.Options.Where(static stored => Find(stored.Key) is null);
+        return known.Concat(unknown);
+    }
 
     /// <summary>Whether the autoscaler is allowed to change the pool.</summary>
     public static bool IsAutoscaled(Pool pool) => pool.Options.GetValueOrDefault(AutoscaleName) == "on";
@@ -147,20 +151,30 @@ public sealed record PoolOption(string Name, PoolOptionUnit Unit, string Help)
     /// Returns the value of an option that has no field. A value stored under its name before the option existed may
     /// not be numeric, and is then treated as unset.
     /// </summary>
-    public ulong GetNumericValue(Pool pool) =>
-        pool.Options.TryGetValue(Name, out string? text)
-        && ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value)
-            ? value
-            : 0;
-
-    /// <summary>Returns the pool with this option set to a new value.</summary>
-    public Pool SetValue(Pool pool, ulong value) =>
-        Setter?.Invoke(pool, value)
-        ?? pool with
+    public ulong GetNumericValue(Pool pool)
+    {
+        if (!pool.Options.TryGetValue(Name, out string? text))
         {
-            Options =
-                value == 0
-                    ? pool.Options.Remove(Name)
-                    : pool.Options.SetItem(Name, value.ToString(CultureInfo.InvariantCulture)),
-        };
+            return 0;
+        }
+
+        return ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong value) ? value : 0;
+    }
+
+    /// <summary>Returns the pool with this option set to a new value. Without a setter, 0 unsets the option.</summary>
+    public Pool SetValue(Pool pool, ulong value)
+    {
+        if (Setter is not null)
+        {
+            return Setter(pool, value);
+        }
+
+        if (value == 0)
+        {
+            return pool with { Options = pool.Options.Remove(Name) };
+        }
+
+        string text = value.ToString(CultureInfo.InvariantCulture);
+        return pool with { Options = pool.Options.SetItem(Name, text) };
+    }
 }

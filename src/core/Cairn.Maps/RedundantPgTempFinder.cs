@@ -10,10 +10,14 @@ namespace Cairn.Maps;
 public sealed class RedundantPgTempFinder
 {
     private readonly OsdMap? _map;
-    private readonly ImmutableDictionary<PgId, int[]> _raw;
+    private readonly ImmutableDictionary<PgId, int[]> _rawSets;
 
-    private RedundantPgTempFinder(OsdMap? map, ImmutableDictionary<PgId, int[]> raw, IReadOnlyList<PgId> redundant) =>
-        (_map, _raw, Redundant) = (map, raw, redundant);
+    private RedundantPgTempFinder(OsdMap? map, ImmutableDictionary<PgId, int[]> rawSets, IReadOnlyList<PgId> redundant)
+    {
+        _map = map;
+        _rawSets = rawSets;
+        Redundant = redundant;
+    }
 
     public static RedundantPgTempFinder None { get; } = new(null, ImmutableDictionary<PgId, int[]>.Empty, []);
 
@@ -28,9 +32,10 @@ public sealed class RedundantPgTempFinder
             return None;
         }
 
-        ImmutableDictionary<PgId, int[]>.Builder cached = (
-            _map is not null && map.HasSameCrushInputs(_map) ? _raw : None._raw
-        ).ToBuilder();
+        bool isCacheValid = _map is not null && map.HasSameCrushInputs(_map);
+        ImmutableDictionary<PgId, int[]> reusable = isCacheValid ? _rawSets : None._rawSets;
+        ImmutableDictionary<PgId, int[]>.Builder rawSets = reusable.ToBuilder();
+
         List<PgId> redundant = [];
         Pool? pool = null;
         int[] set = [];
@@ -42,30 +47,21 @@ public sealed class RedundantPgTempFinder
                 set = new int[map.GetMaxSetSize(pool)];
             }
 
-            if (!cached.TryGetValue(pg, out int[]? raw))
+            if (!rawSets.TryGetValue(pg, out int[]? raw))
             {
-                int found = map.ComputeRawSet(pool, pg, set);
-                cached[pg] = raw = set[..found];
+                int rawCount = map.ComputeRawSet(pool, pg, set);
+                raw = set[..rawCount];
+                rawSets[pg] = raw;
             }
 
             raw.CopyTo(set, 0);
-            if (MatchesUpSet(acting, set.AsSpan(0, map.ConvertRawToUp(pool, pg, set, raw.Length, out _))))
+            int upCount = map.ConvertRawToUp(pool, pg, set, raw.Length, out _);
+            if (PgPlacement.AreSameSet(acting, set.AsSpan(0, upCount)))
             {
                 redundant.Add(pg);
             }
         }
 
-        return new RedundantPgTempFinder(map, cached.ToImmutable(), redundant);
-    }
-
-    private static bool MatchesUpSet(ImmutableArray<OsdId> acting, ReadOnlySpan<int> up)
-    {
-        bool isSame = acting.Length == up.Length;
-        for (int i = 0; isSame && i < up.Length; i++)
-        {
-            isSame = acting[i].Value == up[i];
-        }
-
-        return isSame;
+        return new RedundantPgTempFinder(map, rawSets.ToImmutable(), redundant);
     }
 }

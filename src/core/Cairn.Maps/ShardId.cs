@@ -7,14 +7,20 @@ public readonly record struct ShardId
 {
     public const int MaxCount = 31;
 
+    // This is the position plus one, so that the default value of the struct is None.
     private readonly byte _number;
 
     /// <param name="value">From 0 to 30, or -1 for <see cref="None"/>.</param>
     /// <exception cref="ArgumentOutOfRangeException">The value is out of range.</exception>
-    public ShardId(int value) =>
-        _number = value is >= -1 and < MaxCount
-            ? (byte)(value + 1)
-            : throw new ArgumentOutOfRangeException(nameof(value));
+    public ShardId(int value)
+    {
+        if (value is < -1 or >= MaxCount)
+        {
+            throw new ArgumentOutOfRangeException(nameof(value));
+        }
+
+        _number = (byte)(value + 1);
+    }
 
     public static ShardId None => default;
 

@@ -8,7 +8,7 @@ public static class StripeNamespace
 {
     private const string Suffix = ".stripes";
 
-    /// <summary>It has the same length as <see cref="Suffix"/>.</summary>
+    /// <summary>The suffix of an intent namespace. It has the same length as <see cref="Suffix"/>.</summary>
     private const string IntentSuffix = ".~intent";
 
     public static string GetName(string ns) => ns + Suffix;
@@ -22,6 +22,7 @@ public static class StripeNamespace
     public static string? FindIntentParent(string ns) =>
         ns.EndsWith(IntentSuffix, StringComparison.Ordinal) ? ns[..^IntentSuffix.Length] : null;
 
+    /// <summary>Whether the first namespace is the stripes namespace or the intent namespace of the second.</summary>
     public static bool BelongsTo(string stripes, ReadOnlySpan<char> ns) =>
         stripes.AsSpan().StartsWith(ns, StringComparison.Ordinal)
         && stripes.AsSpan(ns.Length) is Suffix or IntentSuffix;

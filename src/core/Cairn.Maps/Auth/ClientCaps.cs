@@ -32,10 +32,15 @@ public sealed record ClientCaps(string Mon, string Osd)
     /// <summary>
     /// Returns a client's capabilities. An entity that is not listed in the map has none, except for the administrator.
     /// </summary>
-    public static ClientCaps Get(OsdMap map, string entity) =>
-        map.Auth.TryGetValue(entity, out ClientCaps? caps) ? caps
-        : entity == Administrator ? All
-        : None;
+    public static ClientCaps Get(OsdMap map, string entity)
+    {
+        if (map.Auth.TryGetValue(entity, out ClientCaps? caps))
+        {
+            return caps;
+        }
+
+        return entity == Administrator ? All : None;
+    }
 
     public static bool Exists(OsdMap map, string entity) => entity == Administrator || map.Auth.ContainsKey(entity);
 }

@@ -17,6 +17,9 @@ namespace Cairn.Maps.Auth;
 /// <param name="gateway">The client that acts for the entity, or null. The certificate is then the gateway's.</param>
 public sealed class ClientPermissions(string entity, uint generation = 0, ulong keyId = 0, string? gateway = null)
 {
+    private const uint DaemonEntityHash = 1;
+    private const uint MinClientEntityHash = 2;
+
     // The cache entry is replaced atomically, so any thread may read it.
     private volatile CacheEntry? _cacheEntry;
 
@@ -33,12 +36,19 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     private bool IsClient { get; } = entity.StartsWith("client.", StringComparison.Ordinal);
 
     /// <summary>
-    /// Daemons share a value that no client can have. The monitors keep the clients' values distinct.
+    /// Returns the <see cref="EntityHash"/> for a name. All daemons share a hash that no client can have. The monitors
+    /// keep the clients' hashes distinct.
     /// </summary>
-    public static uint GetEntityHash(string name) =>
-        name.StartsWith("client.", StringComparison.Ordinal)
-            ? Math.Max(2, Crc32C.Compute(Encoding.UTF8.GetBytes(name)))
-            : 1;
+    public static uint GetEntityHash(string name)
+    {
+        if (!name.StartsWith("client.", StringComparison.Ordinal))
+        {
+            return DaemonEntityHash;
+        }
+
+        uint crc = Crc32C.Compute(Encoding.UTF8.GetBytes(name));
+        return Math.Max(MinClientEntityHash, crc);
+    }
 
     public OsdCaps GetCaps(OsdMap map) => GetCacheEntry(map).Caps;
 
@@ -48,69 +58,82 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     /// </summary>
     public string? GetRevocationMessage(OsdMap map) => GetCacheEntry(map).Revocation;
 
+    /// <summary>Whether the client, its gateway or this process of the client is blocklisted.</summary>
     /// <param name="incarnation">
     /// The random number that the client chose at startup. It allows a single process to be blocklisted.
     /// </param>
-    public bool IsBlocklisted(OsdMap map, ulong incarnation) =>
-        !map.Blocklist.IsEmpty
-        && IsClient
-        && (
-            GetCacheEntry(map) is { IsBlocklisted: true }
-            || GetCacheEntry(map).BlocklistedIncarnations.Contains(incarnation)
-        );
+    public bool IsBlocklisted(OsdMap map, ulong incarnation)
+    {
+        if (map.Blocklist.IsEmpty || !IsClient)
+        {
+            return false;
+        }
+
+        CacheEntry entry = GetCacheEntry(map);
+        return entry.IsBlocklisted || entry.BlocklistedIncarnations.Contains(incarnation);
+    }
 
     /// <summary>Whether the client has no access at all, in which case its requests are not worth buffering.</summary>
-    public bool HasNoAccess(OsdMap map) =>
-        IsClient && GetCacheEntry(map) is var cacheEntry && (cacheEntry.IsBlocklisted || cacheEntry.Caps.IsEmpty);
+    public bool HasNoAccess(OsdMap map)
+    {
+        if (!IsClient)
+        {
+            return false;
+        }
+
+        CacheEntry entry = GetCacheEntry(map);
+        return entry.IsBlocklisted || entry.Caps.IsEmpty;
+    }
 
     private CacheEntry GetCacheEntry(OsdMap map)
     {
-        CacheEntry? cacheEntry = _cacheEntry;
-        if (
-            cacheEntry is null
-            || !ReferenceEquals(cacheEntry.Auth, map.Auth)
-            || !ReferenceEquals(cacheEntry.Blocklist, map.Blocklist)
-            || !ReferenceEquals(cacheEntry.Revocations, map.Revocations)
-        )
+        CacheEntry? entry = _cacheEntry;
+        if (entry is null || !entry.IsValidFor(map))
         {
-            string? revocation = map.Revocations.GetRevocationMessage(gateway ?? Entity, generation, keyId, map.Epoch)
-                ?? (gateway is null ? null : MonCaps.GetActAsDenial(map, gateway, Entity));
-            _cacheEntry = cacheEntry = new CacheEntry(
-                map.Auth,
-                map.Blocklist,
-                map.Revocations,
-                revocation,
-                revocation is not null ? OsdCaps.Parse("")
-                    : IsClient ? OsdCaps.Parse(ClientCaps.Get(map, Entity).Osd)
-                    : OsdCaps.All,
-                map.Blocklist.ContainsKey(Entity) || map.Blocklist.ContainsKey(gateway ?? Entity),
-                FindBlocklistedIncarnations(map)
-            );
+            entry = CreateCacheEntry(map);
+            _cacheEntry = entry;
         }
 
-        return cacheEntry;
+        return entry;
     }
 
+    private CacheEntry CreateCacheEntry(OsdMap map)
+    {
+        string certificateOwner = gateway ?? Entity;
+        string? revocation = map.Revocations.GetRevocationMessage(certificateOwner, generation, keyId, map.Epoch);
+        if (revocation is null && gateway is not null)
+        {
+            revocation = MonCaps.GetActAsDenial(map, gateway, Entity);
+        }
+
+        OsdCaps caps = revocation is null ? GetGrantedCaps(map) : OsdCaps.Parse("");
+        bool isBlocklisted = map.Blocklist.ContainsKey(Entity) || map.Blocklist.ContainsKey(certificateOwner);
+        return new CacheEntry(
+            map.Auth,
+            map.Blocklist,
+            map.Revocations,
+            revocation,
+            caps,
+            isBlocklisted,
+            FindBlocklistedIncarnations(map)
+        );
+    }
+
+    private OsdCaps GetGrantedCaps(OsdMap map) =>
+        IsClient ? OsdCaps.Parse(ClientCaps.Get(map, Entity).Osd) : OsdCaps.All;
+
+    /// <summary>Returns the incarnations in this entity's blocklist entries of the form ENTITY:INCARNATION.</summary>
     private ImmutableArray<ulong> FindBlocklistedIncarnations(OsdMap map)
     {
         string prefix = Entity + ":";
-        return
-        [
-            .. map
-                .Blocklist.Keys.Where(k => k.StartsWith(prefix, StringComparison.Ordinal))
-                .Select(k =>
-                    ulong.TryParse(
-                        k.AsSpan(prefix.Length),
-                        NumberStyles.None,
-                        CultureInfo.InvariantCulture,
-                        out ulong number
-                    )
-                        ? number
-                        : 0
-                ),
-        ];
+        IEnumerable<string> keys = map.Blocklist.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal));
+        return [.. keys.Select(key => ParseIncarnation(key.AsSpan(prefix.Length)))];
     }
 
+    private static ulong ParseIncarnation(ReadOnlySpan<char> text) =>
+        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong incarnation) ? incarnation : 0;
+
+    /// <summary>The entity's permissions, and the three parts of the map from which they were computed.</summary>
     private sealed record CacheEntry(
         ImmutableSortedDictionary<string, ClientCaps> Auth,
         ImmutableSortedDictionary<string, long> Blocklist,
@@ -119,5 +142,11 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         OsdCaps Caps,
         bool IsBlocklisted,
         ImmutableArray<ulong> BlocklistedIncarnations
-    );
+    )
+    {
+        public bool IsValidFor(OsdMap map) =>
+            ReferenceEquals(Auth, map.Auth)
+            && ReferenceEquals(Blocklist, map.Blocklist)
+            && ReferenceEquals(Revocations, map.Revocations);
+    }
 }

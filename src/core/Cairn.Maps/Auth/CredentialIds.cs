@@ -9,6 +9,8 @@ namespace Cairn.Maps.Auth;
 /// </summary>
 public static class CredentialIds
 {
+    private const int HexDigits = 16;
+
     public static ulong FromHash(ReadOnlySpan<byte> hash) => BinaryPrimitives.ReadUInt64BigEndian(hash);
 
     public static ulong GetId(this JoinTokenEntry token) => FromHash(token.TokenHash.Span);
@@ -17,6 +19,6 @@ public static class CredentialIds
 
     public static bool TryParse(string text, out ulong id) =>
         ulong.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out id)
-        && text.Length == 16
+        && text.Length == HexDigits
         && id != 0;
 }

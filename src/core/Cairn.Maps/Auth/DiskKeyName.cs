@@ -8,14 +8,27 @@ namespace Cairn.Maps.Auth;
 public readonly record struct DiskKeyName(Guid Osd, uint Epoch)
 {
     /// <returns>Null if this is not the name of a disk key.</returns>
-    public static DiskKeyName? Parse(string name) =>
-        name.Split('/') is ["luks", var osd, var epoch]
-        && Guid.TryParse(osd, out Guid uuid)
-        && uint.TryParse(epoch, CultureInfo.InvariantCulture, out uint number)
-        && new DiskKeyName(uuid, number) is var parsed
-        && $"{parsed}" == name
-            ? parsed
-            : null;
+    public static DiskKeyName? Parse(string name)
+    {
+        if (name.Split('/') is not ["luks", string uuidText, string epochText])
+        {
+            return null;
+        }
+
+        if (!Guid.TryParse(uuidText, out Guid uuid))
+        {
+            return null;
+        }
+
+        if (!uint.TryParse(epochText, CultureInfo.InvariantCulture, out uint epoch))
+        {
+            return null;
+        }
+
+        // A UUID or a number can be spelled in several ways, and only the canonical spelling names the key.
+        var parsed = new DiskKeyName(uuid, epoch);
+        return parsed.ToString() == name ? parsed : null;
+    }
 
     /// <inheritdoc/>
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"luks/{Osd}/{Epoch}");

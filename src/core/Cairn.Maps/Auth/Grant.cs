@@ -28,17 +28,55 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
 
     public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
 
-    public bool Covers(string pool, string? ns, string? name) =>
-        (Pool is null || Pool == pool)
-        && (!IsVolumeProfile || IsVolumeObject(ns, name))
-        && (Namespace is null || (ns is not null && MatchesNamespace(ns)))
-        && (ObjectPrefix.Length == 0 || (name is not null && name.StartsWith(ObjectPrefix, StringComparison.Ordinal)));
+    /// <summary>Whether an object satisfies all restrictions of this grant.</summary>
+    /// <param name="ns">The namespace, or null for all namespaces.</param>
+    /// <param name="name">The object's name, or null if the operation is not on a single object.</param>
+    public bool Covers(string pool, string? ns, string? name)
+    {
+        if (Pool is not null && Pool != pool)
+        {
+            return false;
+        }
+
+        if (IsVolumeProfile && !IsVolumeObject(ns, name))
+        {
+            return false;
+        }
+
+        return CoversNamespace(ns) && CoversObjectName(name);
+    }
 
     private static bool IsVolumeObject(string? ns, string? name) =>
         ns is not null && (VolumeNamespace.IsVolume(ns) || VolumeDirectory.IsDirectory(ns, name));
 
-    private bool MatchesNamespace(string ns) =>
-        Namespace!.EndsWith('*')
-            ? ns.AsSpan().StartsWith(Namespace.AsSpan(0, Namespace.Length - 1), StringComparison.Ordinal)
-            : ns == Namespace || StripeNamespace.BelongsTo(ns, Namespace);
+    private bool CoversNamespace(string? ns)
+    {
+        if (Namespace is null)
+        {
+            return true;
+        }
+
+        if (ns is null)
+        {
+            return false;
+        }
+
+        if (Namespace.EndsWith('*'))
+        {
+            ReadOnlySpan<char> prefix = Namespace.AsSpan(0, Namespace.Length - 1);
+            return ns.AsSpan().StartsWith(prefix, StringComparison.Ordinal);
+        }
+
+        return ns == Namespace || StripeNamespace.BelongsTo(ns, Namespace);
+    }
+
+    private bool CoversObjectName(string? name)
+    {
+        if (ObjectPrefix.Length == 0)
+        {
+            return true;
+        }
+
+        return name is not null && name.StartsWith(ObjectPrefix, StringComparison.Ordinal);
+    }
 }

@@ -21,18 +21,19 @@ internal static class GrantParser
     /// <param name="error">The parse error, phrased as the end of a sentence.</param>
     public static bool TryParse(string text, bool allowRestrictions, out ImmutableArray<Grant> grants, out string error)
     {
-        var parsed = ImmutableArray.CreateBuilder<Grant>();
         grants = [];
         error = "";
-        foreach (string part in text.Split(',', ';'))
+        if (text.AsSpan().Trim().IsEmpty)
         {
-            string[] words = part.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
-            if (words.Length == 0 && text.AsSpan().Trim().IsEmpty)
-            {
-                continue;
-            }
+            return true;
+        }
 
-            if (ParseGrant(words, allowRestrictions, ref error) is not { } grant)
+        var parsed = ImmutableArray.CreateBuilder<Grant>();
+        foreach (string clause in text.Split(',', ';'))
+        {
+            string[] words = clause.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+            Grant? grant = ParseGrant(words, allowRestrictions, ref error);
+            if (grant is null)
             {
                 return false;
             }
@@ -44,60 +45,81 @@ internal static class GrantParser
         return true;
     }
 
+    /// <summary>
+    /// Parses one clause. If it is invalid, this method and those that it calls set the error and return null.
+    /// </summary>
     private static Grant? ParseGrant(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
     {
-        if (
-            words
-            is [
-                "profile",
-                "osd-host"
-                or "viewer"
-                or "operator"
-                or "pool-owner"
-                or "gateway"
-                or "volume-host"
-                or "volume-host-issuer",
-                ..,
-            ]
-        )
+        if (words.IsEmpty || words[0] != "profile")
         {
-            return ParseRole(words, isMonitor: !allowRestrictions, ref error);
+            return ParseAllow(words, allowRestrictions, ref error);
         }
 
-        if (words.Length > 0 && words[0] == "profile")
+        if (words.Length > 1 && IsRoleProfile(words[1]))
         {
-            return ParseProfile(words, ref error);
+            return ParseRoleProfile(words, isMonitor: !allowRestrictions, ref error);
         }
 
+        return ParseVolumeProfile(words, ref error);
+    }
+
+    private static bool IsRoleProfile(string profile) =>
+        profile is "osd-host" or "viewer" or "operator" or "pool-owner" or "volume-host" || IsUserProfile(profile);
+
+    private static bool IsUserProfile(string profile) => profile is "gateway" or "volume-host-issuer";
+
+    /// <summary>Parses <c>allow PERMISSIONS [RESTRICTION...]</c>.</summary>
+    private static Grant? ParseAllow(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
+    {
         if (words.Length < 2 || words[0] != "allow")
         {
             error = $"expected 'allow' followed by r, w, x or *, found '{string.Join(' ', words!)}'";
             return null;
         }
 
-        if (ParseAccess(words[1]) is not { } access)
+        Access? access = ParseAccess(words[1]);
+        if (access is null)
         {
             error = $"expected r, w, x or *, found '{words[1]}'";
             return null;
         }
 
-        var grant = new Grant(access);
-        for (int at = 2; at < words.Length; at++)
+        return ParseRestrictions(new Grant(access.Value), words[2..], allowRestrictions, ref error);
+    }
+
+    /// <summary>Adds restrictions to a grant. Each one is <c>KEY=VALUE</c> or the two words <c>KEY VALUE</c>.</summary>
+    private static Grant? ParseRestrictions(
+        Grant grant,
+        ReadOnlySpan<string> words,
+        bool allowRestrictions,
+        ref string error
+    )
+    {
+        for (int i = 0; i < words.Length; i++)
         {
-            string key = words[at].Split('=')[0];
-            string? value =
-                words[at].Length > key.Length ? words[at][(key.Length + 1)..]
-                : at + 1 < words.Length ? words[++at]
-                : null;
-            if (
-                !allowRestrictions
-                || string.IsNullOrEmpty(value)
-                || ApplyRestriction(grant, key, value.Trim('"', '\'')) is not { } restricted
-            )
+            string[] keyAndValue = words[i].Split('=', 2);
+            string key = keyAndValue[0];
+            string value = "";
+            if (keyAndValue.Length == 2)
             {
-                error = allowRestrictions
-                    ? $"expected {RestrictionSyntax}, found '{words[at]}'"
-                    : $"unexpected '{words[at]}' after the permissions";
+                value = keyAndValue[1];
+            }
+            else if (i + 1 < words.Length)
+            {
+                i++;
+                value = words[i];
+            }
+
+            if (!allowRestrictions)
+            {
+                error = $"unexpected '{words[i]}' after the permissions";
+                return null;
+            }
+
+            Grant? restricted = value.Length == 0 ? null : ApplyRestriction(grant, key, Unquote(value));
+            if (restricted is null)
+            {
+                error = $"expected {RestrictionSyntax}, found '{words[i]}'";
                 return null;
             }
 
@@ -107,97 +129,151 @@ internal static class GrantParser
         return grant;
     }
 
-    private static Grant? ParseRole(ReadOnlySpan<string> words, bool isMonitor, ref string error)
+    private static Grant? ParseRoleProfile(ReadOnlySpan<string> words, bool isMonitor, ref string error)
     {
-        Grant? grant = (words[1], words.Length, isMonitor) switch
+        string profile = words[1];
+        if (profile == "pool-owner")
         {
-            ("osd-host", 2, true) => new Grant(Access.Read) { Role = Role.OsdHost },
-            ("viewer", 2, true) => new Grant(Access.Read) { Role = Role.Viewer },
-            ("operator", 2, true) => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
-            ("pool-owner", 3, _) when GetValue(words, 2, "pool") is { } pool => new Grant(
-                Access.Read | Access.Write,
-                pool
-            )
-            {
-                Role = Role.PoolOwner,
-                VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
-            },
-            ("gateway" or "volume-host-issuer", 3, true)
-                when GetValue(words, 2, "user") is { } user && IsUserPattern(user) => new Grant(Access.None)
-            {
-                Role = words[1] == "gateway" ? Role.Gateway : Role.VolumeHostIssuer,
-                User = user,
-            },
-            // No pool has an empty name, so only publications give this client access to objects.
-            ("volume-host", 2, _) => new Grant(isMonitor ? Access.None : Access.Read | Access.Write, Pool: "")
-            {
-                Role = Role.VolumeHost,
-            },
+            return ParsePoolOwnerProfile(words, isMonitor, ref error);
+        }
+
+        if (!isMonitor && profile != "volume-host")
+        {
+            error = $"profile {profile} is a mon capability";
+            return null;
+        }
+
+        if (IsUserProfile(profile))
+        {
+            return ParseUserProfile(words, ref error);
+        }
+
+        if (words.Length > 2)
+        {
+            error = $"unexpected '{words[2]}' after profile {profile}";
+            return null;
+        }
+
+        return profile switch
+        {
+            "osd-host" => new Grant(Access.Read) { Role = Role.OsdHost },
+            "viewer" => new Grant(Access.Read) { Role = Role.Viewer },
+            "operator" => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
+            "volume-host" => CreateVolumeHostGrant(isMonitor),
             _ => null,
         };
-        error =
-            grant is not null ? error
-            : words[1] == "pool-owner" ? "expected 'profile pool-owner pool=NAME'"
-            : !isMonitor && words[1] != "volume-host" ? $"profile {words[1]} is a mon capability"
-            : words[1] is "gateway" or "volume-host-issuer"
-                ? $"expected 'profile {words[1]} user=client.NAME', where NAME may end with *"
-            : $"unexpected '{words[2]}' after profile {words[1]}";
-        return grant;
     }
 
-    private static bool IsUserPattern(string user) =>
-        EntityName.TryParse(user.EndsWith('*') ? user[..^1] + "x" : user, out EntityName name)
-        && name.Type == EntityType.Client;
-
-    private static string? GetValue(ReadOnlySpan<string> words, int at, string key) =>
-        at < words.Length
-        && words[at].StartsWith(key + "=", StringComparison.Ordinal)
-        && words[at][(key.Length + 1)..].Trim('"', '\'') is { Length: > 0 } value
-            ? value
-            : null;
-
-    private static Grant? ParseProfile(ReadOnlySpan<string> words, ref string error)
+    private static Grant CreateVolumeHostGrant(bool isMonitor)
     {
-        VolumeAccess access = (words.Length > 1 ? words[1] : "") switch
+        Access access = isMonitor ? Access.None : Access.Read | Access.Write;
+
+        // No pool has an empty name, so only publications give this client access to objects.
+        return new Grant(access, Pool: "") { Role = Role.VolumeHost };
+    }
+
+    /// <summary>Parses <c>profile pool-owner pool=NAME</c>.</summary>
+    private static Grant? ParsePoolOwnerProfile(ReadOnlySpan<string> words, bool isMonitor, ref string error)
+    {
+        string? pool = GetValue(words, 2, "pool");
+        if (words.Length != 3 || pool is null)
+        {
+            error = "expected 'profile pool-owner pool=NAME'";
+            return null;
+        }
+
+        return new Grant(Access.Read | Access.Write, pool)
+        {
+            Role = Role.PoolOwner,
+            VolumeAccess = isMonitor ? VolumeAccess.Manage : VolumeAccess.None,
+        };
+    }
+
+    /// <summary>Parses <c>profile gateway user=NAME</c> or <c>profile volume-host-issuer user=NAME</c>.</summary>
+    private static Grant? ParseUserProfile(ReadOnlySpan<string> words, ref string error)
+    {
+        string profile = words[1];
+        string? user = GetValue(words, 2, "user");
+        if (words.Length != 3 || user is null || !IsUserPattern(user))
+        {
+            error = $"expected 'profile {profile} user=client.NAME', where NAME may end with *";
+            return null;
+        }
+
+        Role role = profile == "gateway" ? Role.Gateway : Role.VolumeHostIssuer;
+        return new Grant(Access.None) { Role = role, User = user };
+    }
+
+    /// <summary>Whether the text is a client's name, or a pattern with a trailing <c>*</c> that matches one.</summary>
+    private static bool IsUserPattern(string user)
+    {
+        string example = user.EndsWith('*') ? user[..^1] + "x" : user;
+        return EntityName.TryParse(example, out EntityName name) && name.Type == EntityType.Client;
+    }
+
+    /// <summary>Parses <c>profile volumes pool=NAME [volume=NAME [id=ID]]</c> and its variants.</summary>
+    private static Grant? ParseVolumeProfile(ReadOnlySpan<string> words, ref string error)
+    {
+        string profile = words.Length > 1 ? words[1] : "";
+        VolumeAccess volumeAccess = profile switch
         {
             "volumes-read-only" or "volumes-backup" => VolumeAccess.Read,
             "volumes" => VolumeAccess.Use,
             "volumes-admin" => VolumeAccess.Manage,
             _ => VolumeAccess.None,
         };
-        (string? pool, string? volume, string? id) = (
-            GetValue(words, 2, "pool"),
-            GetValue(words, 3, "volume"),
-            GetValue(words, 4, "id")
-        );
-        if (
-            access == VolumeAccess.None
-            || pool is null
-            || words.Length
-                != (
-                    volume is null ? 3
-                    : id is null ? 4
-                    : 5
-                )
-            || (id is not null && !VolumeNames.IsValidId(id))
-        )
+
+        string? pool = GetValue(words, 2, "pool");
+        string? volume = GetValue(words, 3, "volume");
+        string? id = GetValue(words, 4, "id");
+        bool hasValidArguments = words.Length switch
+        {
+            3 => pool is not null,
+            4 => pool is not null && volume is not null,
+            5 => pool is not null && volume is not null && id is not null && VolumeNames.IsValidId(id),
+            _ => false,
+        };
+
+        if (volumeAccess == VolumeAccess.None || !hasValidArguments)
         {
             error =
-                "expected 'profile volumes pool=NAME [volume=NAME]' (or volumes-read-only, volumes-backup or volumes-admin) "
-                + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, volume-host and volume-host-issuer, "
+                "expected 'profile volumes pool=NAME [volume=NAME]' "
+                + "(or volumes-read-only, volumes-backup or volumes-admin) "
+                + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, "
+                + "volume-host and volume-host-issuer, "
                 + $"found '{string.Join(' ', words!)}'";
             return null;
         }
 
         // The monitors add the ID when they store the capability. Without it, the grant covers no volume.
         string? ns = volume is null ? null : VolumeNamespace.GetName(id ?? "unresolved");
-        return new Grant(access == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write, pool, ns)
+        Access access = volumeAccess == VolumeAccess.Read ? Access.Read : Access.Read | Access.Write;
+        return new Grant(access, pool, ns)
         {
-            VolumeAccess = access,
-            Role = words[1] == "volumes-backup" ? Role.VolumeBackup : Role.None,
+            VolumeAccess = volumeAccess,
+            Role = profile == "volumes-backup" ? Role.VolumeBackup : Role.None,
         };
     }
 
+    /// <summary>
+    /// Returns the value of the word <c>KEY=VALUE</c> at an index. Returns null if there is no such word, or if its
+    /// value is empty.
+    /// </summary>
+    private static string? GetValue(ReadOnlySpan<string> words, int index, string key)
+    {
+        string prefix = key + "=";
+        if (index >= words.Length || !words[index].StartsWith(prefix, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        string value = Unquote(words[index][prefix.Length..]);
+        return value.Length > 0 ? value : null;
+    }
+
+    private static string Unquote(string value) => value.Trim('"', '\'');
+
+    /// <summary>Returns the grant with one more restriction, or null if the key is unknown.</summary>
     private static Grant? ApplyRestriction(Grant grant, string key, string value) =>
         key switch
         {
@@ -207,6 +283,7 @@ internal static class GrantParser
             _ => null,
         };
 
+    /// <summary>Parses permissions such as <c>rw</c>. Returns null if a letter is unknown or repeated.</summary>
     private static Access? ParseAccess(string text)
     {
         if (text is "*" or "all")
@@ -217,19 +294,20 @@ internal static class GrantParser
         Access access = Access.None;
         foreach (char letter in text)
         {
-            Access one = letter switch
+            Access permission = letter switch
             {
                 'r' => Access.Read,
                 'w' => Access.Write,
                 'x' => Access.Execute,
                 _ => Access.None,
             };
-            if (one == Access.None || access.HasFlag(one))
+
+            if (permission == Access.None || access.HasFlag(permission))
             {
                 return null;
             }
 
-            access |= one;
+            access |= permission;
         }
 
         return access;

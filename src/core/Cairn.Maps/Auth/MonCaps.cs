@@ -34,14 +34,22 @@ public sealed record MonCaps(Access Access)
             out ImmutableArray<Grant> grants,
             out error
         );
-        caps = new MonCaps(
-            grants
-                .Where(static g => !g.IsVolumeProfile)
-                .Aggregate(Access.None, static (all, grant) => all | grant.Access)
-        )
+
+        Access access = Access.None;
+        Role roles = Role.None;
+        foreach (Grant grant in grants)
+        {
+            roles |= grant.Role;
+            if (!grant.IsVolumeProfile)
+            {
+                access |= grant.Access;
+            }
+        }
+
+        caps = new MonCaps(access)
         {
             VolumeGrants = [.. grants.Where(static g => g.IsVolumeProfile)],
-            Roles = grants.Aggregate(Role.None, static (all, grant) => all | grant.Role),
+            Roles = roles,
             UserGrants = [.. grants.Where(static g => g.User is not null)],
         };
         return isValid;
@@ -54,16 +62,21 @@ public sealed record MonCaps(Access Access)
         return caps;
     }
 
+    /// <summary>Returns the highest access to a volume that a volume profile or the general access confers.</summary>
     /// <param name="id">The volume ID, or null to ask about all volumes of the pool.</param>
-    public VolumeAccess GetVolumeAccess(string pool, string? id) =>
-        GetVolumeGrants(pool, id)
-            .Select(static g => g.VolumeAccess)
-            .Append(
-                Allows(Access.Read | Access.Write) ? VolumeAccess.Manage
-                : Allows(Access.Read) ? VolumeAccess.Read
-                : VolumeAccess.None
-            )
-            .Max();
+    public VolumeAccess GetVolumeAccess(string pool, string? id)
+    {
+        VolumeAccess highest = GetGeneralVolumeAccess();
+        foreach (Grant grant in GetVolumeGrants(pool, id))
+        {
+            if (grant.VolumeAccess > highest)
+            {
+                highest = grant.VolumeAccess;
+            }
+        }
+
+        return highest;
+    }
 
     public bool CanBackUp(string pool, string id) =>
         GetVolumeGrants(pool, id).Any(static g => g.Role == Role.VolumeBackup);
@@ -80,10 +93,16 @@ public sealed record MonCaps(Access Access)
     /// </summary>
     public static string? GetActAsDenial(OsdMap map, string gateway, string user)
     {
-        bool isAdministrator = Parse(ClientCaps.Get(map, user).Mon).Allows(Access.All);
-        return Parse(ClientCaps.Get(map, gateway).Mon).Covers(Role.Gateway, user, allowWildcard: !isAdministrator)
-            ? null
-            : $"{gateway} is not allowed to act for {user}; that requires the mon capability 'profile gateway user={user}'";
+        MonCaps userCaps = Parse(ClientCaps.Get(map, user).Mon);
+        MonCaps gatewayCaps = Parse(ClientCaps.Get(map, gateway).Mon);
+        bool isAdministrator = userCaps.Allows(Access.All);
+        if (gatewayCaps.Covers(Role.Gateway, user, allowWildcard: !isAdministrator))
+        {
+            return null;
+        }
+
+        return $"{gateway} is not allowed to act for {user}; "
+            + $"that requires the mon capability 'profile gateway user={user}'";
     }
 
     /// <summary>
@@ -94,17 +113,41 @@ public sealed record MonCaps(Access Access)
 
     public bool Allows(Access required) => (Access & required) == required;
 
-    private IEnumerable<Grant> GetVolumeGrants(string pool, string? id) =>
-        VolumeGrants.Where(g =>
-            g.Pool == pool && (g.Namespace is null || (id is not null && g.Namespace == VolumeNamespace.GetName(id)))
-        );
+    /// <summary>Returns the access to all volumes that follows from <see cref="Access"/> alone.</summary>
+    private VolumeAccess GetGeneralVolumeAccess()
+    {
+        if (Allows(Access.Read | Access.Write))
+        {
+            return VolumeAccess.Manage;
+        }
 
+        return Allows(Access.Read) ? VolumeAccess.Read : VolumeAccess.None;
+    }
+
+    private IEnumerable<Grant> GetVolumeGrants(string pool, string? id) =>
+        VolumeGrants.Where(grant => grant.Pool == pool && CoversVolume(grant, id));
+
+    private static bool CoversVolume(Grant grant, string? id)
+    {
+        if (grant.Namespace is null)
+        {
+            return true;
+        }
+
+        return id is not null && grant.Namespace == VolumeNamespace.GetName(id);
+    }
+
+    /// <summary>Whether the client has a role for a user, such as being that user's gateway.</summary>
     private bool Covers(Role role, string user, bool allowWildcard) =>
-        UserGrants.Any(g =>
-            g.Role == role
-            && (
-                g.User == user
-                || (allowWildcard && g.User!.EndsWith('*') && user.StartsWith(g.User[..^1], StringComparison.Ordinal))
-            )
-        );
+        UserGrants.Any(grant => grant.Role == role && MatchesUser(grant.User!, user, allowWildcard));
+
+    private static bool MatchesUser(string pattern, string user, bool allowWildcard)
+    {
+        if (pattern == user)
+        {
+            return true;
+        }
+
+        return allowWildcard && pattern.EndsWith('*') && user.StartsWith(pattern[..^1], StringComparison.Ordinal);
+    }
 }

@@ -14,9 +14,13 @@ public sealed class OsdCaps
     {
         _grants = grants;
         IsVolumeHost = grants.Any(static g => g.Role == Role.VolumeHost);
-        _unrestricted = grants
-            .Where(static g => !g.IsRestricted)
-            .Aggregate(Access.None, static (all, grant) => all | grant.Access);
+        foreach (Grant grant in grants)
+        {
+            if (!grant.IsRestricted)
+            {
+                _unrestricted |= grant.Access;
+            }
+        }
     }
 
     /// <summary>Full access, which daemons have.</summary>
@@ -50,16 +54,25 @@ public sealed class OsdCaps
 
     public bool IsEmpty => _grants.IsEmpty;
 
+    /// <summary>Whether the grants that cover an object together allow the access.</summary>
     /// <param name="ns">The namespace, or null for all namespaces, which a listing can request.</param>
     /// <param name="name">The object's name; null if the operation is not on a single object.</param>
     public bool Allows(Access required, string pool, string? ns, string? name)
     {
-        Access allowed = _unrestricted;
-        for (int i = 0; i < _grants.Length && (allowed & required) != required; i++)
+        Access missing = required & ~_unrestricted;
+        foreach (Grant grant in _grants)
         {
-            allowed |= _grants[i].Covers(pool, ns, name) ? _grants[i].Access : Access.None;
+            if (missing == Access.None)
+            {
+                break;
+            }
+
+            if (grant.Covers(pool, ns, name))
+            {
+                missing &= ~grant.Access;
+            }
         }
 
-        return (allowed & required) == required;
+        return missing == Access.None;
     }
 }

@@ -31,14 +31,7 @@ public sealed record RevocationList
     /// The certificates that were revoked individually. An entity's entries are dropped when all its keys are revoked.
     /// </summary>
     public ImmutableSortedSet<(string Entity, ulong KeyId)> Keys { get; init; } =
-        ImmutableSortedSet.Create<(string, ulong)>(
-            Comparer<(string Entity, ulong KeyId)>.Create(
-                static (a, b) =>
-                    string.CompareOrdinal(a.Entity, b.Entity) is var order and not 0
-                        ? order
-                        : a.KeyId.CompareTo(b.KeyId)
-            )
-        );
+        ImmutableSortedSet.Create<(string, ulong)>(Comparer<(string, ulong)>.Create(CompareKeys));
 
     /// <summary>The cluster's trusted CAs, or null if the CA has never been rotated.</summary>
     public TrustedCaList? TrustedCas { get; init; }
@@ -79,30 +72,42 @@ public sealed record RevocationList
     /// The epoch of the map. A revocation also covers certificates whose generation is far beyond it, which no later
     /// one could reach.
     /// </param>
-    public string? GetRevocationMessage(string entity, uint generation, ulong keyId = 0, Epoch epoch = default) =>
-        IsRevoked(entity, generation, keyId)
-        || (keyId != 0 && generation > epoch.Value + MaxGenerationLead && Generations.ContainsKey(entity))
-            ? $"this certificate for {entity} has been revoked; to get a new one, run 'cairn auth token {entity} --keep-old' on a host that "
-                + "still has access, and then run 'echo TOKEN | cairn auth join -' on this host. If this host has the CA key, "
-                + $"run 'cairn auth issue {entity} --keep-old' instead"
-            : null;
+    public string? GetRevocationMessage(string entity, uint generation, ulong keyId = 0, Epoch epoch = default)
+    {
+        bool isFarAhead = keyId != 0 && generation > epoch.Value + MaxGenerationLead;
+        bool isRevoked = IsRevoked(entity, generation, keyId) || (isFarAhead && Generations.ContainsKey(entity));
+        if (!isRevoked)
+        {
+            return null;
+        }
 
-    internal static RevocationList FromWire(Wire.TrustState? wire) =>
-        wire is null
-            ? Empty
-            : new RevocationList
-            {
-                Generations = wire.Generations.ToImmutableSortedDictionary(
-                    static g => g.Entity,
-                    static g => g.MinGeneration,
-                    StringComparer.Ordinal
-                ),
-                Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
-                TrustedCas = wire.TrustedCas,
-                Encryption = wire.Encryption,
-                RequiredOsdLevel = wire.RequiredOsdLevel,
-                JoinTokens = [.. wire.JoinTokens],
-            };
+        return $"this certificate for {entity} has been revoked; to get a new one, "
+            + $"run 'cairn auth token {entity} --keep-old' on a host that still has access, "
+            + "and then run 'echo TOKEN | cairn auth join -' on this host. If this host has the CA key, "
+            + $"run 'cairn auth issue {entity} --keep-old' instead";
+    }
+
+    internal static RevocationList FromWire(Wire.TrustState? wire)
+    {
+        if (wire is null)
+        {
+            return Empty;
+        }
+
+        return new RevocationList
+        {
+            Generations = wire.Generations.ToImmutableSortedDictionary(
+                static g => g.Entity,
+                static g => g.MinGeneration,
+                StringComparer.Ordinal
+            ),
+            Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
+            TrustedCas = wire.TrustedCas,
+            Encryption = wire.Encryption,
+            RequiredOsdLevel = wire.RequiredOsdLevel,
+            JoinTokens = [.. wire.JoinTokens],
+        };
+    }
 
     internal Wire.TrustState ToWire() =>
         new()
@@ -117,4 +122,10 @@ public sealed record RevocationList
             JoinTokens = { JoinTokens },
             RevokedKeys = { Keys.Select(static k => new RevokedKey { Entity = k.Entity, KeyId = k.KeyId }) },
         };
+
+    private static int CompareKeys((string Entity, ulong KeyId) a, (string Entity, ulong KeyId) b)
+    {
+        int byEntity = string.CompareOrdinal(a.Entity, b.Entity);
+        return byEntity != 0 ? byEntity : a.KeyId.CompareTo(b.KeyId);
+    }
 }

@@ -10,7 +10,13 @@ namespace Cairn.Maps.Codecs;
 /// </summary>
 public static class CrushCodec
 {
-    // A position is an index into a PG's set of OSDs, and real PGs have far fewer.
+    private const int TunableCount = 8;
+
+    // The wire form has flat lists of numbers. A shadow is a bucket, a class and the shadow bucket. A step is an
+    // operation and its two arguments.
+    private const int NumbersPerShadow = 3;
+    private const int NumbersPerStep = 3;
+
     private static readonly ConditionalWeakTable<CrushMap, ByteString> Encoded = [];
 
     public static ByteString Encode(CrushMap map) => Encoded.GetValue(map, static m => ToWire(m).ToByteString());
@@ -27,33 +33,23 @@ public static class CrushCodec
 
     private static Wire.CrushMap ToWire(CrushMap map)
     {
-        CrushTunables t = map.Tunables;
+        CrushTunables tunables = map.Tunables;
         var wire = new Wire.CrushMap
         {
             Tunables =
             {
-                (uint)t.ChooseLocalTries,
-                (uint)t.ChooseLocalFallbackTries,
-                (uint)t.ChooseTotalTries,
-                (uint)t.ChooseLeafDescendOnce,
-                (uint)t.ChooseLeafVaryR,
-                (uint)t.ChooseLeafStable,
-                (uint)t.StrawCalcVersion,
-                (uint)t.AllowedBucketAlgorithms,
+                (uint)tunables.ChooseLocalTries,
+                (uint)tunables.ChooseLocalFallbackTries,
+                (uint)tunables.ChooseTotalTries,
+                (uint)tunables.ChooseLeafDescendOnce,
+                (uint)tunables.ChooseLeafVaryR,
+                (uint)tunables.ChooseLeafStable,
+                (uint)tunables.StrawCalcVersion,
+                (uint)tunables.AllowedBucketAlgorithms,
             },
         };
-        foreach (CrushDevice device in map.Devices.Values)
-        {
-            wire.Devices.Add(
-                new Wire.CrushDevice
-                {
-                    Id = (uint)device.Id,
-                    Name = device.Name == $"osd.{device.Id}" ? "" : device.Name,
-                    Class = device.Class ?? "",
-                }
-            );
-        }
 
+        wire.Devices.AddRange(map.Devices.Values.Select(ToWire));
         wire.Types_.AddRange(map.Types.Select(t => new Wire.CrushName { Id = t.Key, Name = t.Value }));
         wire.Classes.AddRange(map.Classes.Select(c => new Wire.CrushName { Id = c.Key, Name = c.Value }));
         wire.Buckets.AddRange(map.Buckets.Values.Select(ToWire));
@@ -62,6 +58,15 @@ public static class CrushCodec
         wire.ChooseArgs.AddRange(map.ChooseArgs.Select(ToWire));
         return wire;
     }
+
+    /// <summary>Encodes a device. The default name, osd.ID, is stored as an empty string.</summary>
+    private static Wire.CrushDevice ToWire(CrushDevice device) =>
+        new()
+        {
+            Id = (uint)device.Id,
+            Name = device.Name == $"osd.{device.Id}" ? "" : device.Name,
+            Class = device.Class ?? "",
+        };
 
     private static Wire.CrushBucket ToWire(CrushBucket bucket) =>
         new()
@@ -107,9 +112,11 @@ public static class CrushCodec
 
     private static CrushMap FromWire(Wire.CrushMap wire)
     {
-        if (wire.Tunables.Count != 8)
+        if (wire.Tunables.Count != TunableCount)
         {
-            throw new MapFormatException($"expected 8 tunables in the CRUSH map, found {wire.Tunables.Count}");
+            throw new MapFormatException(
+                $"expected {TunableCount} tunables in the CRUSH map, found {wire.Tunables.Count}"
+            );
         }
 
         var map = new CrushMap
@@ -125,26 +132,30 @@ public static class CrushCodec
                 StrawCalcVersion = (int)wire.Tunables[6],
                 AllowedBucketAlgorithms = (int)wire.Tunables[7],
             },
-            Devices = wire.Devices.ToImmutableSortedDictionary(
-                d => (int)d.Id,
-                d => new CrushDevice(
-                    (int)d.Id,
-                    d.Name.Length == 0 ? $"osd.{d.Id}" : d.Name,
-                    d.Class.Length == 0 ? null : d.Class
-                )
-            ),
+            Devices = wire.Devices.ToImmutableSortedDictionary(d => (int)d.Id, FromWire),
             Types = wire.Types_.ToImmutableSortedDictionary(t => t.Id, t => t.Name),
             Classes = wire.Classes.ToImmutableSortedDictionary(c => c.Id, c => c.Name),
             Buckets = wire.Buckets.ToImmutableSortedDictionary(b => b.Id, FromWire),
-            Shadows = wire.Shadows.Chunk(3).ToImmutableSortedDictionary(s => new ShadowKey(s[0], s[1]), s => s[2]),
+            Shadows = DecodeShadows(wire.Shadows),
             Rules = wire.Rules.ToImmutableSortedDictionary(r => (int)r.Id, FromWire),
-            ChooseArgs = wire.ChooseArgs.ToImmutableSortedDictionary(
-                a => a.Id,
-                a => new ChooseArgs(a.Buckets.ToImmutableSortedDictionary(b => b.Bucket, FromWire))
-            ),
+            ChooseArgs = wire.ChooseArgs.ToImmutableSortedDictionary(a => a.Id, FromWire),
         };
+
         map.Validate();
         return map;
+    }
+
+    private static ImmutableSortedDictionary<ShadowKey, int> DecodeShadows(IEnumerable<int> numbers)
+    {
+        IEnumerable<int[]> shadows = numbers.Chunk(NumbersPerShadow);
+        return shadows.ToImmutableSortedDictionary(s => new ShadowKey(Bucket: s[0], Class: s[1]), s => s[2]);
+    }
+
+    private static CrushDevice FromWire(Wire.CrushDevice wire)
+    {
+        string name = wire.Name.Length == 0 ? $"osd.{wire.Id}" : wire.Name;
+        string? deviceClass = wire.Class.Length == 0 ? null : wire.Class;
+        return new CrushDevice((int)wire.Id, name, deviceClass);
     }
 
     private static CrushBucket FromWire(Wire.CrushBucket wire)
@@ -175,32 +186,34 @@ public static class CrushCodec
             Type = (CrushRuleType)wire.Type,
             MinSize = (int)wire.MinSize,
             MaxSize = (int)wire.MaxSize,
-            Steps = [.. wire.Steps.Chunk(3).Select(s => new CrushStep((CrushOp)s[0], s[1], s[2]))],
+            Steps = [.. wire.Steps.Chunk(NumbersPerStep).Select(s => new CrushStep((CrushOp)s[0], s[1], s[2]))],
         };
 
+    private static ChooseArgs FromWire(Wire.CrushChooseArgs wire) =>
+        new(wire.Buckets.ToImmutableSortedDictionary(b => b.Bucket, FromWire));
+
+    /// <summary>
+    /// Decodes the weight set of a bucket. It has one row of weights for each position in a PG's set of OSDs, and the
+    /// rows are stored one after another.
+    /// </summary>
     private static ChooseArg FromWire(Wire.CrushChooseArg wire)
     {
         int positions = (int)wire.Positions;
-        if (
-            positions is < 0 or > CrushMap.PositionLimit
-            || (positions == 0 ? wire.Weights.Count > 0 : wire.Weights.Count % positions != 0)
-        )
+        int rowLength = positions > 0 ? wire.Weights.Count / positions : 0;
+        bool hasEqualRows = rowLength * positions == wire.Weights.Count;
+        if (positions is < 0 or > CrushMap.PositionLimit || !hasEqualRows)
         {
             throw new MapFormatException(
                 $"the weight set of bucket {wire.Bucket} has {wire.Weights.Count} weight(s) for {positions} position(s)"
             );
         }
 
-        int size = positions == 0 ? 0 : wire.Weights.Count / positions;
-        return new ChooseArg
+        List<ImmutableArray<uint>> rows = [];
+        for (int position = 0; position < positions; position++)
         {
-            WeightSet =
-            [
-                .. Enumerable
-                    .Range(0, positions)
-                    .Select(p => wire.Weights.Skip(p * size).Take(size).ToImmutableArray()),
-            ],
-            Ids = [.. wire.Ids],
-        };
+            rows.Add(wire.Weights.Skip(position * rowLength).Take(rowLength).ToImmutableArray());
+        }
+
+        return new ChooseArg { WeightSet = [.. rows], Ids = [.. wire.Ids] };
     }
 }

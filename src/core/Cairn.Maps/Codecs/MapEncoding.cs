@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.IO.Hashing;
 using Cairn.Common;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Snapshots;
 using Google.Protobuf;
 
@@ -14,9 +15,18 @@ internal sealed class MapEncoding
 {
     private const int OsdsPerSegment = 32;
 
+    /// <summary>A digest of 0 means "no digest", so a hash of 0 is replaced by this value.</summary>
+    private const ulong MinDigest = 1;
+
     private readonly List<byte[]> _segments = [];
-    private readonly List<(object Source, byte[] Bytes)> _parts = [];
+
+    // Every map has the same number of cached segments, in the same order, so they are matched by index.
+    private readonly List<CachedSegment> _cachedSegments = [];
+
+    // This is set only while the constructor runs. Otherwise each encoding would keep all earlier ones alive.
     private readonly MapEncoding? _previous;
+
+    // The CRC covers the segments before this index.
     private readonly int _firstHistorySegment;
 
     /// <param name="previous">The encoding of any other map. Unchanged segments are reused from it.</param>
@@ -24,88 +34,21 @@ internal sealed class MapEncoding
     {
         Map = map;
         _previous = previous;
+
         // The segments are in field number order, so the bytes are the same as for a single message.
-        AddSegment(wire =>
-        {
-            wire.Fsid = ByteString.CopyFrom(map.Fsid.ToByteArray(bigEndian: true));
-            wire.Epoch = map.Epoch.Value;
-            wire.ModifiedUnixMs = map.ModifiedUnixMs;
-            wire.Flags = (uint)map.Flags;
-        });
+        AddHeader(map);
         AddOsds(map.Osds);
-        AddCachedSegment(map.Pools, wire => wire.Pools.AddRange(map.Pools.Values.Select(PoolCodec.ToWire)));
-        AddSegment(wire => wire.MaxPoolId = map.MaxPoolId);
-        AddCachedSegment(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
-        AddCachedSegment(map.PgTemp, () => EncodePgTemp(map.PgTemp));
-        AddCachedSegment(map.PrimaryTemp, wire =>
-            wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
-        );
-        AddCachedSegment(map.PgUpmap, wire =>
-            wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
-        );
-        AddCachedSegment(map.PgUpmapItems, wire =>
-            wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
-        );
-        AddCachedSegment(map.Blocklist, wire =>
-            wire.Blocklist.AddRange(
-                map.Blocklist.Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })
-            )
-        );
-        AddCachedSegment(map.ErasureProfiles, wire =>
-            wire.ErasureProfiles.AddRange(
-                map.ErasureProfiles.Select(p => new Wire.ErasureProfile
-                {
-                    Name = p.Key,
-                    Options = { PoolCodec.ToWire(p.Value) },
-                })
-            )
-        );
-        AddSegment(wire =>
-        {
-            wire.FullRatio = map.FullRatio;
-            wire.NearfullRatio = map.NearfullRatio;
-            wire.BackfillfullRatio = map.BackfillfullRatio;
-            wire.MaxOsd = (uint)map.Osds.Length;
-        });
-        AddCachedSegment(map.Auth, wire => wire.Auth.AddRange(
-                map.Auth.Select(a => new Wire.AuthEntry
-                {
-                    Entity = a.Key,
-                    Mon = a.Value.Mon,
-                    Osd = a.Value.Osd,
-                })
-            ));
+        AddPlacement(map);
+        AddSettings(map);
+
         _firstHistorySegment = _segments.Count;
-        AddSegment(wire =>
-        {
-            wire.Parent = map.Parent;
-            wire.Milestone = map.Milestone;
-            wire.RemovedPools.AddRange(map.RemovedPools.ToWire());
-            wire.Monitors = map.Monitors.ToWire();
-        });
-        AddCachedSegment(map.Namespaces, () => Join(map.Namespaces.Values.Select(static n => n.Encoding)));
-        AddSegment(wire => wire.NamespacesPrunedIn = map.NamespacesPrunedIn.Value);
-        AddCachedSegment(map.Snapshots, () => Join(map.Snapshots.Select(static s => s.Value.GetEncoding(s.Key))));
-        AddSegment(wire =>
-        {
-            wire.NewestSnapshot = map.NewestSnapshot;
-            wire.LastSnapshotEpoch = map.LastSnapshotEpoch.Value;
-            wire.SnapshotTrims.AddRange(
-                map.SnapshotTrims.Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value })
-            );
-        });
-        AddCachedSegment(map.SnapshotSchedules, wire =>
-            wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire))
-        );
-        AddCachedSegment(map.PoolIdentities, wire =>
-            wire.PoolIdentities.AddRange(PoolCodec.ToWire(map.PoolIdentities))
-        );
-        AddCachedSegment(map.VolumeFences ?? (object)"", wire =>
-            wire.VolumeFences = map.VolumeFences?.ToWire(Epoch.None)
-        );
-        AddCachedSegment(map.Revocations, wire =>
-            wire.Keys = map.Revocations.IsEmpty ? null : map.Revocations.ToWire()
-        );
+        AddHistoryAndMonitors(map);
+        AddNamespaces(map);
+        AddSnapshots(map);
+        AddPoolIdentities(map);
+        AddVolumeFences(map);
+        AddRevocations(map);
+
         _previous = null;
     }
 
@@ -135,25 +78,32 @@ internal sealed class MapEncoding
             hash.Append(segment);
         }
 
-        return Math.Max(hash.GetCurrentHashAsUInt64(), 1); // 0 means "no digest".
+        return Math.Max(hash.GetCurrentHashAsUInt64(), MinDigest);
     }
 
     /// <summary>Computes the digest of a map that was already encoded by its sender.</summary>
-    public static ulong ComputeDigest(ReadOnlySpan<byte> encoded) => Math.Max(XxHash3.HashToUInt64(encoded), 1);
+    public static ulong ComputeDigest(ReadOnlySpan<byte> encoded) => Math.Max(XxHash3.HashToUInt64(encoded), MinDigest);
 
     public bool IsSameAs(MapEncoding other)
     {
         // Maps with the same number of OSD slots are split into the same segments. Other maps differ in at least one
         // segment.
-        bool same = _segments.Count == other._segments.Count;
-        for (int i = 0; same && i < _segments.Count; i++)
+        if (_segments.Count != other._segments.Count)
         {
-            same =
-                ReferenceEquals(_segments[i], other._segments[i])
-                || _segments[i].AsSpan().SequenceEqual(other._segments[i]);
+            return false;
         }
 
-        return same;
+        for (int i = 0; i < _segments.Count; i++)
+        {
+            byte[] ours = _segments[i];
+            byte[] theirs = other._segments[i];
+            if (!ReferenceEquals(ours, theirs) && !ours.AsSpan().SequenceEqual(theirs))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private static byte[] Encode(Action<Wire.OsdMapFull> fill)
@@ -175,7 +125,8 @@ internal sealed class MapEncoding
             var entry = new Wire.PgOsds();
             foreach ((PgId pg, ImmutableArray<OsdId> osds) in temps)
             {
-                (entry.Pool, entry.Seed) = (pg.Pool, pg.Seed);
+                entry.Pool = pg.Pool;
+                entry.Seed = pg.Seed;
                 entry.Osds.Clear();
                 foreach (OsdId osd in osds)
                 {
@@ -194,65 +145,55 @@ internal sealed class MapEncoding
     {
         byte[][] parts = [.. segments];
         byte[] all = new byte[parts.Sum(static p => p.Length)];
-        int at = 0;
+        int offset = 0;
         foreach (byte[] part in parts)
         {
-            part.CopyTo(all, at);
-            at += part.Length;
+            part.CopyTo(all, offset);
+            offset += part.Length;
         }
 
         return all;
     }
 
-    private void AddSegment(Action<Wire.OsdMapFull> fill) => _segments.Add(Encode(fill));
-
-    private void AddCachedSegment(object source, Action<Wire.OsdMapFull> fill) =>
-        AddCachedSegment(source, () => Encode(fill));
-
-    private void AddCachedSegment(object source, Func<byte[]> encode)
+    private void AddHeader(OsdMap map)
     {
-        byte[] bytes =
-            _previous is { } previous && ReferenceEquals(previous._parts[_parts.Count].Source, source)
-                ? previous._parts[_parts.Count].Bytes
-                : encode();
-        _segments.Add(bytes);
-        _parts.Add((source, bytes));
+        AddSegment(wire =>
+        {
+            wire.Fsid = ByteString.CopyFrom(map.Fsid.ToByteArray(bigEndian: true));
+            wire.Epoch = map.Epoch.Value;
+            wire.ModifiedUnixMs = map.ModifiedUnixMs;
+            wire.Flags = (uint)map.Flags;
+        });
     }
 
     private void AddOsds(ImmutableArray<OsdState?> osds)
     {
-        ImmutableArray<OsdState?> previousOsds = _previous is { } previous ? previous.Map.Osds : [];
         for (int first = 0; first < osds.Length; first += OsdsPerSegment)
         {
-            int end = Math.Min(first + OsdsPerSegment, osds.Length);
-            if (
-                end == Math.Min(first + OsdsPerSegment, previousOsds.Length)
-                && AreSame(osds.AsSpan()[first..end], previousOsds.AsSpan()[first..end])
-            )
+            if (_previous is not null && IsOsdSegmentUnchanged(_previous.Map.Osds, osds, first))
             {
-                _segments.Add(_previous!._segments[_segments.Count]);
-                continue;
+                _segments.Add(_previous._segments[_segments.Count]);
             }
-
-            int begin = first;
-            AddSegment(wire =>
+            else
             {
-                for (int id = begin; id < end; id++)
-                {
-                    if (osds[id] is { } osd)
-                    {
-                        wire.Osds.Add(OsdStateCodec.Encode(id, osd, from: null));
-                    }
-                }
-            });
+                _segments.Add(EncodeOsdSegment(osds, first));
+            }
         }
     }
 
-    private static bool AreSame(ReadOnlySpan<OsdState?> a, ReadOnlySpan<OsdState?> b)
+    /// <summary>Whether the segment that starts at an OSD ID has the same state instances in both arrays.</summary>
+    private static bool IsOsdSegmentUnchanged(ImmutableArray<OsdState?> old, ImmutableArray<OsdState?> osds, int first)
     {
-        for (int i = 0; i < a.Length; i++)
+        int end = Math.Min(first + OsdsPerSegment, osds.Length);
+        int oldEnd = Math.Min(first + OsdsPerSegment, old.Length);
+        if (end != oldEnd)
         {
-            if (!ReferenceEquals(a[i], b[i]))
+            return false;
+        }
+
+        for (int id = first; id < end; id++)
+        {
+            if (!ReferenceEquals(osds[id], old[id]))
             {
                 return false;
             }
@@ -260,4 +201,137 @@ internal sealed class MapEncoding
 
         return true;
     }
+
+    private static byte[] EncodeOsdSegment(ImmutableArray<OsdState?> osds, int first)
+    {
+        var wire = new Wire.OsdMapFull();
+        int end = Math.Min(first + OsdsPerSegment, osds.Length);
+        for (int id = first; id < end; id++)
+        {
+            OsdState? osd = osds[id];
+            if (osd is not null)
+            {
+                wire.Osds.Add(OsdStateCodec.Encode(id, osd, from: null));
+            }
+        }
+
+        return wire.ToByteArray();
+    }
+
+    /// <summary>Adds the pools, the CRUSH map and the overrides for individual PGs.</summary>
+    private void AddPlacement(OsdMap map)
+    {
+        AddCachedSegment(map.Pools, wire => wire.Pools.AddRange(map.Pools.Values.Select(PoolCodec.ToWire)));
+        AddSegment(wire => wire.MaxPoolId = map.MaxPoolId);
+        AddCachedSegment(map.Crush, wire => wire.Crush = CrushCodec.Encode(map.Crush));
+        AddCachedSegment(map.PgTemp, () => EncodePgTemp(map.PgTemp));
+        AddCachedSegment(map.PrimaryTemp, wire =>
+            wire.PrimaryTemp.AddRange(map.PrimaryTemp.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+        AddCachedSegment(map.PgUpmap, wire =>
+            wire.PgUpmap.AddRange(map.PgUpmap.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+        AddCachedSegment(map.PgUpmapItems, wire =>
+            wire.PgUpmapItems.AddRange(map.PgUpmapItems.Select(p => PoolCodec.ToWire(p.Key, p.Value)))
+        );
+    }
+
+    /// <summary>Adds the blocklist, the erasure code profiles, the limits and the client capabilities.</summary>
+    private void AddSettings(OsdMap map)
+    {
+        AddCachedSegment(map.Blocklist, wire => wire.Blocklist.AddRange(map.Blocklist.Select(MapEntryCodec.ToWire)));
+        AddCachedSegment(map.ErasureProfiles, wire =>
+            wire.ErasureProfiles.AddRange(map.ErasureProfiles.Select(MapEntryCodec.ToWire))
+        );
+        AddSegment(wire =>
+        {
+            wire.FullRatio = map.FullRatio;
+            wire.NearfullRatio = map.NearfullRatio;
+            wire.BackfillfullRatio = map.BackfillfullRatio;
+            wire.MaxOsd = (uint)map.Osds.Length;
+        });
+        AddCachedSegment(map.Auth, wire => wire.Auth.AddRange(map.Auth.Select(MapEntryCodec.ToWire)));
+    }
+
+    private void AddHistoryAndMonitors(OsdMap map)
+    {
+        AddSegment(wire =>
+        {
+            wire.Parent = map.Parent;
+            wire.Milestone = map.Milestone;
+            wire.RemovedPools.AddRange(map.RemovedPools.ToWire());
+            wire.Monitors = map.Monitors.ToWire();
+        });
+    }
+
+    private void AddNamespaces(OsdMap map)
+    {
+        AddCachedSegment(map.Namespaces, () => Join(map.Namespaces.Values.Select(static n => n.Encoding)));
+        AddSegment(wire => wire.NamespacesPrunedIn = map.NamespacesPrunedIn.Value);
+    }
+
+    private void AddSnapshots(OsdMap map)
+    {
+        AddCachedSegment(map.Snapshots, () => Join(map.Snapshots.Select(static s => s.Value.GetEncoding(s.Key))));
+        AddSegment(wire =>
+        {
+            wire.NewestSnapshot = map.NewestSnapshot;
+            wire.LastSnapshotEpoch = map.LastSnapshotEpoch.Value;
+            wire.SnapshotTrims.AddRange(map.SnapshotTrims.Select(MapEntryCodec.ToWire));
+        });
+        AddCachedSegment(map.SnapshotSchedules, wire =>
+            wire.SnapshotSchedules.AddRange(map.SnapshotSchedules.Values.Select(SnapshotScheduleCodec.ToWire))
+        );
+    }
+
+    private void AddPoolIdentities(OsdMap map)
+    {
+        AddCachedSegment(map.PoolIdentities, wire =>
+            wire.PoolIdentities.AddRange(PoolCodec.ToWire(map.PoolIdentities))
+        );
+    }
+
+    private void AddVolumeFences(OsdMap map)
+    {
+        // A cached segment needs a source, so the empty string stands in for a missing list.
+        object source = map.VolumeFences ?? (object)"";
+        AddCachedSegment(source, wire => wire.VolumeFences = map.VolumeFences?.ToWire(after: Epoch.None));
+    }
+
+    private void AddRevocations(OsdMap map)
+    {
+        RevocationList revocations = map.Revocations;
+        AddCachedSegment(revocations, wire => wire.Keys = revocations.IsEmpty ? null : revocations.ToWire());
+    }
+
+    /// <summary>Adds a segment that is encoded again for every map.</summary>
+    private void AddSegment(Action<Wire.OsdMapFull> fill) => _segments.Add(Encode(fill));
+
+    private void AddCachedSegment(object source, Action<Wire.OsdMapFull> fill) =>
+        AddCachedSegment(source, () => Encode(fill));
+
+    /// <summary>
+    /// Adds the segment for an immutable part of the map. If the previous map has the same instance of that part, its
+    /// bytes are reused.
+    /// </summary>
+    private void AddCachedSegment(object source, Func<byte[]> encode)
+    {
+        byte[] bytes = FindPreviousBytes(source) ?? encode();
+        _segments.Add(bytes);
+        _cachedSegments.Add(new CachedSegment(source, bytes));
+    }
+
+    private byte[]? FindPreviousBytes(object source)
+    {
+        if (_previous is null)
+        {
+            return null;
+        }
+
+        CachedSegment candidate = _previous._cachedSegments[_cachedSegments.Count];
+        return ReferenceEquals(candidate.Source, source) ? candidate.Bytes : null;
+    }
+
+    /// <summary>A segment, and the part of the map from which it was encoded.</summary>
+    private readonly record struct CachedSegment(object Source, byte[] Bytes);
 }

@@ -19,16 +19,17 @@ public sealed class MapFormatException : Exception
         {
             return decode(input);
         }
-        catch (Exception e)
-            when (e
-                    is InvalidProtocolBufferException
-                        or CrushException
-                        or ArgumentException
-                        or IndexOutOfRangeException
-                        or OverflowException
-            )
+        catch (Exception e) when (IsCausedByMalformedInput(e))
         {
             throw new MapFormatException($"invalid {what}: {e.Message}", e);
         }
     }
+
+    private static bool IsCausedByMalformedInput(Exception exception) =>
+        exception
+            is InvalidProtocolBufferException
+                or CrushException
+                or ArgumentException
+                or IndexOutOfRangeException
+                or OverflowException;
 }

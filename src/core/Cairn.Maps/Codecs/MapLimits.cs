@@ -8,8 +8,13 @@ internal static class MapLimits
     /// <summary>A hundred times the largest planned cluster size.</summary>
     private const uint MaxOsds = 1_000_000;
 
-    public static int ValidateMaxOsd(uint maxOsd) =>
-        maxOsd <= MaxOsds
-            ? (int)maxOsd
-            : throw new MapFormatException($"max_osd {maxOsd} exceeds the limit of {MaxOsds}");
+    public static int ValidateMaxOsd(uint maxOsd)
+    {
+        if (maxOsd > MaxOsds)
+        {
+            throw new MapFormatException($"max_osd {maxOsd} exceeds the limit of {MaxOsds}");
+        }
+
+        return (int)maxOsd;
+    }
 }

@@ -18,37 +18,56 @@ internal static class OsdMapDiff
             ModifiedUnixMs = current.ModifiedUnixMs,
             Parent = current.Parent,
         };
+
         AddScalars(delta, old, current);
         AddOsds(delta, old.Osds, current.Osds);
         AddPools(delta, old.Pools, current.Pools);
-        if (
-            !ReferenceEquals(old.Crush, current.Crush)
-            && !CrushCodec.Encode(old.Crush).Equals(CrushCodec.Encode(current.Crush))
-        )
-        {
-            delta.Crush = CrushCodec.Encode(current.Crush);
-        }
-
-        delta.PgTemp.AddRange(
-            DiffEntries(old.PgTemp, current.PgTemp, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire)
-        );
-        delta.PrimaryTemp.AddRange(
-            DiffEntries(old.PrimaryTemp, current.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire)
-        );
-        delta.PgUpmap.AddRange(
-            DiffEntries(old.PgUpmap, current.PgUpmap, (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()), PoolCodec.ToWire)
-        );
-        delta.PgUpmapItems.AddRange(
-            DiffEntries(
-                old.PgUpmapItems,
-                current.PgUpmapItems,
-                (a, b) => a.AsSpan().SequenceEqual(b.AsSpan()),
-                PoolCodec.ToWire
-            )
-        );
+        AddCrush(delta, old, current);
+        AddPgOverrides(delta, old, current);
         AddBlocklist(delta, old.Blocklist, current.Blocklist);
         AddAuth(delta, old.Auth, current.Auth);
         AddErasureProfiles(delta, old, current);
+        AddReplacedParts(delta, old, current);
+        AddVolumeFences(delta, old, current);
+        AddNamespaces(delta, old.Namespaces, current.Namespaces);
+        AddSnapshots(delta, old, current);
+        AddSnapshotTrims(delta, old.SnapshotTrims, current.SnapshotTrims);
+        return delta;
+    }
+
+    private static void AddCrush(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
+    {
+        if (ReferenceEquals(old.Crush, current.Crush))
+        {
+            return;
+        }
+
+        ByteString before = CrushCodec.Encode(old.Crush);
+        ByteString after = CrushCodec.Encode(current.Crush);
+        if (!before.Equals(after))
+        {
+            delta.Crush = after;
+        }
+    }
+
+    private static void AddPgOverrides(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
+    {
+        delta.PgTemp.AddRange(DiffEntries(old.PgTemp, current.PgTemp, HaveSameItems, PoolCodec.ToWire));
+        delta.PrimaryTemp.AddRange(
+            DiffEntries(old.PrimaryTemp, current.PrimaryTemp, (a, b) => a == b, PoolCodec.ToWire)
+        );
+        delta.PgUpmap.AddRange(DiffEntries(old.PgUpmap, current.PgUpmap, HaveSameItems, PoolCodec.ToWire));
+        delta.PgUpmapItems.AddRange(
+            DiffEntries(old.PgUpmapItems, current.PgUpmapItems, HaveSameItems, PoolCodec.ToWire)
+        );
+    }
+
+    private static bool HaveSameItems<T>(ImmutableArray<T> a, ImmutableArray<T> b)
+        where T : IEquatable<T> => a.AsSpan().SequenceEqual(b.AsSpan());
+
+    /// <summary>Adds the parts of the map that an incremental carries in full whenever they change.</summary>
+    private static void AddReplacedParts(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
+    {
         if (!ReferenceEquals(old.RemovedPools, current.RemovedPools))
         {
             delta.RemovedPoolRanges.AddRange(current.RemovedPools.ToWire());
@@ -68,13 +87,14 @@ internal static class OsdMapDiff
         {
             delta.Keys = current.Revocations.ToWire();
         }
+    }
 
-        delta.VolumeFences = ReferenceEquals(old.VolumeFences, current.VolumeFences)
-            ? null
-            : current.VolumeFences?.ToWire(old.Epoch);
-        AddNamespaces(delta, old.Namespaces, current.Namespaces);
-        AddSnapshots(delta, old, current);
-        return delta;
+    private static void AddVolumeFences(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
+    {
+        if (!ReferenceEquals(old.VolumeFences, current.VolumeFences))
+        {
+            delta.VolumeFences = current.VolumeFences?.ToWire(after: old.Epoch);
+        }
     }
 
     private static void AddScalars(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
@@ -144,18 +164,19 @@ internal static class OsdMapDiff
         for (int id = 0; id < current.Length; id++)
         {
             OsdState? before = id < old.Length ? old[id] : null;
-            if (ReferenceEquals(before, current[id]) || before == current[id])
+            OsdState? after = current[id];
+            if (ReferenceEquals(before, after) || before == after)
             {
                 continue;
             }
 
-            if (current[id] is { } state)
+            if (after is null)
             {
-                delta.Osds.Add(OsdStateCodec.Encode(id, state, before));
+                delta.RemovedOsds.Add((uint)id);
             }
             else
             {
-                delta.RemovedOsds.Add((uint)id);
+                delta.Osds.Add(OsdStateCodec.Encode(id, after, from: before));
             }
         }
     }
@@ -171,19 +192,22 @@ internal static class OsdMapDiff
             return;
         }
 
-        delta.Pools.AddRange(
-            current
-                .Values.Where(p => !old.TryGetValue(p.Id, out Pool? before) || !PoolCodec.AreEqual(before, p))
-                .Select(PoolCodec.ToWire)
-        );
+        foreach (Pool pool in current.Values)
+        {
+            if (!old.TryGetValue(pool.Id, out Pool? before) || !PoolCodec.AreEqual(before, pool))
+            {
+                delta.Pools.Add(PoolCodec.ToWire(pool));
+            }
+        }
+
         delta.RemovedPools.AddRange(old.Keys.Where(id => !current.ContainsKey(id)));
     }
 
-    // Returns new and changed entries. A removed entry is returned as an entry without OSDs.
+    /// <summary>Returns the new and changed entries. A removed entry is returned as an entry without OSDs.</summary>
     private static IEnumerable<Wire.PgOsds> DiffEntries<T>(
         ImmutableSortedDictionary<PgId, T> old,
         ImmutableSortedDictionary<PgId, T> current,
-        Func<T, T, bool> same,
+        Func<T, T, bool> areEqual,
         Func<PgId, T, Wire.PgOsds> encode
     )
     {
@@ -192,30 +216,50 @@ internal static class OsdMapDiff
             yield break;
         }
 
-        // Both are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and changes a
-        // few in each epoch.
-        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator(),
-            after = current.GetEnumerator();
-        (bool hasBefore, bool hasAfter) = (before.MoveNext(), after.MoveNext());
-        while (hasBefore || hasAfter)
+        // Both dictionaries are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and
+        // changes a few in each epoch.
+        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator();
+        using IEnumerator<KeyValuePair<PgId, T>> after = current.GetEnumerator();
+        bool hasBefore = before.MoveNext();
+        bool hasAfter = after.MoveNext();
+        while (hasBefore && hasAfter)
         {
-            int order =
-                !hasAfter ? -1
-                : !hasBefore ? 1
-                : before.Current.Key.CompareTo(after.Current.Key);
+            int order = before.Current.Key.CompareTo(after.Current.Key);
             if (order < 0)
             {
-                yield return new Wire.PgOsds { Pool = before.Current.Key.Pool, Seed = before.Current.Key.Seed };
+                yield return CreateRemovalEntry(before.Current.Key);
+                hasBefore = before.MoveNext();
+                continue;
             }
-            else if (order > 0 || !same(before.Current.Value, after.Current.Value))
+
+            bool isNew = order > 0;
+            if (isNew || !areEqual(before.Current.Value, after.Current.Value))
             {
                 yield return encode(after.Current.Key, after.Current.Value);
             }
 
-            hasBefore = order > 0 ? hasBefore : before.MoveNext();
-            hasAfter = order < 0 ? hasAfter : after.MoveNext();
+            if (!isNew)
+            {
+                hasBefore = before.MoveNext();
+            }
+
+            hasAfter = after.MoveNext();
+        }
+
+        while (hasBefore)
+        {
+            yield return CreateRemovalEntry(before.Current.Key);
+            hasBefore = before.MoveNext();
+        }
+
+        while (hasAfter)
+        {
+            yield return encode(after.Current.Key, after.Current.Value);
+            hasAfter = after.MoveNext();
         }
     }
+
+    private static Wire.PgOsds CreateRemovalEntry(PgId pg) => new() { Pool = pg.Pool, Seed = pg.Seed };
 
     private static void AddBlocklist(
         Wire.OsdMapDelta delta,
@@ -228,12 +272,15 @@ internal static class OsdMapDiff
             return;
         }
 
-        delta.Blocklist.AddRange(
-            current
-                .Where(b => !old.TryGetValue(b.Key, out long until) || until != b.Value)
-                .Select(b => new Wire.BlocklistEntry { Entity = b.Key, UntilUnixMs = b.Value })
-        );
-        delta.RemovedBlocklist.AddRange(old.Keys.Where(b => !current.ContainsKey(b)));
+        foreach (KeyValuePair<string, long> entry in current)
+        {
+            if (!old.TryGetValue(entry.Key, out long before) || before != entry.Value)
+            {
+                delta.Blocklist.Add(MapEntryCodec.ToWire(entry));
+            }
+        }
+
+        delta.RemovedBlocklist.AddRange(old.Keys.Where(entity => !current.ContainsKey(entity)));
     }
 
     private static void AddAuth(
@@ -247,17 +294,15 @@ internal static class OsdMapDiff
             return;
         }
 
-        delta.Auth.AddRange(
-            current
-                .Where(a => !old.TryGetValue(a.Key, out ClientCaps? before) || before != a.Value)
-                .Select(a => new Wire.AuthEntry
-                {
-                    Entity = a.Key,
-                    Mon = a.Value.Mon,
-                    Osd = a.Value.Osd,
-                })
-        );
-        delta.RemovedAuth.AddRange(old.Keys.Where(a => !current.ContainsKey(a)));
+        foreach (KeyValuePair<string, ClientCaps> entry in current)
+        {
+            if (!old.TryGetValue(entry.Key, out ClientCaps? before) || before != entry.Value)
+            {
+                delta.Auth.Add(MapEntryCodec.ToWire(entry));
+            }
+        }
+
+        delta.RemovedAuth.AddRange(old.Keys.Where(entity => !current.ContainsKey(entity)));
     }
 
     private static void AddNamespaces(
@@ -271,14 +316,16 @@ internal static class OsdMapDiff
             return;
         }
 
-        delta.Namespaces.AddRange(
-            current
-                .Where(n => !old.TryGetValue(n.Key, out NamespaceState? before) || !ReferenceEquals(before, n.Value))
-                .Select(static n => NamespaceCodec.ToWire(n.Value))
-        );
-        delta.Namespaces.AddRange(
-            old.Keys.Where(id => !current.ContainsKey(id)).Select(NamespaceCodec.CreateRemovalEntry)
-        );
+        foreach ((NamespaceId id, NamespaceState state) in current)
+        {
+            if (!old.TryGetValue(id, out NamespaceState? before) || !ReferenceEquals(before, state))
+            {
+                delta.Namespaces.Add(NamespaceCodec.ToWire(state));
+            }
+        }
+
+        IEnumerable<NamespaceId> removed = old.Keys.Where(id => !current.ContainsKey(id));
+        delta.Namespaces.AddRange(removed.Select(NamespaceCodec.CreateRemovalEntry));
     }
 
     private static void AddSnapshots(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
@@ -294,19 +341,30 @@ internal static class OsdMapDiff
                 SnapshotScheduleCodec.Diff(old.SnapshotSchedules, current.SnapshotSchedules)
             );
         }
+    }
 
-        if (!ReferenceEquals(old.SnapshotTrims, current.SnapshotTrims))
+    /// <summary>Adds the new and changed trims. A removed trim is added as an entry without an epoch.</summary>
+    private static void AddSnapshotTrims(
+        Wire.OsdMapDelta delta,
+        ImmutableSortedDictionary<long, Epoch> old,
+        ImmutableSortedDictionary<long, Epoch> current
+    )
+    {
+        if (ReferenceEquals(old, current))
         {
-            delta.SnapshotTrims.AddRange(
-                current
-                    .SnapshotTrims.Where(t => old.SnapshotTrims.GetValueOrDefault(t.Key) != t.Value)
-                    .Select(static t => new Wire.SnapshotTrim { Pool = t.Key, Since = t.Value.Value })
-            );
-            delta.SnapshotTrims.AddRange(
-                old.SnapshotTrims.Keys.Where(p => !current.SnapshotTrims.ContainsKey(p))
-                    .Select(static p => new Wire.SnapshotTrim { Pool = p })
-            );
+            return;
         }
+
+        foreach (KeyValuePair<long, Epoch> trim in current)
+        {
+            if (old.GetValueOrDefault(trim.Key) != trim.Value)
+            {
+                delta.SnapshotTrims.Add(MapEntryCodec.ToWire(trim));
+            }
+        }
+
+        IEnumerable<long> removed = old.Keys.Where(pool => !current.ContainsKey(pool));
+        delta.SnapshotTrims.AddRange(removed.Select(static pool => new Wire.SnapshotTrim { Pool = pool }));
     }
 
     private static void AddErasureProfiles(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
@@ -316,15 +374,17 @@ internal static class OsdMapDiff
             return;
         }
 
-        delta.ErasureProfiles.AddRange(
-            current
-                .ErasureProfiles.Where(p =>
-                    !old.ErasureProfiles.TryGetValue(p.Key, out var before) || !before.SequenceEqual(p.Value)
-                )
-                .Select(p => new Wire.ErasureProfile { Name = p.Key, Options = { PoolCodec.ToWire(p.Value) } })
+        foreach (KeyValuePair<string, ImmutableSortedDictionary<string, string>> profile in current.ErasureProfiles)
+        {
+            if (!old.ErasureProfiles.TryGetValue(profile.Key, out var before) || !before.SequenceEqual(profile.Value))
+            {
+                delta.ErasureProfiles.Add(MapEntryCodec.ToWire(profile));
+            }
+        }
+
+        IEnumerable<string> removed = old.ErasureProfiles.Keys.Where(name =>
+            !current.ErasureProfiles.ContainsKey(name)
         );
-        delta.RemovedErasureProfiles.AddRange(
-            old.ErasureProfiles.Keys.Where(p => !current.ErasureProfiles.ContainsKey(p))
-        );
+        delta.RemovedErasureProfiles.AddRange(removed);
     }
 }

@@ -121,11 +121,31 @@ internal static class OsdStateCodec
         };
     }
 
-    private static Status GetStatus(OsdState state) =>
-        (state.Up ? Status.Up : 0)
-        | (state.New ? Status.New : 0)
-        | (state.AutoOut ? Status.AutoOut : 0)
-        | (state.Destroyed ? Status.Destroyed : 0);
+    private static Status GetStatus(OsdState state)
+    {
+        Status status = 0;
+        if (state.Up)
+        {
+            status |= Status.Up;
+        }
+
+        if (state.New)
+        {
+            status |= Status.New;
+        }
+
+        if (state.AutoOut)
+        {
+            status |= Status.AutoOut;
+        }
+
+        if (state.Destroyed)
+        {
+            status |= Status.Destroyed;
+        }
+
+        return status;
+    }
 
     [Flags]
     private enum Status : uint

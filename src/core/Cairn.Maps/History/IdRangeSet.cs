@@ -29,6 +29,7 @@ public sealed class IdRangeSet
         return false;
     }
 
+    /// <summary>Returns the set with one more ID, which is merged with the ranges that are adjacent to it.</summary>
     public IdRangeSet Add(long id)
     {
         if (Contains(id))
@@ -36,27 +37,31 @@ public sealed class IdRangeSet
             return this;
         }
 
-        int at = 0;
-        while (at < All.Length && All[at].Last < id)
+        ImmutableArray<(long First, long Last)> ranges = All;
+        int index = 0;
+        while (index < ranges.Length && ranges[index].Last < id)
         {
-            at++;
+            index++;
         }
 
-        (long First, long Last) range = (id, id);
-        ImmutableArray<(long First, long Last)> all = All;
-        if (at < all.Length && all[at].First == id + 1)
+        long last = id;
+        bool touchesNextRange = index < ranges.Length && ranges[index].First == id + 1;
+        if (touchesNextRange)
         {
-            range.Last = all[at].Last;
-            all = all.RemoveAt(at);
+            last = ranges[index].Last;
+            ranges = ranges.RemoveAt(index);
         }
 
-        if (at > 0 && all[at - 1].Last == id - 1)
+        long first = id;
+        bool touchesPreviousRange = index > 0 && ranges[index - 1].Last == id - 1;
+        if (touchesPreviousRange)
         {
-            range.First = all[--at].First;
-            all = all.RemoveAt(at);
+            index--;
+            first = ranges[index].First;
+            ranges = ranges.RemoveAt(index);
         }
 
-        return new IdRangeSet(all.Insert(at, range));
+        return new IdRangeSet(ranges.Insert(index, (first, last)));
     }
 
     internal IEnumerable<long> ToWire() => All.SelectMany(static r => new[] { r.First, r.Last });
@@ -72,7 +77,9 @@ public sealed class IdRangeSet
         var all = ImmutableArray.CreateBuilder<(long First, long Last)>(bounds.Count / 2);
         for (int i = 0; i < bounds.Count; i += 2)
         {
-            if (i + 1 == bounds.Count || bounds[i] > bounds[i + 1] || (i > 0 && bounds[i - 1] >= bounds[i] - 1))
+            bool isRange = i + 1 < bounds.Count && bounds[i] <= bounds[i + 1];
+            bool followsGap = i == 0 || bounds[i - 1] < bounds[i] - 1;
+            if (!isRange || !followsGap)
             {
                 throw new MapFormatException($"invalid pool ID ranges: {string.Join(", ", bounds)}");
             }

@@ -48,12 +48,23 @@ public static class MapLineage
             return offered.Parent == current.Digest;
         }
 
-        return ancestor is not { } known || IsConsistentWith(known, current);
+        return ancestor is null || IsConsistentWith(ancestor.Value, current);
     }
 
     /// <summary>Whether a history that contains the known map can also contain the current map.</summary>
-    private static bool IsConsistentWith(MapVersion known, OsdMap current) =>
-        known.Epoch == current.Epoch
-            ? known.Digest == current.Digest
-            : known.Epoch != current.MilestoneEpoch || current.Milestone == 0 || known.Digest == current.Milestone;
+    private static bool IsConsistentWith(MapVersion known, OsdMap current)
+    {
+        if (known.Epoch == current.Epoch)
+        {
+            return known.Digest == current.Digest;
+        }
+
+        if (known.Epoch == current.MilestoneEpoch && current.Milestone != 0)
+        {
+            return known.Digest == current.Milestone;
+        }
+
+        // The current map has no digest for the known map's epoch, so there is nothing to compare.
+        return true;
+    }
 }

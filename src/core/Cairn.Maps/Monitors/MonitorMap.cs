@@ -39,7 +39,7 @@ public sealed record MonitorMap
         this with
         {
             Version = Version + 1,
-            Members = SortByName(Members.Where(m => m.Name != member.Name).Append(member)),
+            Members = AddOrReplace(Members, member),
             Joining = Joining.RemoveAll(m => m.Name == member.Name),
         };
 
@@ -50,23 +50,24 @@ public sealed record MonitorMap
             Members = Members.RemoveAll(m => m.Name == name),
         };
 
-    public MonitorMap WithJoining(MonitorEntry joiner) =>
-        this with
-        {
-            Joining = SortByName(Joining.Where(m => m.Name != joiner.Name).Append(joiner)),
-        };
+    public MonitorMap WithJoining(MonitorEntry joiner) => this with { Joining = AddOrReplace(Joining, joiner) };
 
     public MonitorMap WithoutJoining(string name) => this with { Joining = Joining.RemoveAll(m => m.Name == name) };
 
-    public static MonitorMap FromWire(Wire.MonitorMap? wire) =>
-        wire is null
-            ? None
-            : new MonitorMap
-            {
-                Version = wire.Version,
-                Members = [.. wire.Members.Select(FromWire)],
-                Joining = [.. wire.Joining.Select(FromWire)],
-            };
+    public static MonitorMap FromWire(Wire.MonitorMap? wire)
+    {
+        if (wire is null)
+        {
+            return None;
+        }
+
+        return new MonitorMap
+        {
+            Version = wire.Version,
+            Members = [.. wire.Members.Select(FromWire)],
+            Joining = [.. wire.Joining.Select(FromWire)],
+        };
+    }
 
     /// <returns>Null for <see cref="None"/>.</returns>
     public Wire.MonitorMap? ToWire()
@@ -80,6 +81,12 @@ public sealed record MonitorMap
         wire.Members.AddRange(Members.Select(ToWire));
         wire.Joining.AddRange(Joining.Select(ToWire));
         return wire;
+    }
+
+    private static ImmutableArray<MonitorEntry> AddOrReplace(ImmutableArray<MonitorEntry> monitors, MonitorEntry entry)
+    {
+        IEnumerable<MonitorEntry> others = monitors.Where(m => m.Name != entry.Name);
+        return SortByName(others.Append(entry));
     }
 
     private static ImmutableArray<MonitorEntry> SortByName(IEnumerable<MonitorEntry> monitors) =>

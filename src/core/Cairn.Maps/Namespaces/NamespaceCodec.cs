@@ -17,37 +17,13 @@ internal static class NamespaceCodec
             Name = state.Id.Name,
             ChangedIn = state.Generation.Value,
         };
-        wire.Writers.AddRange(
-            state.Writers.Select(static w => new Wire.NamespaceWriter
-            {
-                Entity = w.Entity,
-                Incarnation = w.Incarnation,
-                Host = w.Host,
-                SinceUnixMs = w.SinceUnixMs,
-                Since = w.Since.Value,
-                Endpoint = w.Endpoint,
-                Shared = w.IsShared,
-                HasHandle = w.HasHandle,
-            })
-        );
-        wire.PreviousServers.AddRange(
-            state.PreviousServers.Select(static f => new Wire.PreviousServerEntry
-            {
-                Name = f.Name,
-                Shared = f.IsShared,
-                TakenOver = f.IsTakenOver,
-            })
-        );
+
+        wire.Writers.AddRange(state.Writers.Select(ToWire));
+        wire.PreviousServers.AddRange(state.PreviousServers.Select(ToWire));
         wire.Publications.AddRange(state.Publications);
-        if (state.Removal is { } removal)
+        if (state.Removal is not null)
         {
-            wire.Removal = new Wire.NamespaceRemoval
-            {
-                PurgeAtMs = removal.PurgeAtMs,
-                RequestedUnixMs = removal.TrashedUnixMs,
-                Label = removal.Label,
-                PurgeStartedIn = removal.PurgeStartedIn.Value,
-            };
+            wire.Removal = ToWire(state.Removal);
         }
 
         return wire;
@@ -56,6 +32,7 @@ internal static class NamespaceCodec
     /// <summary>Returns the entry with which an incremental removes a namespace's state.</summary>
     public static Wire.NamespaceEntry CreateRemovalEntry(NamespaceId id) => new() { Pool = id.Pool, Name = id.Name };
 
+    /// <summary>Applies changed entries. An entry without an epoch removes the namespace's state.</summary>
     public static ImmutableSortedDictionary<NamespaceId, NamespaceState> Apply(
         ImmutableSortedDictionary<NamespaceId, NamespaceState> old,
         IReadOnlyCollection<Wire.NamespaceEntry> changes
@@ -87,31 +64,53 @@ internal static class NamespaceCodec
         new(id)
         {
             Generation = new Epoch(wire.ChangedIn),
-            Writers =
-            [
-                .. wire.Writers.Select(static w => new NamespaceWriter(
-                    w.Entity,
-                    w.Incarnation,
-                    w.Host,
-                    w.SinceUnixMs,
-                    new Epoch(w.Since)
-                )
-                {
-                    Endpoint = w.Endpoint,
-                    IsShared = w.Shared,
-                    HasHandle = w.HasHandle,
-                }),
-            ],
-            PreviousServers =
-            [
-                .. wire.PreviousServers.Select(static f => new PreviousServer(f.Name, f.Shared, f.TakenOver)),
-            ],
+            Writers = [.. wire.Writers.Select(FromWire)],
+            PreviousServers = [.. wire.PreviousServers.Select(FromWire)],
             Publications = [.. wire.Publications],
-            Removal = wire.Removal is { } removal
-                ? new NamespaceTrashInfo(removal.PurgeAtMs, removal.RequestedUnixMs, removal.Label)
-                {
-                    PurgeStartedIn = new Epoch(removal.PurgeStartedIn),
-                }
-                : null,
+            Removal = wire.Removal is null ? null : FromWire(wire.Removal),
         };
+
+    private static Wire.NamespaceWriter ToWire(NamespaceWriter writer) =>
+        new()
+        {
+            Entity = writer.Entity,
+            Incarnation = writer.Incarnation,
+            Host = writer.Host,
+            SinceUnixMs = writer.SinceUnixMs,
+            Since = writer.Since.Value,
+            Endpoint = writer.Endpoint,
+            Shared = writer.IsShared,
+            HasHandle = writer.HasHandle,
+        };
+
+    private static NamespaceWriter FromWire(Wire.NamespaceWriter wire) =>
+        new(wire.Entity, wire.Incarnation, wire.Host, wire.SinceUnixMs, new Epoch(wire.Since))
+        {
+            Endpoint = wire.Endpoint,
+            IsShared = wire.Shared,
+            HasHandle = wire.HasHandle,
+        };
+
+    private static Wire.PreviousServerEntry ToWire(PreviousServer server) =>
+        new()
+        {
+            Name = server.Name,
+            Shared = server.IsShared,
+            TakenOver = server.IsTakenOver,
+        };
+
+    private static PreviousServer FromWire(Wire.PreviousServerEntry wire) =>
+        new(wire.Name, wire.Shared, wire.TakenOver);
+
+    private static Wire.NamespaceRemoval ToWire(NamespaceTrashInfo removal) =>
+        new()
+        {
+            PurgeAtMs = removal.PurgeAtMs,
+            RequestedUnixMs = removal.TrashedUnixMs,
+            Label = removal.Label,
+            PurgeStartedIn = removal.PurgeStartedIn.Value,
+        };
+
+    private static NamespaceTrashInfo FromWire(Wire.NamespaceRemoval wire) =>
+        new(wire.PurgeAtMs, wire.RequestedUnixMs, wire.Label) { PurgeStartedIn = new Epoch(wire.PurgeStartedIn) };
 }

@@ -41,16 +41,27 @@ public sealed record NamespaceState(NamespaceId Id)
     /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of
     /// namespaces.
     /// </summary>
-    internal byte[] Encoding =>
-        _encoding is { } cached && ReferenceEquals(cached.State, this)
-            ? cached.Bytes
-            : (_encoding = new CachedEncoding(this, NamespaceCodec.Encode(this))).Bytes;
+    internal byte[] Encoding
+    {
+        get
+        {
+            CachedEncoding? cached = _encoding;
+            if (cached is null || !ReferenceEquals(cached.State, this))
+            {
+                cached = new CachedEncoding(this, NamespaceCodec.Encode(this));
+                _encoding = cached;
+            }
+
+            return cached.Bytes;
+        }
+    }
 
     /// <summary>
     /// Whether another writer has taken over the namespace from the server at this endpoint. Clients that reconnect
     /// there are unaware of the takeover.
     /// </summary>
-    public bool WasTakenOverFrom(string endpoint) => PreviousServers.Any(f => f.IsTakenOver && f.Name == endpoint);
+    public bool WasTakenOverFrom(string endpoint) =>
+        PreviousServers.Any(server => server.IsTakenOver && server.Name == endpoint);
 
     /// <summary>The number of bytes that this state adds to the map.</summary>
     public int GetEncodedSize() => Encoding.Length;
@@ -90,16 +101,25 @@ public sealed record NamespaceState(NamespaceId Id)
             return $"namespace '{Id.Name}' is in the trash";
         }
 
-        if (FindWriter(entity, incarnation) is { } writer)
+        NamespaceWriter? writer = FindWriter(entity, incarnation);
+        if (writer is not null)
         {
-            return startedIn >= writer.Since
-                ? null
-                : $"stale operation: {entity} issued it before acquiring the lock on namespace '{Id.Name}' in epoch {writer.Since}";
+            if (startedIn >= writer.Since)
+            {
+                return null;
+            }
+
+            return $"stale operation: {entity} issued it before acquiring the lock "
+                + $"on namespace '{Id.Name}' in epoch {writer.Since}";
         }
 
-        return !Writers.IsEmpty ? $"namespace '{Id.Name}' has been taken over by {string.Join(", ", Writers)}"
-            : VolumeNamespace.IsVolume(Id.Name) ? VolumeNamespace.FormatNotLockedError(Id.Name)
-            : null;
+        if (!Writers.IsEmpty)
+        {
+            return $"namespace '{Id.Name}' has been taken over by {string.Join(", ", Writers)}";
+        }
+
+        // A namespace without writers is open to all clients, unless it belongs to a volume.
+        return VolumeNamespace.IsVolume(Id.Name) ? VolumeNamespace.FormatNotLockedError(Id.Name) : null;
     }
 
     private sealed class CachedEncoding(NamespaceState state, byte[] bytes)

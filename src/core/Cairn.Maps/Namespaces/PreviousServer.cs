@@ -20,6 +20,7 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
     /// </summary>
     private const int MaxEntries = 32;
 
+    /// <summary>Returns a namespace's previous servers after a writer has acquired it, newest first.</summary>
     /// <param name="state">The namespace's state before the takeover.</param>
     /// <param name="writer">The writer that acquires the namespace.</param>
     /// <param name="others">The writers that continue to write alongside it.</param>
@@ -27,30 +28,45 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
         NamespaceState state,
         NamespaceWriter writer,
         ImmutableArray<NamespaceWriter> others
-    ) =>
-        Trim(
-            state
-                .Writers.Except(others)
-                .Select(static w => new PreviousServer(w.Endpoint, w.IsShared, IsTakenOver: true))
-                .Concat(
-                    state.PreviousServers.Select(f =>
-                        f with
-                        {
-                            IsTakenOver = f.IsTakenOver || !f.IsShared || !writer.IsShared,
-                        }
-                    )
-                )
-                .Where(f => f.Name != writer.Endpoint && !others.Any(o => o.HasEndpoint(f.Name)))
-        );
+    )
+    {
+        List<PreviousServer> servers = [];
+        foreach (NamespaceWriter replaced in state.Writers.Except(others))
+        {
+            servers.Add(new PreviousServer(replaced.Endpoint, replaced.IsShared, IsTakenOver: true));
+        }
 
+        foreach (PreviousServer server in state.PreviousServers)
+        {
+            bool canShare = server.IsShared && writer.IsShared;
+            servers.Add(server with { IsTakenOver = server.IsTakenOver || !canShare });
+        }
+
+        // An endpoint that a current writer serves has no previous server.
+        servers.RemoveAll(server => server.Name == writer.Endpoint);
+        servers.RemoveAll(server => others.Any(other => other.HasEndpoint(server.Name)));
+        return Trim(servers);
+    }
+
+    /// <summary>Returns a namespace's previous servers after a writer has stopped writing, newest first.</summary>
     /// <param name="writer">The writer that stops writing.</param>
     /// <param name="isForced">Whether the writer was evicted, rather than releasing the namespace itself.</param>
     public static ImmutableArray<PreviousServer> UpdateAfterRelease(
         NamespaceState state,
         NamespaceWriter writer,
         bool isForced
-    ) => Trim(state.PreviousServers.Insert(0, new PreviousServer(writer.Endpoint, writer.IsShared, isForced)));
+    )
+    {
+        var released = new PreviousServer(writer.Endpoint, writer.IsShared, IsTakenOver: isForced);
+        return Trim(state.PreviousServers.Insert(0, released));
+    }
 
-    private static ImmutableArray<PreviousServer> Trim(IEnumerable<PreviousServer> servers) =>
-        [.. servers.Where(static p => p.Name.Length > 0).DistinctBy(static p => p.Name).Take(MaxEntries)];
+    /// <summary>
+    /// Keeps the newest entry for each endpoint, up to the limit. Writers that were not servers are dropped.
+    /// </summary>
+    private static ImmutableArray<PreviousServer> Trim(IEnumerable<PreviousServer> newestFirst)
+    {
+        IEnumerable<PreviousServer> servers = newestFirst.Where(static server => server.Name.Length > 0);
+        return [.. servers.DistinctBy(static server => server.Name).Take(MaxEntries)];
+    }
 }

@@ -48,8 +48,13 @@ public static class TakeoverProtocol
     /// Whether a decision based on the map of the given epoch is still current. It is not for the later of two clients
     /// that take over a namespace from the same owner, or for a client that has not seen the namespace's removal.
     /// </summary>
-    public static bool IsUnchangedSince(OsdMap map, NamespaceId id, Epoch seen) =>
-        (map.Namespaces.GetValueOrDefault(id)?.Generation ?? map.NamespacesPrunedIn) <= seen;
+    public static bool IsUnchangedSince(OsdMap map, NamespaceId id, Epoch seen)
+    {
+        // A namespace without state may have lost it in the most recent pruning, so that counts as its last change.
+        NamespaceState? state = map.Namespaces.GetValueOrDefault(id);
+        Epoch lastChange = state is null ? map.NamespacesPrunedIn : state.Generation;
+        return lastChange <= seen;
+    }
 
     /// <summary>
     /// Returns the PGs that must reply before the new writer can start. PGs that split off later have their parent's

@@ -18,66 +18,87 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
     private const uint Hour = 60 * Minute;
     private const uint Day = 24 * Hour;
     private const uint Week = 7 * Day;
+    private const uint MonthsPerYear = 12;
     private const uint MinPeriodSeconds = 10;
     private const uint MaxCount = 10_000;
 
     /// <summary>The offset from Thursday, 1 January 1970, to the following Monday.</summary>
     private const long FirstMonday = 4 * Day;
 
-    private static readonly (string Name, uint Seconds, uint Months)[] Periods =
+    private static readonly NamedPeriod[] NamedPeriods =
     [
-        ("hourly", Hour, 0),
-        ("daily", Day, 0),
-        ("weekly", Week, 0),
-        ("monthly", 0, 1),
-        ("yearly", 0, 12),
+        new("hourly", Seconds: Hour, Months: 0),
+        new("daily", Seconds: Day, Months: 0),
+        new("weekly", Seconds: Week, Months: 0),
+        new("monthly", Seconds: 0, Months: 1),
+        new("yearly", Seconds: 0, Months: MonthsPerYear),
     ];
 
-    private static readonly (char Unit, uint Seconds)[] Units =
+    /// <summary>The units of periods such as "15m", longest first.</summary>
+    private static readonly TimeUnit[] Units =
     [
-        ('w', Week),
-        ('d', Day),
-        ('h', Hour),
-        ('m', Minute),
-        ('s', 1),
+        new('w', Week),
+        new('d', Day),
+        new('h', Hour),
+        new('m', Minute),
+        new('s', 1),
     ];
 
     /// <summary>The reason why the rule is invalid, or null if it is valid.</summary>
-    public string? ValidationError =>
-        PeriodSeconds == 0 == (PeriodMonths == 0)
-            ? "the retention period must be specified in either seconds or months, but not both"
-        : PeriodSeconds is > 0 and < MinPeriodSeconds
-            ? $"the retention period must be at least {MinPeriodSeconds} seconds"
-        : Count is 0 or > MaxCount ? $"the number of snapshots to keep must be between 1 and {MaxCount}, not {Count}"
-        : null;
+    public string? ValidationError
+    {
+        get
+        {
+            bool hasSeconds = PeriodSeconds > 0;
+            bool hasMonths = PeriodMonths > 0;
+            if (hasSeconds == hasMonths)
+            {
+                return "the retention period must be specified in either seconds or months, but not both";
+            }
+
+            if (hasSeconds && PeriodSeconds < MinPeriodSeconds)
+            {
+                return $"the retention period must be at least {MinPeriodSeconds} seconds";
+            }
+
+            if (Count is 0 or > MaxCount)
+            {
+                return $"the number of snapshots to keep must be between 1 and {MaxCount}, not {Count}";
+            }
+
+            return null;
+        }
+    }
 
     /// <returns>Whether the text is a valid rule, such as "hourly=24" or "15m=8".</returns>
     public static bool TryParse(string text, out RetentionRule rule)
     {
         rule = default;
-        if (
-            text.Split('=') is not [var period, var number]
-            || !uint.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out uint count)
-        )
+        if (text.Split('=') is not [string period, string countText])
         {
             return false;
         }
 
-        if (Array.Find(Periods, p => p.Name == period) is { Name: not null } named)
+        if (!uint.TryParse(countText, NumberStyles.None, CultureInfo.InvariantCulture, out uint count))
+        {
+            return false;
+        }
+
+        NamedPeriod? named = Array.Find(NamedPeriods, p => p.Name == period);
+        if (named is not null)
         {
             rule = new RetentionRule(named.Seconds, named.Months, count);
         }
-        else if (
-            period.Length > 1
-            && Array.Find(Units, u => u.Unit == period[^1]) is { Seconds: > 0 } unit
-            && uint.TryParse(period[..^1], NumberStyles.None, CultureInfo.InvariantCulture, out uint multiplier)
-            && (ulong)multiplier * unit.Seconds <= uint.MaxValue
-        )
+        else if (TryParseDuration(period, out uint seconds))
         {
-            rule = new RetentionRule(multiplier * unit.Seconds, 0, count);
+            rule = new RetentionRule(seconds, PeriodMonths: 0, count);
+        }
+        else
+        {
+            return false;
         }
 
-        return rule != default && rule.ValidationError is null;
+        return rule.ValidationError is null;
     }
 
     /// <summary>Returns the index of the period that contains a time.</summary>
@@ -85,28 +106,69 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
     {
         if (PeriodSeconds > 0)
         {
-            return ((unixMs / MsPerSecond) - FirstMonday) / PeriodSeconds;
+            long secondsSinceFirstMonday = (unixMs / MsPerSecond) - FirstMonday;
+            return secondsSinceFirstMonday / PeriodSeconds;
         }
 
         DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(unixMs);
-        return ((time.Year * 12L) + time.Month - 1) / PeriodMonths;
+        long monthIndex = ((long)time.Year * MonthsPerYear) + time.Month - 1;
+        return monthIndex / PeriodMonths;
     }
 
     public override string ToString()
     {
-        (uint seconds, uint months) = (PeriodSeconds, PeriodMonths);
-        string? period = Array.Find(Periods, p => p.Seconds == seconds && p.Months == months).Name;
-        if (period is null && months > 0)
-        {
-            period = $"{months} months";
-        }
-
-        if (period is null)
-        {
-            (char unit, uint length) = Array.Find(Units, u => seconds % u.Seconds == 0);
-            period = string.Create(CultureInfo.InvariantCulture, $"{seconds / length}{unit}");
-        }
-
+        string period = FormatPeriod(PeriodSeconds, PeriodMonths);
         return string.Create(CultureInfo.InvariantCulture, $"{period}={Count}");
     }
+
+    /// <summary>Parses a number followed by a unit, such as "15m".</summary>
+    private static bool TryParseDuration(string text, out uint seconds)
+    {
+        seconds = 0;
+        if (text.Length < 2)
+        {
+            return false;
+        }
+
+        TimeUnit? unit = Array.Find(Units, u => u.Symbol == text[^1]);
+        if (unit is null)
+        {
+            return false;
+        }
+
+        if (!uint.TryParse(text[..^1], NumberStyles.None, CultureInfo.InvariantCulture, out uint multiplier))
+        {
+            return false;
+        }
+
+        ulong total = (ulong)multiplier * unit.Seconds;
+        if (total > uint.MaxValue)
+        {
+            return false;
+        }
+
+        seconds = (uint)total;
+        return true;
+    }
+
+    private static string FormatPeriod(uint seconds, uint months)
+    {
+        NamedPeriod? named = Array.Find(NamedPeriods, p => p.Seconds == seconds && p.Months == months);
+        if (named is not null)
+        {
+            return named.Name;
+        }
+
+        if (months > 0)
+        {
+            return $"{months} months";
+        }
+
+        TimeUnit longestUnit = Units.First(u => seconds % u.Seconds == 0);
+        return string.Create(CultureInfo.InvariantCulture, $"{seconds / longestUnit.Seconds}{longestUnit.Symbol}");
+    }
+
+    private sealed record NamedPeriod(string Name, uint Seconds, uint Months);
+
+    private sealed record TimeUnit(char Symbol, uint Seconds);
 }

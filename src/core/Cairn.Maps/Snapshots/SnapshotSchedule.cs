@@ -23,15 +23,7 @@ public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<RetentionRu
     public long LastUnixMs { get; init; }
 
     /// <summary>Whether a new period of any rule has begun since the last snapshot.</summary>
-    public bool IsDue(long unixMs) =>
-        LastUnixMs == 0
-        || Rules.Any(rule =>
-        {
-            // The monitors' clocks differ slightly, and one that lags must not create a second snapshot for the
-            // previous period. If it lags by more than a period, assume that the earlier clock was wrong.
-            long elapsed = rule.GetPeriodIndex(unixMs) - rule.GetPeriodIndex(LastUnixMs);
-            return elapsed is > 0 or < -1;
-        });
+    public bool IsDue(long unixMs) => LastUnixMs == 0 || Rules.Any(rule => HasNewPeriodBegun(rule, unixMs));
 
     /// <summary>Returns the snapshots in <see cref="SnapshotIds"/> that no rule retains any longer.</summary>
     /// <param name="live">The namespace's live snapshots.</param>
@@ -41,20 +33,37 @@ public sealed record SnapshotSchedule(NamespaceId Id, ImmutableArray<RetentionRu
         HashSet<ulong> retained = [];
         foreach (RetentionRule rule in Rules)
         {
-            // Keep the first snapshot of each period, so that the choice for a day does not change during that day.
-            Dictionary<long, ulong> kept = [];
-            for (int i = managed.Length - 1; i >= 0; i--)
-            {
-                long period = rule.GetPeriodIndex(managed[i].CreatedUnixMs);
-                if (kept.Count < rule.Count || kept.ContainsKey(period))
-                {
-                    kept[period] = managed[i].Id;
-                }
-            }
-
-            retained.UnionWith(kept.Values);
+            retained.UnionWith(FindRetained(rule, managed));
         }
 
         return [.. managed.Select(static s => s.Id).Where(id => !retained.Contains(id))];
+    }
+
+    private bool HasNewPeriodBegun(RetentionRule rule, long unixMs)
+    {
+        // The monitors' clocks differ slightly, and one that lags must not create a second snapshot for the previous
+        // period. If it lags by more than a period, assume that the earlier clock was wrong.
+        long elapsedPeriods = rule.GetPeriodIndex(unixMs) - rule.GetPeriodIndex(LastUnixMs);
+        return elapsedPeriods is > 0 or < -1;
+    }
+
+    /// <summary>
+    /// Returns the IDs of the snapshots that one rule retains. It retains the first snapshot of each recent period, so
+    /// that the choice for a day does not change during that day.
+    /// </summary>
+    private static IEnumerable<ulong> FindRetained(RetentionRule rule, Snapshot[] oldestFirst)
+    {
+        Dictionary<long, ulong> firstByPeriod = [];
+        for (int i = oldestFirst.Length - 1; i >= 0; i--)
+        {
+            Snapshot snapshot = oldestFirst[i];
+            long period = rule.GetPeriodIndex(snapshot.CreatedUnixMs);
+            if (firstByPeriod.Count < rule.Count || firstByPeriod.ContainsKey(period))
+            {
+                firstByPeriod[period] = snapshot.Id;
+            }
+        }
+
+        return firstByPeriod.Values;
     }
 }

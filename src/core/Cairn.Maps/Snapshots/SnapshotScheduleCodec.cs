@@ -18,6 +18,8 @@ public static class SnapshotScheduleCodec
             LastUnixMs = schedule.LastUnixMs,
         };
         wire.Rules.AddRange(schedule.Rules.Select(ToWire));
+
+        // Each ID is stored as the difference from the previous one.
         ulong previous = 0;
         foreach (ulong snapshotId in schedule.SnapshotIds)
         {
@@ -31,14 +33,24 @@ public static class SnapshotScheduleCodec
     public static IEnumerable<Wire.SnapshotSchedule> Diff(
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old,
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> current
-    ) =>
-        current
-            .Where(s => !ReferenceEquals(old.GetValueOrDefault(s.Key), s.Value))
-            .Select(static s => ToWire(s.Value))
-            .Concat(
-                old.Keys.Where(id => !current.ContainsKey(id))
-                    .Select(static id => new Wire.SnapshotSchedule { Pool = id.Pool, Name = id.Name })
-            );
+    )
+    {
+        foreach ((NamespaceId id, SnapshotSchedule schedule) in current)
+        {
+            if (!ReferenceEquals(old.GetValueOrDefault(id), schedule))
+            {
+                yield return ToWire(schedule);
+            }
+        }
+
+        foreach (NamespaceId id in old.Keys)
+        {
+            if (!current.ContainsKey(id))
+            {
+                yield return new Wire.SnapshotSchedule { Pool = id.Pool, Name = id.Name };
+            }
+        }
+    }
 
     public static ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> Apply(
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old,
@@ -68,10 +80,9 @@ public static class SnapshotScheduleCodec
 
     private static SnapshotSchedule FromWire(NamespaceId id, Wire.SnapshotSchedule wire)
     {
-        ulong snapshotId = 0;
         return new SnapshotSchedule(id, [.. wire.Rules.Select(FromWire)])
         {
-            SnapshotIds = [.. wire.SnapshotIds.Select(m => snapshotId += m)],
+            SnapshotIds = [.. SnapshotSetCodec.DecodeDeltas(wire.SnapshotIds)],
             LastUnixMs = wire.LastUnixMs,
         };
     }

@@ -49,9 +49,8 @@ public sealed class SnapshotSet
     /// </summary>
     public bool HasAnyInRange(ulong since, ulong upTo)
     {
-        int at = Array.BinarySearch(_ids, since);
-        at = at >= 0 ? at + 1 : ~at;
-        return at < _ids.Length && _ids[at] <= upTo;
+        int first = FindFirstAfter(since);
+        return first < _ids.Length && _ids[first] <= upTo;
     }
 
     /// <param name="snapshot">The snapshot to add, which must be newer than all others.</param>
@@ -63,10 +62,29 @@ public sealed class SnapshotSet
 
     public SnapshotSet Without(IReadOnlySet<ulong> snapshots)
     {
-        int[] kept = [.. Enumerable.Range(0, _ids.Length).Where(i => !snapshots.Contains(_ids[i]))];
-        return kept.Length == _ids.Length ? this
-            : kept.Length == 0 ? Empty
-            : new SnapshotSet([.. kept.Select(i => _ids[i])], [.. kept.Select(i => _createdUnixS[i])]);
+        int[] keptIndexes = [.. Enumerable.Range(0, _ids.Length).Where(i => !snapshots.Contains(_ids[i]))];
+        if (keptIndexes.Length == _ids.Length)
+        {
+            return this;
+        }
+
+        if (keptIndexes.Length == 0)
+        {
+            return Empty;
+        }
+
+        ulong[] ids = [.. keptIndexes.Select(i => _ids[i])];
+        long[] createdUnixS = [.. keptIndexes.Select(i => _createdUnixS[i])];
+        return new SnapshotSet(ids, createdUnixS);
+    }
+
+    /// <summary>
+    /// Returns the index of the first snapshot with a higher ID, or <see cref="Count"/> if there is none.
+    /// </summary>
+    internal int FindFirstAfter(ulong snapshot)
+    {
+        int index = Array.BinarySearch(_ids, snapshot);
+        return index >= 0 ? index + 1 : ~index;
     }
 
     /// <summary>

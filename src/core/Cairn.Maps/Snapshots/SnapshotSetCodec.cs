@@ -66,17 +66,18 @@ internal static class SnapshotSetCodec
     private static Wire.NamespaceSnapshots Diff(NamespaceId id, SnapshotSet before, SnapshotSet after)
     {
         var wire = new Wire.NamespaceSnapshots { Pool = id.Pool, Name = id.Name };
-        ReadOnlySpan<ulong> ids = after.Ids;
-        int first = ids.BinarySearch(before.Newest); // New snapshots have higher ids than all earlier ones.
-        first = first >= 0 ? first + 1 : ~first;
-        AppendSnapshots(wire, ids[first..], after.CreatedUnixS[first..]);
-        ulong last = 0;
+
+        // New snapshots have higher IDs than all earlier ones.
+        int firstNew = after.FindFirstAfter(before.Newest);
+        AppendSnapshots(wire, after.Ids[firstNew..], after.CreatedUnixS[firstNew..]);
+
+        ulong lastRemoved = 0;
         foreach (ulong oldId in before.Ids)
         {
             if (!after.Contains(oldId))
             {
-                wire.Removed.Add(oldId - last);
-                last = oldId;
+                wire.Removed.Add(oldId - lastRemoved);
+                lastRemoved = oldId;
             }
         }
 
@@ -99,7 +100,8 @@ internal static class SnapshotSetCodec
         for (int i = 0; i < change.Ids.Count; i++)
         {
             // The message is invalid if the two lists differ in length. A list that is too short throws here.
-            created[kept.Count + i] = unixS += change.CreatedUnixS[i];
+            unixS += change.CreatedUnixS[i];
+            created[kept.Count + i] = unixS;
         }
 
         for (int i = 1; i < ids.Length; i++)
@@ -121,19 +123,25 @@ internal static class SnapshotSetCodec
         ReadOnlySpan<long> createdUnixS
     )
     {
+        ulong previousId = 0;
+        long previousUnixS = 0;
         for (int i = 0; i < ids.Length; i++)
         {
-            wire.Ids.Add(i == 0 ? ids[i] : ids[i] - ids[i - 1]);
-            wire.CreatedUnixS.Add(i == 0 ? createdUnixS[i] : createdUnixS[i] - createdUnixS[i - 1]);
+            wire.Ids.Add(ids[i] - previousId);
+            wire.CreatedUnixS.Add(createdUnixS[i] - previousUnixS);
+            previousId = ids[i];
+            previousUnixS = createdUnixS[i];
         }
     }
 
-    private static IEnumerable<ulong> DecodeDeltas(RepeatedField<ulong> differences)
+    /// <summary>Decodes a list in which each ID is stored as the difference from the previous one.</summary>
+    public static IEnumerable<ulong> DecodeDeltas(RepeatedField<ulong> differences)
     {
-        ulong total = 0;
+        ulong id = 0;
         foreach (ulong difference in differences)
         {
-            yield return total += difference;
+            id += difference;
+            yield return id;
         }
     }
 }

@@ -29,8 +29,16 @@ public static class ClientLoadAggregator
     }
 
     /// <summary>Returns the sum of several loads, without a client name.</summary>
-    public static ClientLoad Sum(IEnumerable<ClientLoad> loads, long pool = 0) =>
-        loads.Aggregate(new ClientLoad { Pool = pool }, static (sum, load) => sum.Add(load));
+    public static ClientLoad Sum(IEnumerable<ClientLoad> loads, long pool = 0)
+    {
+        var sum = new ClientLoad { Pool = pool };
+        foreach (ClientLoad load in loads)
+        {
+            sum.Add(load);
+        }
+
+        return sum;
+    }
 
     /// <summary>
     /// Returns one entry for each of the busiest clients of a pool, busiest first, followed by one entry per pool for
@@ -38,26 +46,31 @@ public static class ClientLoadAggregator
     /// </summary>
     public static IReadOnlyList<ClientLoad> GetTopClients(IEnumerable<ClientLoad> loads, int maxNamed)
     {
-        ClientLoad[] all =
-        [
-            .. loads
-                .GroupBy(static l => (l.Client, l.Host, l.Pool))
-                .Select(static same =>
-                    new ClientLoad
-                    {
-                        Client = same.Key.Client,
-                        Host = same.Key.Host,
-                        Pool = same.Key.Pool,
-                    }.Add(Sum(same))
-                )
-                .OrderBy(static l => l.Client.Length == 0)
-                .ThenByDescending(GetCost),
-        ];
-        int named = Math.Min(maxNamed, all.Count(static l => l.Client.Length > 0));
-        return
-        [
-            .. all.Take(named),
-            .. all.Skip(named).GroupBy(static l => l.Pool).Select(static others => Sum(others, others.Key)),
-        ];
+        // Loads without a client name sort last, so they are always counted among the other clients.
+        List<ClientLoad> totals = SumByClient(loads);
+        ClientLoad[] ranked = [.. totals.OrderBy(static load => load.Client.Length == 0).ThenByDescending(GetCost)];
+        int namedCount = ranked.Count(static load => load.Client.Length > 0);
+        int topCount = Math.Min(maxNamed, namedCount);
+
+        IEnumerable<ClientLoad> othersByPool = ranked
+            .Skip(topCount)
+            .GroupBy(static load => load.Pool)
+            .Select(static others => Sum(others, pool: others.Key));
+        return [.. ranked.Take(topCount), .. othersByPool];
+    }
+
+    /// <summary>Returns one total for each combination of client, host and pool.</summary>
+    private static List<ClientLoad> SumByClient(IEnumerable<ClientLoad> loads)
+    {
+        List<ClientLoad> totals = [];
+        foreach (var group in loads.GroupBy(static load => (load.Client, load.Host, load.Pool)))
+        {
+            ClientLoad total = Sum(group, group.Key.Pool);
+            total.Client = group.Key.Client;
+            total.Host = group.Key.Host;
+            totals.Add(total);
+        }
+
+        return totals;
     }
 }

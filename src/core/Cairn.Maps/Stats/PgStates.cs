@@ -29,8 +29,16 @@ public enum PgStates
 /// </summary>
 public static class PgStateNames
 {
-    public static PgStates Parse(string text) =>
-        text.Split('+').Aggregate(PgStates.None, static (all, name) => all | ParseStateName(name));
+    public static PgStates Parse(string text)
+    {
+        PgStates states = PgStates.None;
+        foreach (string name in text.Split('+'))
+        {
+            states |= ParseStateName(name);
+        }
+
+        return states;
+    }
 
     private static PgStates ParseStateName(string name) =>
         name switch

@@ -9,26 +9,29 @@ namespace Cairn.Maps.Volumes;
 public static class SizeHistory
 {
     /// <summary>Returns the sizes at a snapshot, or the current ones for snapshot 0.</summary>
-    public static SizeHistoryEntry GetAtSnapshot(VolumeRecord record, ulong snapshot) =>
-        (snapshot == 0 ? null : record.SizeHistory.FirstOrDefault(p => p.UpTo >= snapshot))
-        ?? new SizeHistoryEntry
+    public static SizeHistoryEntry GetAtSnapshot(VolumeRecord record, ulong snapshot)
+    {
+        if (snapshot == 0)
         {
-            Size = record.Size,
-            PreviousSize = record.PreviousSize,
-            ParentSize = record.Parent?.Size ?? 0,
-        };
+            return GetCurrent(record);
+        }
+
+        return record.SizeHistory.FirstOrDefault(entry => entry.UpTo >= snapshot) ?? GetCurrent(record);
+    }
 
     /// <summary>Sets the current sizes, and preserves the old ones for the existing snapshots.</summary>
     public static void Set(VolumeRecord record, SnapshotSet snapshots, ulong size, ulong previousSize, ulong overlap)
     {
-        SizeHistoryEntry before = GetAtSnapshot(record, 0);
-        before.UpTo = snapshots.Newest;
-        if (before.UpTo > (record.SizeHistory.LastOrDefault()?.UpTo ?? 0))
+        ulong newestCoveredSnapshot = record.SizeHistory.LastOrDefault()?.UpTo ?? 0;
+        if (snapshots.Newest > newestCoveredSnapshot)
         {
+            SizeHistoryEntry before = GetCurrent(record);
+            before.UpTo = snapshots.Newest;
             record.SizeHistory.Add(before);
         }
 
-        (record.Size, record.PreviousSize) = (size, previousSize > size ? previousSize : 0);
+        record.Size = size;
+        record.PreviousSize = previousSize > size ? previousSize : 0;
 
         // Parent data that is cut off does not reappear when the volume grows.
         record.Parent?.Size = Math.Min(overlap, size);
@@ -39,14 +42,13 @@ public static class SizeHistory
     public static void Prune(VolumeRecord record, SnapshotSet snapshots)
     {
         List<SizeHistoryEntry> kept = [];
-        SizeHistoryEntry next = GetAtSnapshot(record, 0);
+        SizeHistoryEntry next = GetCurrent(record);
         for (int i = record.SizeHistory.Count - 1; i >= 0; i--)
         {
             SizeHistoryEntry entry = record.SizeHistory[i];
-            if (
-                snapshots.HasAnyInRange(i > 0 ? record.SizeHistory[i - 1].UpTo : 0, entry.UpTo)
-                && (entry.Size, entry.PreviousSize, entry.ParentSize) != (next.Size, next.PreviousSize, next.ParentSize)
-            )
+            ulong since = i > 0 ? record.SizeHistory[i - 1].UpTo : 0;
+            bool coversSnapshot = snapshots.HasAnyInRange(since, entry.UpTo);
+            if (coversSnapshot && !HaveSameSizes(entry, next))
             {
                 kept.Add(entry);
                 next = entry; // The next earlier entry is compared with this one, not with a dropped one.
@@ -56,9 +58,21 @@ public static class SizeHistory
         kept.Reverse();
         record.SizeHistory.Clear();
         record.SizeHistory.AddRange(kept);
-        if (record.Parent is { Size: 0 } && kept.TrueForAll(static p => p.ParentSize == 0))
+
+        if (record.Parent is { Size: 0 } && kept.TrueForAll(static entry => entry.ParentSize == 0))
         {
             record.Parent = null;
         }
     }
+
+    private static SizeHistoryEntry GetCurrent(VolumeRecord record) =>
+        new()
+        {
+            Size = record.Size,
+            PreviousSize = record.PreviousSize,
+            ParentSize = record.Parent?.Size ?? 0,
+        };
+
+    private static bool HaveSameSizes(SizeHistoryEntry a, SizeHistoryEntry b) =>
+        a.Size == b.Size && a.PreviousSize == b.PreviousSize && a.ParentSize == b.ParentSize;
 }

@@ -20,6 +20,9 @@ public static class VolumeDirectory
     /// <summary>Later than the year 8000, and earlier than the end of <see cref="DateTimeOffset"/>.</summary>
     public const long MaxTimeMs = 200_000_000_000_000;
 
+    private const ulong MaxVersion = 1UL << 60;
+    private const uint DamagedVolumeObjectBytes = 4 << 20;
+
     public static bool IsDirectory(string ns, string? name) => ns.Length == 0 && name == ObjectName;
 
     public static string GetRecordKey(string id) => "volume/" + id;
@@ -36,7 +39,8 @@ public static class VolumeDirectory
         IEnumerable<SnapshotRecord> snapshots
     )
     {
-        yield return new(record.Trash is null ? GetRecordKey(record.Id) : "trash/" + record.Id, record.ToByteArray());
+        string recordKey = record.Trash is null ? GetRecordKey(record.Id) : "trash/" + record.Id;
+        yield return new(recordKey, record.ToByteArray());
 
         foreach (SnapshotRecord snapshot in snapshots)
         {
@@ -50,35 +54,25 @@ public static class VolumeDirectory
     public static IReadOnlyList<VolumeState> Decode(long pool, IEnumerable<KeyValuePair<string, byte[]>> entries)
     {
         SortedDictionary<string, VolumeState> volumes = new(StringComparer.Ordinal);
-        List<(string Id, SnapshotRecord Record)> snapshots = [];
+        List<SnapshotEntry> snapshots = [];
         foreach ((string key, byte[] value) in entries)
         {
-            switch (key.Split('/'))
+            string[] parts = key.Split('/');
+            if (parts is ["volume" or "trash", string id] && VolumeNames.IsValidId(id))
             {
-                case ["volume" or "trash", var id] when VolumeNames.IsValidId(id):
-                    volumes[id] = new VolumeState { Pool = pool, Record = DecodeRecord(pool, id, value) };
-                    break;
-                case ["snapshot", var id, _]
-                    when TryParse(SnapshotRecord.Parser, value) is { } snapshot
-                        && key == GetSnapshotKey(id, snapshot.Snapshot):
-                    snapshots.Add((id, snapshot));
-                    break;
+                volumes[id] = new VolumeState { Pool = pool, Record = DecodeRecord(pool, id, value) };
+            }
+            else if (parts is ["snapshot", string volumeId, _])
+            {
+                SnapshotRecord? snapshot = TryParse(SnapshotRecord.Parser, value);
+                if (snapshot is not null && key == GetSnapshotKey(volumeId, snapshot.Snapshot))
+                {
+                    snapshots.Add(new SnapshotEntry(volumeId, snapshot));
+                }
             }
         }
 
-        HashSet<(string, string)> names = [];
-        foreach ((string id, SnapshotRecord snapshot) in snapshots.OrderByDescending(static s => s.Record.Snapshot))
-        {
-            snapshot.Name =
-                VolumeNames.ValidateSnapshot(snapshot.Name) is null && names.Add((id, snapshot.Name))
-                    ? snapshot.Name
-                    : "";
-            if (volumes.TryGetValue(id, out VolumeState? volume))
-            {
-                volume.Snapshots.Add(snapshot);
-            }
-        }
-
+        AttachSnapshots(volumes, snapshots);
         return [.. volumes.Values];
     }
 
@@ -89,21 +83,60 @@ public static class VolumeDirectory
             Id = id,
             Name = "damaged-" + id,
             Size = VolumeNames.BlockBytes,
-            ObjectSize = 4 << 20,
+            ObjectSize = DamagedVolumeObjectBytes,
             Damage = damage,
         };
 
+    /// <summary>
+    /// Adds the snapshots to their volumes, newest first. A snapshot loses its name if the name is invalid, or if a
+    /// newer snapshot of the same volume has it.
+    /// </summary>
+    private static void AttachSnapshots(SortedDictionary<string, VolumeState> volumes, List<SnapshotEntry> snapshots)
+    {
+        HashSet<(string VolumeId, string Name)> usedNames = [];
+        foreach (
+            (string volumeId, SnapshotRecord snapshot) in snapshots.OrderByDescending(static s => s.Record.Snapshot)
+        )
+        {
+            bool isValidName = VolumeNames.ValidateSnapshot(snapshot.Name) is null;
+            if (isValidName && !usedNames.Contains((volumeId, snapshot.Name)))
+            {
+                usedNames.Add((volumeId, snapshot.Name));
+            }
+            else
+            {
+                snapshot.Name = "";
+            }
+
+            if (volumes.TryGetValue(volumeId, out VolumeState? volume))
+            {
+                volume.Snapshots.Add(snapshot);
+            }
+        }
+    }
+
+    /// <summary>Decodes a volume's record. An invalid record is replaced by that of a damaged volume.</summary>
     private static VolumeRecord DecodeRecord(long pool, string id, byte[] bytes)
     {
         VolumeRecord? record = TryParse(VolumeRecord.Parser, bytes);
-        if ((record is null ? "it cannot be parsed" : Validate(pool, id, record)) is { } error)
+        if (record is null)
         {
-            VolumeRecord damaged = CreateDamagedRecord(id, $"its record in the volume directory is corrupt: {error}");
-            damaged.Name = record is not null && VolumeNames.Validate(record.Name) is null ? record.Name : damaged.Name;
+            return ReplaceCorruptRecord(id, "it cannot be parsed");
+        }
+
+        string? error = Validate(pool, id, record);
+        if (error is not null)
+        {
+            VolumeRecord damaged = ReplaceCorruptRecord(id, error);
+            if (VolumeNames.Validate(record.Name) is null)
+            {
+                damaged.Name = record.Name;
+            }
+
             return damaged;
         }
 
-        if (record!.PreviousSize > record.Size)
+        if (record.PreviousSize > record.Size)
         {
             record.Job ??= new VolumeJob { Kind = VolumeJobKind.Shrink };
         }
@@ -115,10 +148,66 @@ public static class VolumeDirectory
         return record;
     }
 
+    private static VolumeRecord ReplaceCorruptRecord(string id, string error) =>
+        CreateDamagedRecord(id, $"its record in the volume directory is corrupt: {error}");
+
+    /// <summary>Returns the first validation error in a record, or null if it is valid.</summary>
     private static string? Validate(long pool, string id, VolumeRecord record)
     {
-        const ulong MaxCounter = 1UL << 60;
-        IEnumerable<SizeHistoryEntry> sizes = record.SizeHistory.Append(SizeHistory.GetAtSnapshot(record, 0));
+        if (record.Id != id)
+        {
+            return "it has the ID of another volume";
+        }
+
+        if (VolumeNames.Validate(record.Name) is not null)
+        {
+            return "the name is invalid";
+        }
+
+        string? objectSizeError = VolumeNames.ValidateObjectSize(record.ObjectSize);
+        if (objectSizeError is not null)
+        {
+            return objectSizeError;
+        }
+
+        SizeHistoryEntry currentSizes = SizeHistory.GetAtSnapshot(record, snapshot: 0);
+        if (!record.SizeHistory.All(AreValidSizes) || !AreValidSizes(currentSizes))
+        {
+            return "a size is out of range";
+        }
+
+        if (!HasValidTimes(record))
+        {
+            return "a time is out of range";
+        }
+
+        bool hasValidLimits = record.OperationsPerSecond <= long.MaxValue && record.BytesPerSecond <= long.MaxValue;
+        bool hasValidVersions = record.Version <= MaxVersion && record.ValidFrom <= MaxVersion;
+        if (!hasValidLimits || !hasValidVersions)
+        {
+            return "a limit or a version is out of range";
+        }
+
+        if (record.Parent is not null && !IsValidParent(record.Parent, pool, id))
+        {
+            return "the parent is invalid";
+        }
+
+        if (record.Job is not null && !IsValidJob(record.Job))
+        {
+            return "its unfinished operation is invalid";
+        }
+
+        return null;
+    }
+
+    private static bool AreValidSizes(SizeHistoryEntry sizes) =>
+        sizes.Size is > 0 and <= VolumeNames.MaxSize
+        && sizes.PreviousSize <= VolumeNames.MaxSize
+        && sizes.ParentSize <= sizes.Size;
+
+    private static bool HasValidTimes(VolumeRecord record)
+    {
         long[] times =
         [
             record.CreatedUnixMs,
@@ -126,28 +215,26 @@ public static class VolumeDirectory
             record.Trash?.RemovedUnixMs ?? 0,
             record.Mirror?.SynchronizedUnixMs ?? 0,
         ];
-        return record.Id != id ? "it has the ID of another volume"
-            : VolumeNames.Validate(record.Name) is not null ? "the name is invalid"
-            : VolumeNames.ValidateObjectSize(record.ObjectSize) is { } error ? error
-            : sizes.Any(static s =>
-                s.Size is 0 or > VolumeNames.MaxSize || s.PreviousSize > VolumeNames.MaxSize || s.ParentSize > s.Size
-            )
-                ? "a size is out of range"
-            : times.Any(static t => t is < 0 or > MaxTimeMs) ? "a time is out of range"
-            : new[] { record.OperationsPerSecond, record.BytesPerSecond }.Max() > long.MaxValue
-            || Math.Max(record.Version, record.ValidFrom) > MaxCounter
-                ? "a limit or a version is out of range"
-            : record.Parent is { } parent
-            && (!VolumeNames.IsValidId(parent.Id) || (parent.Pool, parent.Id) == (pool, id))
-                ? "the parent is invalid"
-            : record.Job is { } job && !IsValidJob(job) ? "its unfinished operation is invalid"
-            : null;
+        return times.All(static time => time is >= 0 and <= MaxTimeMs);
     }
 
-    private static bool IsValidJob(VolumeJob job) =>
-        (job.Kind != VolumeJobKind.ImportDiff || VolumeNames.ValidateSize(job.Size) is null)
-        && (job.NewSnapshot.Length == 0 || VolumeNames.ValidateSnapshot(job.NewSnapshot) is null);
+    private static bool IsValidParent(VolumeParent parent, long childPool, string childId)
+    {
+        bool isOwnParent = parent.Pool == childPool && parent.Id == childId;
+        return VolumeNames.IsValidId(parent.Id) && !isOwnParent;
+    }
 
+    private static bool IsValidJob(VolumeJob job)
+    {
+        if (job.Kind == VolumeJobKind.ImportDiff && VolumeNames.ValidateSize(job.Size) is not null)
+        {
+            return false;
+        }
+
+        return job.NewSnapshot.Length == 0 || VolumeNames.ValidateSnapshot(job.NewSnapshot) is null;
+    }
+
+    /// <summary>Parses a message and drops its unknown fields. Returns null if it is malformed.</summary>
     private static T? TryParse<T>(MessageParser<T> parser, byte[] bytes)
         where T : class, IMessage<T>
     {
@@ -162,4 +249,6 @@ public static class VolumeDirectory
     }
 
     private static string FormatSnapshotId(ulong snapshot) => snapshot.ToString("x16", CultureInfo.InvariantCulture);
+
+    private readonly record struct SnapshotEntry(string VolumeId, SnapshotRecord Record);
 }

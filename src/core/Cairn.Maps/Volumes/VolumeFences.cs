@@ -25,43 +25,70 @@ public sealed record VolumeFences(Epoch Floor, ImmutableArray<(Epoch Epoch, Name
     /// <summary>No read that started in this epoch or later is fenced.</summary>
     public Epoch Newest => Entries.IsEmpty ? Floor : Entries[^1].Epoch;
 
-    public bool IsFenced(long pool, string ns, Epoch startedIn) =>
-        VolumeNamespace.IsVolume(ns)
-        && (startedIn < Floor || Entries.Any(e => e.Epoch > startedIn && e.Id.Pool == pool && e.Id.Name == ns));
+    /// <summary>Whether a read of a namespace that started in the given epoch must be rejected.</summary>
+    public bool IsFenced(long pool, string ns, Epoch startedIn)
+    {
+        if (!VolumeNamespace.IsVolume(ns))
+        {
+            return false;
+        }
 
+        if (startedIn < Floor)
+        {
+            return true;
+        }
+
+        foreach ((Epoch epoch, NamespaceId id) in Entries)
+        {
+            if (epoch > startedIn && id.Pool == pool && id.Name == ns)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Adds a fence. If the list is full, the floor rises to the oldest entry, which is dropped.</summary>
     public VolumeFences Add(Epoch epoch, NamespaceId id)
     {
         Epoch floor = Entries.Length >= MaxEntries ? Entries[0].Epoch : Floor;
-        return new VolumeFences(floor, [.. Entries.Append((Epoch: epoch, Id: id)).Where(e => e.Epoch > floor)]);
+        var entries = Entries.Append((Epoch: epoch, Id: id));
+        return new VolumeFences(floor, [.. entries.Where(entry => entry.Epoch > floor)]);
     }
 
     /// <summary>Applies the field of an incremental, or decodes that of a full map.</summary>
-    internal static VolumeFences? Apply(VolumeFences? old, Wire.VolumeFenceList? wire) =>
-        wire is null
-            ? old
-            : new VolumeFences(
-                new Epoch(wire.Floor),
-                [
-                    .. (old ?? Empty).Entries.Where(e => e.Epoch.Value > wire.Floor),
-                    .. wire.Fences.Select(static f => (new Epoch(f.Epoch), new NamespaceId(f.Pool, f.Name))),
-                ]
-            );
+    internal static VolumeFences? Apply(VolumeFences? old, Wire.VolumeFenceList? wire)
+    {
+        if (wire is null)
+        {
+            return old;
+        }
+
+        var floor = new Epoch(wire.Floor);
+        var kept = (old ?? Empty).Entries.Where(entry => entry.Epoch > floor);
+        var added = wire.Fences.Select(static f => (new Epoch(f.Epoch), new NamespaceId(f.Pool, f.Name)));
+        return new VolumeFences(floor, [.. kept, .. added]);
+    }
 
     /// <summary>Encodes the floor and the entries that are newer than an epoch.</summary>
-    internal Wire.VolumeFenceList ToWire(Epoch after) =>
-        new()
+    internal Wire.VolumeFenceList ToWire(Epoch after)
+    {
+        var wire = new Wire.VolumeFenceList { Floor = Floor.Value };
+        foreach ((Epoch epoch, NamespaceId id) in Entries)
         {
-            Floor = Floor.Value,
-            Fences =
+            if (epoch > after)
             {
-                Entries
-                    .Where(e => e.Epoch > after)
-                    .Select(static e => new Wire.VolumeFence
-                    {
-                        Epoch = e.Epoch.Value,
-                        Pool = e.Id.Pool,
-                        Name = e.Id.Name,
-                    }),
-            },
-        };
+                var fence = new Wire.VolumeFence
+                {
+                    Epoch = epoch.Value,
+                    Pool = id.Pool,
+                    Name = id.Name,
+                };
+                wire.Fences.Add(fence);
+            }
+        }
+
+        return wire;
+    }
 }

@@ -8,35 +8,44 @@ public static class VolumeNames
     /// <summary>The maximum volume size, 1 EiB.</summary>
     public const ulong MaxSize = 1UL << 60;
 
+    private const int IdChars = 32;
     private const int MaxChars = 128;
     private const uint MinObjectBytes = 64 << 10;
     private const uint MaxObjectBytes = 32 << 20;
 
-    public static bool IsValidId(string id) => id.Length == 32 && id.All(char.IsAsciiHexDigitLower);
+    public static bool IsValidId(string id) => id.Length == IdChars && id.All(char.IsAsciiHexDigitLower);
 
     /// <summary>
-    /// Names appear in paths, URIs and unit names, so they must not contain characters that are special there.
+    /// Validates a volume name. Names appear in paths, URIs and unit names, so they must not contain characters that
+    /// are special there.
     /// </summary>
     /// <returns>The validation error, or null.</returns>
-    public static string? Validate(string name) =>
-        name.Length is > 0 and <= MaxChars
-        && char.IsAsciiLetterOrDigit(name[0])
-        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
-            ? null
-            : $"invalid volume name '{name}': it must start with a letter or digit, contain only letters, digits, '-', '_' and '.', "
-                + $"and be at most {MaxChars} characters long";
+    public static string? Validate(string name)
+    {
+        if (HasValidLength(name) && char.IsAsciiLetterOrDigit(name[0]) && name.All(IsVolumeNameChar))
+        {
+            return null;
+        }
+
+        return $"invalid volume name '{name}': it must start with a letter or digit, "
+            + $"contain only letters, digits, '-', '_' and '.', and be at most {MaxChars} characters long";
+    }
 
     /// <summary>
-    /// Names that are common in Ceph, such as timestamps, are allowed. Only digits would be ambiguous with an ID.
+    /// Validates a snapshot name. Names that are common in Ceph, such as timestamps, are allowed. A name that consists
+    /// only of digits is not, because it could be mistaken for a snapshot ID.
     /// </summary>
     /// <returns>The validation error, or null.</returns>
-    public static string? ValidateSnapshot(string name) =>
-        name.Length is > 0 and <= MaxChars
-        && !name.All(char.IsAsciiDigit)
-        && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.' or '+' or ':')
-            ? null
-            : $"invalid snapshot name '{name}': it must contain only letters, digits, '-', '_', '.', '+' and ':', "
-                + $"must not be all digits, and must be at most {MaxChars} characters long";
+    public static string? ValidateSnapshot(string name)
+    {
+        if (HasValidLength(name) && !name.All(char.IsAsciiDigit) && name.All(IsSnapshotNameChar))
+        {
+            return null;
+        }
+
+        return $"invalid snapshot name '{name}': it must contain only letters, digits, '-', '_', '.', '+' and ':', "
+            + $"must not be all digits, and must be at most {MaxChars} characters long";
+    }
 
     /// <returns>The validation error, or null.</returns>
     public static string? ValidateSize(ulong size) =>
@@ -48,5 +57,12 @@ public static class VolumeNames
             ? null
             : $"invalid object size {(int)size}: it must be a power of two between 64 KiB and 32 MiB";
 
+    /// <summary>Rounds a size up to a multiple of <see cref="BlockBytes"/>.</summary>
     public static ulong AlignSize(ulong size) => (size + BlockBytes - 1) / BlockBytes * BlockBytes;
+
+    private static bool HasValidLength(string name) => name.Length is > 0 and <= MaxChars;
+
+    private static bool IsVolumeNameChar(char c) => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.';
+
+    private static bool IsSnapshotNameChar(char c) => IsVolumeNameChar(c) || c is '+' or ':';
 }

@@ -18,13 +18,29 @@ public sealed partial class VolumeRecord
     public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
 
     /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
-    public string? GetInvalidationReason(ulong openedVersion, string entity, string host) =>
-        Trash is not null ? $"volume '{Name}' has been removed"
-        : openedVersion < ValidFrom
-            ? $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened"
-        : Fences.FirstOrDefault(f => f.Version > openedVersion && (f.Host == host || f.Host == entity)) is { } fence
-            ? $"{fence.Host} was fenced from volume '{Name}' after opening the volume"
-        : null;
+    public string? GetInvalidationReason(ulong openedVersion, string entity, string host)
+    {
+        if (Trash is not null)
+        {
+            return $"volume '{Name}' has been removed";
+        }
+
+        if (openedVersion < ValidFrom)
+        {
+            return $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened";
+        }
+
+        foreach (HostFence fence in Fences)
+        {
+            bool appliesToHandle = fence.Host == host || fence.Host == entity;
+            if (appliesToHandle && fence.Version > openedVersion)
+            {
+                return $"{fence.Host} was fenced from volume '{Name}' after opening the volume";
+            }
+        }
+
+        return null;
+    }
 }
 
 public sealed partial class VolumeHandle
