@@ -17,7 +17,8 @@ public ref struct AssertionMessageHandler
 
     public AssertionMessageHandler(int literalLength, int formattedCount, bool condition, out bool shouldAppend)
     {
-        _isEnabled = shouldAppend = !condition;
+        _isEnabled = !condition;
+        shouldAppend = _isEnabled;
         _text = _isEnabled
             ? new DefaultInterpolatedStringHandler(literalLength, formattedCount, CultureInfo.InvariantCulture)
             : default;

@@ -61,7 +61,8 @@ public static unsafe class Crc32C
             state = BitOperations.Crc32C(state, word);
         }
 
-        foreach (byte b in data[(words.Length * 8)..])
+        ReadOnlySpan<byte> tail = data[(words.Length * sizeof(ulong))..];
+        foreach (byte b in tail)
         {
             state = BitOperations.Crc32C(state, b);
         }
@@ -69,7 +70,11 @@ public static unsafe class Crc32C
         return state;
     }
 
-    [MethodImpl(MethodImplOptions.NoInlining)] // Otherwise the frame for a native call would be set up for short inputs too.
+    /// <summary>Consumes all full groups with the native kernel, and advances the span past them.</summary>
+    /// <remarks>
+    /// If this method were inlined, the frame for a native call would be set up for short inputs too.
+    /// </remarks>
+    [MethodImpl(MethodImplOptions.NoInlining)]
     private static uint UpdateNative(uint state, ref ReadOnlySpan<byte> data)
     {
         int length = data.Length - (data.Length % NativeGroupBytes);

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Cairn.Common;
 
 public enum EntityType : byte
@@ -15,8 +17,7 @@ public readonly record struct EntityName(EntityType Type, string Id)
 {
     private const int MaxIdChars = 64;
 
-    public static EntityName Osd(int id) =>
-        new(EntityType.Osd, id.ToString(System.Globalization.CultureInfo.InvariantCulture));
+    public static EntityName Osd(int id) => new(EntityType.Osd, id.ToString(CultureInfo.InvariantCulture));
 
     public static EntityName Monitor(string id) => new(EntityType.Monitor, id);
 
@@ -36,10 +37,15 @@ public readonly record struct EntityName(EntityType Type, string Id)
     public override string ToString() => $"{TypeName}.{Id}";
 
     /// <exception cref="FormatException">The text is not of the form TYPE.ID.</exception>
-    public static EntityName Parse(string text) =>
-        TryParse(text, out EntityName name)
-            ? name
-            : throw new FormatException($"invalid entity name '{text}': expected mon.NAME, osd.NUMBER or client.NAME");
+    public static EntityName Parse(string text)
+    {
+        if (!TryParse(text, out EntityName name))
+        {
+            throw new FormatException($"invalid entity name '{text}': expected mon.NAME, osd.NUMBER or client.NAME");
+        }
+
+        return name;
+    }
 
     public static bool TryParse(string? text, out EntityName name)
     {
@@ -58,27 +64,30 @@ public readonly record struct EntityName(EntityType Type, string Id)
             "client" => EntityType.Client,
             _ => null,
         };
-        // An ID becomes part of file names, so it must not contain anything that could escape the directory.
-        if (
-            type is null
-            || id.Length is 0 or > MaxIdChars
-            || !id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
-        )
+
+        if (type is null || !IsValidId(id))
         {
             return false;
         }
 
         // An OSD name has only one valid spelling. Otherwise "osd.07" would be accepted as osd.7 even after the keys of
         // osd.7 were revoked.
-        if (
-            type == EntityType.Osd
-            && (!int.TryParse(id, System.Globalization.NumberStyles.None, null, out _) || id is ['0', _, ..])
-        )
+        if (type == EntityType.Osd && !IsCanonicalNumber(id))
         {
             return false;
         }
 
         name = new EntityName(type.Value, id);
         return true;
+    }
+
+    // An ID becomes part of file names, so it must not contain anything that could escape the directory.
+    private static bool IsValidId(string id) =>
+        id.Length is > 0 and <= MaxIdChars && id.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_');
+
+    private static bool IsCanonicalNumber(string text)
+    {
+        bool hasLeadingZero = text.Length > 1 && text[0] == '0';
+        return !hasLeadingZero && int.TryParse(text, NumberStyles.None, provider: null, out _);
     }
 }

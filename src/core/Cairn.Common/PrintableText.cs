@@ -8,10 +8,15 @@ namespace Cairn.Common;
 public static class PrintableText
 {
     /// <summary>Escapes control characters as <c>\x1b</c>, and bidirectional overrides as <c>\u202e</c>.</summary>
-    public static string Sanitize(string text) =>
-        !text.Any(IsUnprintable)
-            ? text
-            : string.Concat(text.Select(static c => IsUnprintable(c) ? Escape(c) : c.ToString()));
+    public static string Sanitize(string text)
+    {
+        if (!text.Any(IsUnprintable))
+        {
+            return text;
+        }
+
+        return string.Concat(text.Select(static c => IsUnprintable(c) ? Escape(c) : c.ToString()));
+    }
 
     /// <summary>Escapes the text and truncates it if it is too long.</summary>
     public static string Truncate(string text, int maxChars) =>
@@ -24,8 +29,8 @@ public static class PrintableText
         char.IsControl(c) || c is (>= '\u2028' and <= '\u202e') or (>= '\u2066' and <= '\u2069');
 
     /// <summary>
-    /// Escapes one character. The second form is also valid in JSON, whose encoder escapes control characters but not
-    /// the others.
+    /// Escapes one character as <c>\xNN</c> or, if it is above U+00FF, as <c>\uNNNN</c>. The second form is also valid
+    /// in JSON, whose encoder escapes control characters but not the other unprintable ones.
     /// </summary>
     public static string Escape(char c) =>
         c <= byte.MaxValue

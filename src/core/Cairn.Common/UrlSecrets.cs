@@ -10,10 +10,16 @@ public static partial class UrlSecrets
     /// <summary>
     /// Masks the user name and password of each URL, and the rest of the line from its query or fragment.
     /// </summary>
-    public static string Mask(string text) =>
-        text.Contains("://", StringComparison.Ordinal)
-            ? QueryPattern().Replace(CredentialsPattern().Replace(text, "://***@"), "$1***")
-            : text;
+    public static string Mask(string text)
+    {
+        if (!text.Contains("://", StringComparison.Ordinal))
+        {
+            return text;
+        }
+
+        string withoutCredentials = CredentialsPattern().Replace(text, "://***@");
+        return QueryPattern().Replace(withoutCredentials, "$1***");
+    }
 
     [GeneratedRegex(@"://[^/\s]+@")]
     private static partial Regex CredentialsPattern();

@@ -13,16 +13,25 @@ public sealed unsafe class CodingMatrix
     /// <summary>The native kernel processes whole vectors of this size.</summary>
     private const int NativeVectorBytes = 32;
 
-    /// <summary>Stored by column, which is the order of use.</summary>
+    /// <summary>A block of this size stays in the CPU cache between the passes over it.</summary>
+    private const int BlockBytes = 4096;
+
+    /// <summary>The coefficients, stored column by column because that is the order in which they are used.</summary>
     private readonly Coefficient[] _coefficients;
 
+    /// <param name="rows">For each output, its coefficient for each input.</param>
     internal CodingMatrix(byte[][] rows)
     {
-        (Outputs, Inputs) = (rows.Length, rows[0].Length);
-        _coefficients =
-        [
-            .. Enumerable.Range(0, Inputs).SelectMany(column => rows.Select(row => new Coefficient(row[column]))),
-        ];
+        Outputs = rows.Length;
+        Inputs = rows[0].Length;
+        _coefficients = new Coefficient[Inputs * Outputs];
+        for (int column = 0; column < Inputs; column++)
+        {
+            for (int row = 0; row < Outputs; row++)
+            {
+                _coefficients[(column * Outputs) + row] = new Coefficient(rows[row][column]);
+            }
+        }
     }
 
     /// <summary>
@@ -66,7 +75,9 @@ public sealed unsafe class CodingMatrix
             );
         }
 
-        (int length, int count) = (inputs[0].Length, Inputs + Outputs);
+        // The multiplication gets one array of pointers: first the inputs, and then the outputs.
+        int length = inputs[0].Length;
+        int count = Inputs + Outputs;
         byte** buffers = stackalloc byte*[count];
         Pins pins = default;
         try
@@ -74,15 +85,17 @@ public sealed unsafe class CodingMatrix
             for (int i = 0; i < count; i++)
             {
                 ReadOnlyMemory<byte> buffer = i < Inputs ? inputs[i] : outputs[i - Inputs];
-                pins[i] =
-                    buffer.Length == length
-                        ? buffer.Pin()
-                        : throw new ArgumentException("all shards must have the same length");
+                if (buffer.Length != length)
+                {
+                    throw new ArgumentException("all shards must have the same length");
+                }
+
+                pins[i] = buffer.Pin();
                 buffers[i] = (byte*)pins[i].Pointer;
             }
 
-            int whole = MultiplyWholeVectors<T>(buffers, length);
-            Multiply<ByteMultiplier>(buffers, whole, length);
+            int computedBytes = MultiplyWholeVectors<T>(buffers, length);
+            Multiply<ByteMultiplier>(buffers, start: computedBytes, end: length);
         }
         finally
         {
@@ -99,18 +112,18 @@ public sealed unsafe class CodingMatrix
     {
         if (NativeKernel == null)
         {
-            length -= length % sizeof(T);
-            Multiply<T>(buffers, 0, length);
-            return length;
+            int vectorBytes = length - (length % sizeof(T));
+            Multiply<T>(buffers, start: 0, end: vectorBytes);
+            return vectorBytes;
         }
 
-        length -= length % NativeVectorBytes;
+        int nativeBytes = length - (length % NativeVectorBytes);
         fixed (Coefficient* coefficients = _coefficients)
         {
-            NativeKernel(buffers, coefficients, Inputs, Outputs, length);
+            NativeKernel(buffers, coefficients, Inputs, Outputs, nativeBytes);
         }
 
-        return length;
+        return nativeBytes;
     }
 
     /// <summary>
@@ -119,58 +132,60 @@ public sealed unsafe class CodingMatrix
     private void Multiply<T>(byte** buffers, int start, int end)
         where T : unmanaged, IMultiplier<T>
     {
-        const int BlockBytes = 4096;
         fixed (Coefficient* coefficients = _coefficients)
         {
-            for (; start < end; start += Math.Min(BlockBytes, end - start))
+            int blockStart = start;
+            while (blockStart < end)
             {
+                int blockEnd = blockStart + Math.Min(BlockBytes, end - blockStart);
                 for (int row = 0; row < Outputs; row += 2)
                 {
                     // A last single output is computed twice, which is cheaper than a second copy of the loop.
-                    int second = Math.Min(row + 1, Outputs - 1);
-                    MultiplyPair<T>(
-                        buffers,
-                        coefficients,
-                        row,
-                        second,
-                        start,
-                        start + Math.Min(BlockBytes, end - start)
-                    );
+                    int secondRow = Math.Min(row + 1, Outputs - 1);
+                    MultiplyPair<T>(buffers, coefficients, row, secondRow, blockStart, blockEnd);
                 }
+
+                blockStart = blockEnd;
             }
         }
     }
 
+    /// <summary>Computes a range of two outputs, one register at a time.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void MultiplyPair<T>(
         byte** buffers,
         Coefficient* coefficients,
-        nint first,
-        nint second,
+        nint firstRow,
+        nint secondRow,
         nint start,
         nint end
     )
         where T : unmanaged, IMultiplier<T>
     {
-        (nint inputs, nint outputs) = (Inputs, Outputs);
-        for (nint at = start; at < end; at += sizeof(T))
+        nint inputs = Inputs;
+        nint outputs = Outputs;
+        for (nint offset = start; offset < end; offset += sizeof(T))
         {
-            T a = default,
-                b = default;
+            T firstSum = default;
+            T secondSum = default;
             Coefficient* column = coefficients;
-            for (nint input = 0; input < inputs; input++, column += outputs)
+            for (nint input = 0; input < inputs; input++)
             {
-                T bytes = Unsafe.ReadUnaligned<T>(buffers[input] + at);
-                a = T.MultiplyAdd(a, bytes, column + first);
-                b = T.MultiplyAdd(b, bytes, column + second);
+                T bytes = Unsafe.ReadUnaligned<T>(buffers[input] + offset);
+                firstSum = T.MultiplyAdd(firstSum, bytes, column + firstRow);
+                secondSum = T.MultiplyAdd(secondSum, bytes, column + secondRow);
+                column += outputs;
             }
 
-            Unsafe.WriteUnaligned(buffers[inputs + first] + at, a);
-            Unsafe.WriteUnaligned(buffers[inputs + second] + at, b);
+            Unsafe.WriteUnaligned(buffers[inputs + firstRow] + offset, firstSum);
+            Unsafe.WriteUnaligned(buffers[inputs + secondRow] + offset, secondSum);
         }
     }
 
-    /// <summary>An update of all data shards reads them twice, and reads and writes the parity.</summary>
+    /// <summary>
+    /// Room for the most buffers that any matrix has. A parity update of all data shards has the old and the new
+    /// content of every data shard and every parity shard.
+    /// </summary>
     [InlineArray(2 * (ReedSolomon.MaxDataShards + ReedSolomon.MaxParityShards))]
     private struct Pins
     {

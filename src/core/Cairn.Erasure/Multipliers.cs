@@ -10,13 +10,16 @@ namespace Cairn.Erasure;
 internal readonly struct Coefficient(byte value)
 {
     /// <summary>
-    /// The products with each value of a byte's low four bits, and of its high four. Their sum is its product.
+    /// The products with each value of a byte's low four bits. The product with the whole byte is the sum of an entry
+    /// of this table and an entry of <see cref="High"/>.
     /// </summary>
     /// <remarks>
     /// Source: Plank, Greenan and Miller, "Screaming Fast Galois Field Arithmetic Using Intel SIMD Instructions", 2013.
     /// </remarks>
-    public readonly Vector128<byte> Low = CreateTable(value, shift: 0),
-        High = CreateTable(value, shift: 4);
+    public readonly Vector128<byte> Low = CreateTable(value, shift: 0);
+
+    /// <summary>The products with each value of a byte's high four bits.</summary>
+    public readonly Vector128<byte> High = CreateTable(value, shift: 4);
 
     /// <summary>
     /// The multiplication as an 8 by 8 matrix of bits. GF2P8MULB cannot be used, because it has the polynomial of AES.
@@ -40,9 +43,12 @@ internal readonly struct Coefficient(byte value)
         ulong matrix = 0;
         for (int input = 0; input < 8; input++)
         {
-            for (int output = 0, product = GaloisField.Multiply(value, (byte)(1 << input)); output < 8; output++)
+            int product = GaloisField.Multiply(value, (byte)(1 << input));
+            for (int output = 0; output < 8; output++)
             {
-                matrix |= (ulong)((product >> output) & 1) << ((8 * (7 - output)) + input);
+                ulong bit = (ulong)((product >> output) & 1);
+                int byteIndex = 7 - output;
+                matrix |= bit << ((8 * byteIndex) + input);
             }
         }
 
@@ -58,18 +64,22 @@ internal unsafe interface IMultiplier<TSelf>
     static abstract TSelf MultiplyAdd(TSelf sum, TSelf bytes, Coefficient* coefficient);
 }
 
-/// <summary>For the bytes after the last whole register.</summary>
+/// <summary>Multiplies one byte at a time. It handles the bytes after the last whole register.</summary>
 internal readonly unsafe record struct ByteMultiplier(byte Value) : IMultiplier<ByteMultiplier>
 {
-    public static ByteMultiplier MultiplyAdd(ByteMultiplier sum, ByteMultiplier bytes, Coefficient* coefficient) =>
-        new(
-            (byte)(
-                sum.Value ^ ((byte*)&coefficient->Low)[bytes.Value & 15] ^ ((byte*)&coefficient->High)[bytes.Value >> 4]
-            )
-        );
+    public static ByteMultiplier MultiplyAdd(ByteMultiplier sum, ByteMultiplier bytes, Coefficient* coefficient)
+    {
+        byte* lowTable = (byte*)&coefficient->Low;
+        byte* highTable = (byte*)&coefficient->High;
+        int product = lowTable[bytes.Value & 0x0F] ^ highTable[bytes.Value >> 4];
+        return new((byte)(sum.Value ^ product));
+    }
 }
 
-/// <summary>TBL on ARM, and PSHUFB on x86, so the code for ARM is also tested there.</summary>
+/// <summary>
+/// Multiplies with 128-bit table lookups. They compile to TBL on ARM and to PSHUFB on x86, so the code for ARM is also
+/// tested on x86.
+/// </summary>
 internal readonly unsafe record struct Shuffle128Multiplier(Vector128<byte> Value) : IMultiplier<Shuffle128Multiplier>
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -77,35 +87,39 @@ internal readonly unsafe record struct Shuffle128Multiplier(Vector128<byte> Valu
         Shuffle128Multiplier sum,
         Shuffle128Multiplier bytes,
         Coefficient* coefficient
-    ) =>
-        new(
-            sum.Value
-                ^ Vector128.ShuffleNative(coefficient->Low, bytes.Value & Vector128.Create((byte)15))
-                ^ Vector128.ShuffleNative(coefficient->High, bytes.Value >>> 4)
-        );
+    )
+    {
+        Vector128<byte> lowBits = bytes.Value & Vector128.Create((byte)0x0F);
+        Vector128<byte> highBits = bytes.Value >>> 4;
+        Vector128<byte> lowProduct = Vector128.ShuffleNative(coefficient->Low, lowBits);
+        Vector128<byte> highProduct = Vector128.ShuffleNative(coefficient->High, highBits);
+        return new(sum.Value ^ lowProduct ^ highProduct);
+    }
 }
 
+/// <summary>Multiplies with 256-bit table lookups.</summary>
 internal readonly unsafe record struct Avx2Multiplier(Vector256<byte> Value) : IMultiplier<Avx2Multiplier>
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static Avx2Multiplier MultiplyAdd(Avx2Multiplier sum, Avx2Multiplier bytes, Coefficient* coefficient)
     {
-        Vector256<byte> mask = Vector256.Create((byte)15),
-            high = (bytes.Value.AsUInt16() >>> 4).AsByte() & mask;
-        return new(
-            sum.Value
-                ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->Low), bytes.Value & mask)
-                ^ Avx2.Shuffle(Avx2.BroadcastVector128ToVector256((byte*)&coefficient->High), high)
-        );
+        Vector256<byte> mask = Vector256.Create((byte)0x0F);
+        Vector256<byte> lowBits = bytes.Value & mask;
+        Vector256<byte> highBits = (bytes.Value.AsUInt16() >>> 4).AsByte() & mask;
+        Vector256<byte> lowTable = Avx2.BroadcastVector128ToVector256((byte*)&coefficient->Low);
+        Vector256<byte> highTable = Avx2.BroadcastVector128ToVector256((byte*)&coefficient->High);
+        return new(sum.Value ^ Avx2.Shuffle(lowTable, lowBits) ^ Avx2.Shuffle(highTable, highBits));
     }
 }
 
+/// <summary>Multiplies with GFNI's affine transformation, which applies a matrix of bits to each byte.</summary>
 internal readonly unsafe record struct GfniMultiplier(Vector256<byte> Value) : IMultiplier<GfniMultiplier>
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static GfniMultiplier MultiplyAdd(GfniMultiplier sum, GfniMultiplier bytes, Coefficient* coefficient) =>
-        new(
-            sum.Value
-                ^ Gfni.V256.GaloisFieldAffineTransform(bytes.Value, Vector256.Create(coefficient->Affine).AsByte(), 0)
-        );
+    public static GfniMultiplier MultiplyAdd(GfniMultiplier sum, GfniMultiplier bytes, Coefficient* coefficient)
+    {
+        Vector256<byte> matrix = Vector256.Create(coefficient->Affine).AsByte();
+        Vector256<byte> product = Gfni.V256.GaloisFieldAffineTransform(bytes.Value, matrix, 0);
+        return new(sum.Value ^ product);
+    }
 }

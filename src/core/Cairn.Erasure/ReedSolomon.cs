@@ -17,7 +17,8 @@ public sealed class ReedSolomon
 
     private const int MaxCachedMatrices = 32;
 
-    private readonly List<(int[] Inputs, int[] Outputs, CodingMatrix Matrix)> _cache = [];
+    /// <summary>The decoders and parity updaters that were created last, oldest first.</summary>
+    private readonly List<CachedMatrix> _cache = [];
 
     /// <summary>For each shard, its coefficients for the data shards.</summary>
     private readonly byte[][] _generator;
@@ -31,12 +32,16 @@ public sealed class ReedSolomon
         ArgumentOutOfRangeException.ThrowIfGreaterThan(dataShards, MaxDataShards);
         ArgumentOutOfRangeException.ThrowIfLessThan(parityShards, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(parityShards, MaxParityShards);
-        (DataShards, ParityShards) = (dataShards, parityShards);
-        byte GetCoefficient(int i, int j) =>
-            i >= dataShards ? GaloisField.Invert((byte)(i ^ j))
-            : i == j ? (byte)1
-            : (byte)0;
-        _generator = [.. Enumerable.Range(0, Shards).Select(i => CreateRow(dataShards, j => GetCoefficient(i, j)))];
+
+        DataShards = dataShards;
+        ParityShards = parityShards;
+        _generator = new byte[Shards][];
+        for (int shard = 0; shard < Shards; shard++)
+        {
+            bool isData = shard < dataShards;
+            _generator[shard] = isData ? CreateUnitRow(dataShards, shard) : CreateCauchyRow(dataShards, shard);
+        }
+
         Encoder = new CodingMatrix(_generator[dataShards..]);
     }
 
@@ -55,29 +60,21 @@ public sealed class ReedSolomon
     /// <exception cref="ArgumentException">A count is wrong, or a number is repeated or out of range.</exception>
     public CodingMatrix GetDecoder(int[] sources, int[] wanted)
     {
-        if (wanted.Length > 0 && FindCached(sources, wanted) is { } cached)
+        // An empty list of wanted shards is invalid, and must not match a cached parity updater.
+        CodingMatrix? cached = wanted.Length > 0 ? FindCached(sources, wanted) : null;
+        if (cached is not null)
         {
             return cached;
         }
 
-        RequireShards(sources, DataShards, Shards);
-        RequireShards(wanted, wanted.Length, Shards);
-        byte[][] data = Invert([.. sources.Select(shard => _generator[shard])]);
-        return AddToCache(
-            sources,
-            wanted,
-            [
-                .. wanted.Select(shard =>
-                    CreateRow(DataShards, source =>
-                        Enumerable
-                            .Range(0, DataShards)
-                            .Aggregate((byte)0, (sum, j) =>
-                                (byte)(sum ^ GaloisField.Multiply(_generator[shard][j], data[j][source]))
-                            )
-                    )
-                ),
-            ]
-        );
+        RequireShards(sources, count: DataShards, limit: Shards);
+        RequireShards(wanted, count: wanted.Length, limit: Shards);
+
+        // The inverse computes the data shards from the sources, and the generator computes any shard from those.
+        byte[][] sourcesFromData = Array.ConvertAll(sources, shard => _generator[shard]);
+        byte[][] dataFromSources = Invert(sourcesFromData);
+        byte[][] rows = Array.ConvertAll(wanted, shard => MultiplyRow(_generator[shard], dataFromSources));
+        return AddToCache(sources, wanted, rows);
     }
 
     /// <summary>
@@ -88,79 +85,150 @@ public sealed class ReedSolomon
     /// <exception cref="ArgumentException">The list is empty, or a number is repeated or out of range.</exception>
     public CodingMatrix GetParityUpdater(int[] changed)
     {
-        if (FindCached(changed, []) is { } cached)
+        CodingMatrix? cached = FindCached(changed, outputs: []);
+        if (cached is not null)
         {
             return cached;
         }
 
-        RequireShards(changed, changed.Length, DataShards);
-        return AddToCache(
-            changed,
-            [],
-            [
-                .. Enumerable
-                    .Range(0, ParityShards)
-                    .Select(parity =>
-                        (byte[])
-                            [
-                                .. changed.Concat(changed).Select(shard => _generator[DataShards + parity][shard]),
-                                .. CreateRow(ParityShards, other => other == parity ? (byte)1 : (byte)0),
-                            ]
-                    ),
-            ]
-        );
+        RequireShards(changed, count: changed.Length, limit: DataShards);
+
+        // Addition is XOR, so adding a shard's old content again removes it from the parity. The old and the new
+        // content therefore have the same coefficients.
+        byte[][] rows = new byte[ParityShards][];
+        for (int parity = 0; parity < ParityShards; parity++)
+        {
+            byte[] generatorRow = _generator[DataShards + parity];
+            byte[] dataCoefficients = Array.ConvertAll(changed, shard => generatorRow[shard]);
+            byte[] oldParityCoefficients = CreateUnitRow(ParityShards, parity);
+            rows[parity] = [.. dataCoefficients, .. dataCoefficients, .. oldParityCoefficients];
+        }
+
+        return AddToCache(changed, outputs: [], rows);
     }
 
-    private CodingMatrix? FindCached(int[] inputs, int[] outputs) =>
-        _cache.Find(c => c.Inputs.AsSpan().SequenceEqual(inputs) && c.Outputs.AsSpan().SequenceEqual(outputs)).Matrix;
+    private CodingMatrix? FindCached(int[] inputs, int[] outputs)
+    {
+        foreach (CachedMatrix entry in _cache)
+        {
+            if (entry.Inputs.AsSpan().SequenceEqual(inputs) && entry.Outputs.AsSpan().SequenceEqual(outputs))
+            {
+                return entry.Matrix;
+            }
+        }
+
+        return null;
+    }
 
     private CodingMatrix AddToCache(int[] inputs, int[] outputs, byte[][] rows)
     {
-        _cache.RemoveRange(0, _cache.Count / MaxCachedMatrices);
-        _cache.Add(([.. inputs], [.. outputs], new CodingMatrix(rows)));
-        return _cache[^1].Matrix;
+        if (_cache.Count >= MaxCachedMatrices)
+        {
+            _cache.RemoveAt(0);
+        }
+
+        var matrix = new CodingMatrix(rows);
+        _cache.Add(new CachedMatrix([.. inputs], [.. outputs], matrix));
+        return matrix;
     }
 
-    private static byte[] CreateRow(int length, Func<int, byte> get) => [.. Enumerable.Range(0, length).Select(get)];
+    /// <summary>Returns a row of the identity matrix: 1 at the given index, and 0 elsewhere.</summary>
+    private static byte[] CreateUnitRow(int length, int index)
+    {
+        byte[] row = new byte[length];
+        row[index] = 1;
+        return row;
+    }
 
+    private static byte[] CreateCauchyRow(int dataShards, int parityShard)
+    {
+        byte[] row = new byte[dataShards];
+        for (int dataShard = 0; dataShard < dataShards; dataShard++)
+        {
+            row[dataShard] = GaloisField.Invert((byte)(parityShard ^ dataShard));
+        }
+
+        return row;
+    }
+
+    /// <summary>Multiplies a row vector by a square matrix.</summary>
+    private static byte[] MultiplyRow(byte[] row, byte[][] matrix)
+    {
+        byte[] product = new byte[row.Length];
+        for (int i = 0; i < row.Length; i++)
+        {
+            AddMultiple(product, matrix[i], factor: row[i]);
+        }
+
+        return product;
+    }
+
+    /// <summary>Adds a multiple of one row to another.</summary>
+    private static void AddMultiple(Span<byte> target, ReadOnlySpan<byte> source, byte factor)
+    {
+        if (factor == 0)
+        {
+            return;
+        }
+
+        for (int i = 0; i < target.Length; i++)
+        {
+            target[i] ^= GaloisField.Multiply(source[i], factor);
+        }
+    }
+
+    /// <summary>Throws unless the list has exactly that many different shards, all of them below the limit.</summary>
     private static void RequireShards(IReadOnlyList<int> shards, int count, int limit)
     {
-        if (
-            count == 0
-            || shards.Count != count
-            || shards.Distinct().Count(shard => shard >= 0 && shard < limit) != count
-        )
+        int validCount = shards.Distinct().Count(shard => shard >= 0 && shard < limit);
+        if (count == 0 || shards.Count != count || validCount != count)
         {
             throw new ArgumentException(
-                $"expected {Math.Max(count, 1)} different shards from 0 to {limit - 1}, not [{string.Join(", ", shards)}]"
+                $"expected {Math.Max(count, 1)} different shards from 0 to {limit - 1}, "
+                    + $"not [{string.Join(", ", shards)}]"
             );
         }
     }
 
-    /// <summary>Gauss-Jordan elimination, on the matrix with the identity appended to it.</summary>
+    /// <summary>
+    /// Inverts a matrix by Gauss-Jordan elimination. The identity is appended on the right, and has become the inverse
+    /// once the left half has been reduced to the identity.
+    /// </summary>
     private static byte[][] Invert(byte[][] matrix)
     {
         int size = matrix.Length;
-        byte[][] rows =
-        [
-            .. matrix.Select((row, i) => (byte[])[.. row, .. CreateRow(size, j => i == j ? (byte)1 : (byte)0)]),
-        ];
-        for (int column = 0; column < size; column++)
+        byte[][] rows = new byte[size][];
+        for (int i = 0; i < size; i++)
         {
-            int pivot = Array.FindIndex(rows, column, row => row[column] != 0);
-            byte scale = GaloisField.Invert(rows[pivot][column]);
-            byte[] unit = Array.ConvertAll(rows[pivot], value => GaloisField.Multiply(value, scale));
-            (rows[pivot], rows[column]) = (rows[column], unit);
-            foreach (byte[] row in rows.Where(row => row != unit))
-            {
-                byte factor = row[column];
-                for (int i = column; i < row.Length && factor != 0; i++)
-                {
-                    row[i] ^= GaloisField.Multiply(unit[i], factor);
-                }
-            }
+            rows[i] = [.. matrix[i], .. CreateUnitRow(size, i)];
         }
 
-        return [.. rows.Select(row => row[size..])];
+        for (int column = 0; column < size; column++)
+        {
+            EliminateColumn(rows, column);
+        }
+
+        return Array.ConvertAll(rows, row => row[size..]);
     }
+
+    /// <summary>Uses row operations to make a column 1 on the diagonal and 0 in all other rows.</summary>
+    private static void EliminateColumn(byte[][] rows, int column)
+    {
+        int pivot = Array.FindIndex(rows, startIndex: column, row => row[column] != 0);
+        byte scale = GaloisField.Invert(rows[pivot][column]);
+        byte[] pivotRow = Array.ConvertAll(rows[pivot], value => GaloisField.Multiply(value, scale));
+        rows[pivot] = rows[column];
+        rows[column] = pivotRow;
+
+        for (int i = 0; i < rows.Length; i++)
+        {
+            if (i != column)
+            {
+                AddMultiple(rows[i].AsSpan(column), pivotRow.AsSpan(column), factor: rows[i][column]);
+            }
+        }
+    }
+
+    /// <summary>A matrix and the shards that it was created for. A parity updater has no output numbers.</summary>
+    private readonly record struct CachedMatrix(int[] Inputs, int[] Outputs, CodingMatrix Matrix);
 }

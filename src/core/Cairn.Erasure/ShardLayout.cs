@@ -14,16 +14,22 @@ public readonly record struct ByteRange(ulong From, ulong To)
     {
         List<ByteRange> merged = [.. ranges];
         merged.Sort(static (a, b) => a.From.CompareTo(b.From));
+
+        // The list is compacted in place. Its first `count` entries are the result so far.
         int count = 0;
         for (int i = 0; i < merged.Count; i++)
         {
-            if (count > 0 && merged[i].From <= merged[count - 1].To)
+            ByteRange next = merged[i];
+            bool touchesLast = count > 0 && next.From <= merged[count - 1].To;
+            if (touchesLast)
             {
-                merged[count - 1] = merged[count - 1] with { To = Math.Max(merged[count - 1].To, merged[i].To) };
+                ByteRange last = merged[count - 1];
+                merged[count - 1] = new ByteRange(last.From, Math.Max(last.To, next.To));
             }
-            else if (!merged[i].IsEmpty)
+            else if (!next.IsEmpty)
             {
-                merged[count++] = merged[i];
+                merged[count] = next;
+                count++;
             }
         }
 
@@ -36,15 +42,21 @@ public readonly record struct ByteRange(ulong From, ulong To)
     /// </summary>
     public IEnumerable<ByteRange> Except(IEnumerable<ByteRange> others)
     {
-        ulong at = From;
-        foreach (ByteRange other in others.Append(new ByteRange(To, To)))
+        ulong gapStart = From;
+        foreach (ByteRange other in others)
         {
-            if (at < Math.Min(other.From, To))
+            ulong gapEnd = Math.Min(other.From, To);
+            if (gapStart < gapEnd)
             {
-                yield return new ByteRange(at, Math.Min(other.From, To));
+                yield return new ByteRange(gapStart, gapEnd);
             }
 
-            at = Math.Max(at, other.To);
+            gapStart = Math.Max(gapStart, other.To);
+        }
+
+        if (gapStart < To)
+        {
+            yield return new ByteRange(gapStart, To);
         }
     }
 
@@ -57,7 +69,7 @@ public readonly record struct ByteRange(ulong From, ulong To)
 /// object is therefore one range of each shard. A shard reads as zeroes beyond its length, and parity shards are as
 /// long as shard 0.
 /// </summary>
-/// <param name="DataShards">k.</param>
+/// <param name="DataShards">The number of data shards, k.</param>
 /// <param name="UnitBytes">The size of a unit, at least 1.</param>
 public readonly record struct ShardLayout(int DataShards, int UnitBytes)
 {
@@ -70,8 +82,13 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
     /// </summary>
     public ulong GetShardBytes(int shard, ulong objectBytes)
     {
-        ulong start = shard < DataShards ? (ulong)shard * Unit : 0;
-        return (objectBytes / Stripe * Unit) + Math.Clamp(objectBytes % Stripe, start, start + Unit) - start;
+        ulong fullStripes = objectBytes / Stripe;
+        ulong lastStripeBytes = objectBytes % Stripe;
+
+        // The shard also holds the part of the last, partial stripe that falls into its unit.
+        ulong unitStart = shard < DataShards ? (ulong)shard * Unit : 0;
+        ulong lastUnitBytes = Math.Clamp(lastStripeBytes, unitStart, unitStart + Unit) - unitStart;
+        return (fullStripes * Unit) + lastUnitBytes;
     }
 
     /// <summary>Returns a data shard's part of a range of the object, which may be empty.</summary>
@@ -81,22 +98,28 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
     /// <summary>Returns the ranges of the object that a range of a data shard holds, in order.</summary>
     public IEnumerable<ByteRange> ToObject(int shard, ByteRange range)
     {
-        for (ulong at = range.From, end; at < range.To; at = end)
+        ulong start = range.From;
+        while (start < range.To)
         {
-            end = Math.Min(range.To, at - (at % Unit) + Unit);
-            yield return new ByteRange(GetObjectOffset(shard, at), GetObjectOffset(shard, at) + (end - at));
+            ulong unitEnd = start - (start % Unit) + Unit;
+            ulong end = Math.Min(range.To, unitEnd);
+            ulong objectOffset = GetObjectOffset(shard, start);
+            yield return new ByteRange(objectOffset, objectOffset + (end - start));
+            start = end;
         }
     }
 
     /// <summary>Copies a range of a data shard out of a buffer that holds the object from an offset on.</summary>
     public void CopyToShard(int shard, ulong shardOffset, Span<byte> shardBytes, ulong offset, ReadOnlySpan<byte> bytes)
     {
-        for (int at = 0, length; at < shardBytes.Length; at += length)
+        int copied = 0;
+        while (copied < shardBytes.Length)
         {
-            length = Math.Min(shardBytes.Length - at, UnitBytes - (int)((shardOffset + (ulong)at) % Unit));
-            bytes
-                .Slice((int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset), length)
-                .CopyTo(shardBytes[at..]);
+            ulong position = shardOffset + (ulong)copied;
+            int length = Math.Min(shardBytes.Length - copied, GetBytesLeftInUnit(position));
+            int bufferOffset = (int)(GetObjectOffset(shard, position) - offset);
+            bytes.Slice(bufferOffset, length).CopyTo(shardBytes[copied..]);
+            copied += length;
         }
     }
 
@@ -109,15 +132,24 @@ public readonly record struct ShardLayout(int DataShards, int UnitBytes)
         Span<byte> bytes
     )
     {
-        for (int at = 0, length; at < shardBytes.Length; at += length)
+        int copied = 0;
+        while (copied < shardBytes.Length)
         {
-            length = Math.Min(shardBytes.Length - at, UnitBytes - (int)((shardOffset + (ulong)at) % Unit));
-            shardBytes
-                .Slice(at, length)
-                .CopyTo(bytes[(int)(GetObjectOffset(shard, shardOffset + (ulong)at) - offset)..]);
+            ulong position = shardOffset + (ulong)copied;
+            int length = Math.Min(shardBytes.Length - copied, GetBytesLeftInUnit(position));
+            int bufferOffset = (int)(GetObjectOffset(shard, position) - offset);
+            shardBytes.Slice(copied, length).CopyTo(bytes[bufferOffset..]);
+            copied += length;
         }
     }
 
-    private ulong GetObjectOffset(int shard, ulong offset) =>
-        (offset / Unit * Stripe) + ((ulong)shard * Unit) + (offset % Unit);
+    private int GetBytesLeftInUnit(ulong shardOffset) => UnitBytes - (int)(shardOffset % Unit);
+
+    /// <summary>Returns the offset in the object of a byte of a data shard.</summary>
+    private ulong GetObjectOffset(int shard, ulong shardOffset)
+    {
+        ulong stripeStart = shardOffset / Unit * Stripe;
+        ulong unitStart = stripeStart + ((ulong)shard * Unit);
+        return unitStart + (shardOffset % Unit);
+    }
 }

@@ -13,17 +13,12 @@ public static class ShardSignature
     /// <summary>The length of a signature, and of a block.</summary>
     public const int Bytes = 4096;
 
+    private const int NonzeroFactors = 255;
+
     /// <summary>
     /// For each factor other than 0, the matrix that adds a multiple of its second input to the first.
     /// </summary>
-    private static readonly CodingMatrix[] Adders =
-    [
-        .. Enumerable
-            .Range(1, 255)
-            .Select(static f => new CodingMatrix([
-                [1, (byte)f],
-            ])),
-    ];
+    private static readonly CodingMatrix[] Adders = [.. Enumerable.Range(1, NonzeroFactors).Select(CreateAdder)];
 
     /// <summary>
     /// Adds a range of a shard to its signature, which starts as zeroes. Ranges that are left out count as zeroes.
@@ -31,12 +26,16 @@ public static class ShardSignature
     /// <param name="seed">Any number, but the same for all shards.</param>
     public static void Add(Memory<byte> signature, ulong seed, ulong offset, ReadOnlyMemory<byte> data)
     {
-        for (int length; !data.IsEmpty; offset += (ulong)length, data = data[length..])
+        while (!data.IsEmpty)
         {
-            length = Math.Min(data.Length, Bytes - (int)(offset % Bytes));
-            Memory<byte> sum = signature.Slice((int)(offset % Bytes), length);
-            ulong hash = ((offset / Bytes) + (seed * 0xD1342543DE82EF95)) * 0x9E3779B97F4A7C15;
-            Adders[(((hash ^ (hash >> 32)) * 0xBF58476D1CE4E5B9) >> 32) % 255].Apply([sum, data[..length]], [sum]);
+            int offsetInBlock = (int)(offset % Bytes);
+            int length = Math.Min(data.Length, Bytes - offsetInBlock);
+            Memory<byte> sum = signature.Slice(offsetInBlock, length);
+            CodingMatrix adder = ChooseAdder(seed, block: offset / Bytes);
+            adder.Apply(inputs: [sum, data[..length]], outputs: [sum]);
+
+            offset += (ulong)length;
+            data = data[length..];
         }
     }
 
@@ -48,15 +47,43 @@ public static class ShardSignature
         [
             .. shards.DistinctBy(static s => s.Shard).Take(code.DataShards),
         ];
-        return sources.Length < code.DataShards
-            || shards
-                .Except(sources)
-                .All(other =>
-                {
-                    Memory<byte> expected = new byte[other.Bytes.Length];
-                    code.GetDecoder([.. sources.Select(static s => s.Shard)], [other.Shard])
-                        .Apply([.. sources.Select(static s => s.Bytes)], [expected]);
-                    return other.Bytes.Span.SequenceEqual(expected.Span);
-                });
+        if (sources.Length < code.DataShards)
+        {
+            return true;
+        }
+
+        // Any k shards determine all others, so each remaining shard is compared with what the sources predict.
+        int[] sourceShards = [.. sources.Select(static s => s.Shard)];
+        ReadOnlyMemory<byte>[] sourceBytes = [.. sources.Select(static s => s.Bytes)];
+        foreach ((int shard, ReadOnlyMemory<byte> actual) in shards.Except(sources))
+        {
+            Memory<byte> expected = new byte[actual.Length];
+            CodingMatrix decoder = code.GetDecoder(sourceShards, wanted: [shard]);
+            decoder.Apply(sourceBytes, [expected]);
+            if (!actual.Span.SequenceEqual(expected.Span))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static CodingMatrix CreateAdder(int factor)
+    {
+        byte[] row = [1, (byte)factor];
+        return new CodingMatrix([row]);
+    }
+
+    /// <summary>
+    /// Chooses a block's factor by hashing its number with the seed. The multipliers only mix the bits.
+    /// </summary>
+    private static CodingMatrix ChooseAdder(ulong seed, ulong block)
+    {
+        ulong hash = block + (seed * 0xD1342543DE82EF95);
+        hash *= 0x9E3779B97F4A7C15;
+        hash ^= hash >> 32;
+        hash *= 0xBF58476D1CE4E5B9;
+        return Adders[(hash >> 32) % NonzeroFactors];
     }
 }

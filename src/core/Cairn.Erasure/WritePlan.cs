@@ -10,13 +10,17 @@ public readonly record struct RangeWrite(ByteRange Range, ReadOnlyMemory<byte> B
     public List<ByteRange> FindDataBlocks()
     {
         List<ByteRange> blocks = [];
-        for (int at = 0, length; at < Bytes.Length; at += length)
+        int offset = 0;
+        while (offset < Bytes.Length)
         {
-            length = Math.Min(BlockBytes, Bytes.Length - at);
-            if (Bytes.Span.Slice(at, length).ContainsAnyExcept((byte)0))
+            int length = Math.Min(BlockBytes, Bytes.Length - offset);
+            if (Bytes.Span.Slice(offset, length).ContainsAnyExcept((byte)0))
             {
-                blocks.Add(new ByteRange(Range.From + (ulong)at, Range.From + (ulong)(at + length)));
+                ulong from = Range.From + (ulong)offset;
+                blocks.Add(new ByteRange(from, from + (ulong)length));
             }
+
+            offset += length;
         }
 
         return ByteRange.Merge(blocks);
@@ -41,13 +45,18 @@ public sealed class WritePlan
     private readonly IReadOnlyList<RangeWrite> _writes;
     private readonly ulong _oldSize;
 
-    /// <summary>For each data shard, the ranges that change, and those of them that get data.</summary>
-    private readonly (List<ByteRange> Changed, List<ByteRange> Written)[] _shards;
+    /// <summary>The changes to each data shard.</summary>
+    private readonly ShardChanges[] _shards;
 
-    /// <summary>The ranges in which parity is computed, and those in which it becomes zero.</summary>
-    private readonly List<ByteRange> _encoded,
-        _zeroed;
+    /// <summary>The shard ranges in which parity is computed.</summary>
+    private readonly List<ByteRange> _encoded;
 
+    /// <summary>The shard ranges in which parity becomes zero, because no data shard has data there any more.</summary>
+    private readonly List<ByteRange> _zeroed;
+
+    /// <summary>
+    /// Whether the new parity is derived from the old data and the old parity, rather than encoded from whole stripes.
+    /// </summary>
     private readonly bool _updatesParity;
 
     /// <param name="oldSize">The object's size before the changes. It reads as zeroes beyond that.</param>
@@ -63,39 +72,24 @@ public sealed class WritePlan
         Func<int, bool> isAvailable
     )
     {
-        (_code, _layout, _oldSize, _writes) = (code, layout, oldSize, writes);
+        _code = code;
+        _layout = layout;
+        _oldSize = oldSize;
+        _writes = writes;
         _shards = [.. Enumerable.Range(0, code.DataShards).Select(FindChanges)];
-        List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static s => s.Changed));
-        List<ShardRange> rest =
-        [
-            .. changed.SelectMany(range =>
-                Enumerable
-                    .Range(0, code.DataShards)
-                    .SelectMany(shard =>
-                        Clip(shard, range).Except(_shards[shard].Changed).Select(kept => new ShardRange(shard, kept))
-                    )
-            ),
-        ];
-        _encoded = ByteRange.Merge(_shards.SelectMany(static s => s.Written).Concat(rest.Select(static r => r.Range)));
+
+        List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static shard => shard.Changed));
+        List<ShardRange> restOfStripes = FindRestOfStripes(changed);
+
+        IEnumerable<ByteRange> newData = _shards.SelectMany(static shard => shard.Written);
+        IEnumerable<ByteRange> keptData = restOfStripes.Select(static kept => kept.Range);
+        _encoded = ByteRange.Merge(newData.Concat(keptData));
         _zeroed = [.. changed.SelectMany(range => range.Except(_encoded))];
 
-        List<ShardRange> old =
-            rest.Count == 0
-                ? []
-                :
-                [
-                    .. _encoded
-                        .SelectMany(range =>
-                            GetChangedShards(range)
-                                .Concat(Enumerable.Range(code.DataShards, code.ParityShards))
-                                .Select(shard => new ShardRange(shard, Clip(shard, range)))
-                        )
-                        .Where(static r => !r.Range.IsEmpty),
-                ];
-        long GetCost(List<ShardRange> reads) =>
-            reads.Sum(r => (long)(ReadCostBytes + r.Range.Length) * (isAvailable(r.Shard) ? 1 : code.DataShards));
-        _updatesParity = GetCost(old) < GetCost(rest);
-        Reads = _updatesParity ? old : rest;
+        // If the stripes keep no old data, they can be encoded without any reads, and no alternative is cheaper.
+        List<ShardRange> oldDataAndParity = restOfStripes.Count == 0 ? [] : FindOldDataAndParity();
+        _updatesParity = GetCost(oldDataAndParity, isAvailable) < GetCost(restOfStripes, isAvailable);
+        Reads = _updatesParity ? oldDataAndParity : restOfStripes;
     }
 
     /// <summary>The old content that <see cref="Encode"/> needs. Whole stripes and new objects need none.</summary>
@@ -104,10 +98,20 @@ public sealed class WritePlan
     /// <summary>
     /// About how much memory reading and encoding take. It can far exceed the new data, above all if ranges are zeroed.
     /// </summary>
-    public long BufferBytes =>
-        Reads.Sum(static r => (long)r.Range.Length)
-        + (_encoded.Sum(static r => (long)r.Length) * _code.Shards * (_updatesParity ? 2 : 1));
+    public long BufferBytes
+    {
+        get
+        {
+            long readBytes = Reads.Sum(static read => (long)read.Range.Length);
+            long encodedBytes = _encoded.Sum(static range => (long)range.Length);
 
+            // A parity update holds both the old and the new content.
+            int buffersPerShard = _updatesParity ? 2 : 1;
+            return readBytes + (encodedBytes * _code.Shards * buffersPerShard);
+        }
+    }
+
+    /// <summary>Computes the changes to all shards.</summary>
     /// <param name="old">The content of each of <see cref="Reads"/>.</param>
     /// <param name="allocate">
     /// Provides a buffer of the given length, with any content. The default is a new array.
@@ -116,95 +120,218 @@ public sealed class WritePlan
     public List<RangeWrite>[] Encode(IReadOnlyList<ReadOnlyMemory<byte>> old, Func<int, Memory<byte>>? allocate = null)
     {
         allocate ??= static length => new byte[length];
-        List<RangeWrite>[] result =
-        [
-            .. Enumerable
-                .Range(0, _code.Shards)
-                .Select(shard => new List<RangeWrite>(
-                    (
-                        shard < _code.DataShards
-                            ? _shards[shard].Changed.SelectMany(r => r.Except(_shards[shard].Written))
-                            : _zeroed
-                    ).Select(static range => new RangeWrite(range, default))
-                )),
-        ];
+        var writesByShard = new List<RangeWrite>[_code.Shards];
+        for (int shard = 0; shard < _code.Shards; shard++)
+        {
+            writesByShard[shard] = [.. GetZeroedRanges(shard).Select(CreateHole)];
+        }
+
         foreach (ByteRange range in _encoded)
         {
-            int[] shards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
-            int[] parityShards = [.. Enumerable.Range(_code.DataShards, _code.ParityShards)];
-            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old, allocate);
-            ReadOnlyMemory<byte>[] data =
-            [
-                .. shards.Select(shard => ApplyWrites(shard, range, Load(shard, range, old, allocate))),
-            ];
-            Memory<byte>[] parity = [.. parityShards.Select(_ => allocate(range.Length))];
-            (_updatesParity ? _code.GetParityUpdater(shards) : _code.Encoder).Apply(
-                _updatesParity ? [.. shards.Select(LoadOld), .. data, .. parityShards.Select(LoadOld)] : data,
-                parity
-            );
-            foreach ((int shard, ReadOnlyMemory<byte> bytes) in shards.Zip(data))
-            {
-                result[shard]
-                    .AddRange(
-                        _shards[shard]
-                            .Written.Select(range.Intersect)
-                            .Where(static part => !part.IsEmpty)
-                            .Select(part => new RangeWrite(
-                                part,
-                                bytes.Slice((int)(part.From - range.From), part.Length)
-                            ))
-                    );
-            }
-
-            Array.ForEach(parityShards, shard =>
-                result[shard].AddRange(KeepHoles(new(range, parity[shard - _code.DataShards])))
-            );
+            EncodeRange(range, old, allocate, writesByShard);
         }
 
-        return result;
+        return writesByShard;
     }
 
-    /// <summary>
-    /// Parity is also computed where all data is holes. Zeroing such a range must not allocate space for it.
-    /// </summary>
-    private IEnumerable<RangeWrite> KeepHoles(RangeWrite parity)
+    /// <summary>Computes the new data and parity in one range of the shards, and adds the writes for them.</summary>
+    private void EncodeRange(
+        ByteRange range,
+        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        Func<int, Memory<byte>> allocate,
+        List<RangeWrite>[] writesByShard
+    )
     {
-        if (_writes.All(static w => !w.Bytes.IsEmpty))
+        int[] dataShards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
+        var newData = new ReadOnlyMemory<byte>[dataShards.Length];
+        for (int i = 0; i < dataShards.Length; i++)
         {
-            return [parity];
+            Memory<byte> bytes = Load(dataShards[i], range, old, allocate);
+            ApplyWrites(dataShards[i], range, bytes);
+            newData[i] = bytes;
         }
 
-        List<ByteRange> data = parity.FindDataBlocks();
-        return data.Select(r => new RangeWrite(r, parity.Bytes.Slice((int)(r.From - parity.Range.From), r.Length)))
-            .Concat(parity.Range.Except(data).Select(static r => new RangeWrite(r, default)));
+        var newParity = new Memory<byte>[_code.ParityShards];
+        for (int i = 0; i < newParity.Length; i++)
+        {
+            newParity[i] = allocate(range.Length);
+        }
+
+        if (_updatesParity)
+        {
+            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old, allocate);
+
+            CodingMatrix updater = _code.GetParityUpdater(dataShards);
+            ReadOnlyMemory<byte>[] inputs =
+            [
+                .. dataShards.Select(LoadOld),
+                .. newData,
+                .. GetParityShards().Select(LoadOld),
+            ];
+            updater.Apply(inputs, newParity);
+        }
+        else
+        {
+            _code.Encoder.Apply(newData, newParity);
+        }
+
+        for (int i = 0; i < dataShards.Length; i++)
+        {
+            int shard = dataShards[i];
+            AddDataWrites(writesByShard[shard], shard, new RangeWrite(range, newData[i]));
+        }
+
+        for (int i = 0; i < newParity.Length; i++)
+        {
+            AddParityWrites(writesByShard[_code.DataShards + i], new RangeWrite(range, newParity[i]));
+        }
     }
 
-    private (List<ByteRange> Changed, List<ByteRange> Written) FindChanges(int shard)
+    /// <summary>Adds the parts of a data shard's new content that the changes to the object have written.</summary>
+    private void AddDataWrites(List<RangeWrite> writes, int shard, RangeWrite content)
+    {
+        foreach (ByteRange written in _shards[shard].Written)
+        {
+            ByteRange part = content.Range.Intersect(written);
+            if (!part.IsEmpty)
+            {
+                writes.Add(Slice(content, part));
+            }
+        }
+    }
+
+    private void AddParityWrites(List<RangeWrite> writes, RangeWrite parity)
+    {
+        bool zeroesAnyRange = _writes.Any(static write => write.Bytes.IsEmpty);
+        if (!zeroesAnyRange)
+        {
+            writes.Add(parity);
+            return;
+        }
+
+        // Parity is also computed where all data is holes. Zeroing such a range must not allocate space for it, so the
+        // blocks of zeroes are written as holes.
+        List<ByteRange> dataBlocks = parity.FindDataBlocks();
+        foreach (ByteRange blocks in dataBlocks)
+        {
+            writes.Add(Slice(parity, blocks));
+        }
+
+        writes.AddRange(parity.Range.Except(dataBlocks).Select(CreateHole));
+    }
+
+    private static RangeWrite Slice(RangeWrite write, ByteRange part)
+    {
+        int start = (int)(part.From - write.Range.From);
+        return new RangeWrite(part, write.Bytes.Slice(start, part.Length));
+    }
+
+    private static RangeWrite CreateHole(ByteRange range) => new(range, Bytes: default);
+
+    private IEnumerable<ByteRange> GetZeroedRanges(int shard)
+    {
+        if (shard >= _code.DataShards)
+        {
+            return _zeroed;
+        }
+
+        return _shards[shard].GetZeroed();
+    }
+
+    private ShardChanges FindChanges(int shard)
     {
         List<ByteRange> written = [];
         foreach (RangeWrite write in _writes)
         {
             ByteRange range = _layout.ToShard(shard, write.Range);
-            written =
-                range.IsEmpty ? written
-                : write.Bytes.IsEmpty ? [.. written.SelectMany(r => r.Except([range]))]
-                : ByteRange.Merge(written.Append(range));
+            if (range.IsEmpty)
+            {
+                continue;
+            }
+
+            if (write.Bytes.IsEmpty)
+            {
+                // Zeroing a range cancels the earlier writes to it.
+                written = [.. written.SelectMany(earlier => earlier.Except([range]))];
+            }
+            else
+            {
+                written = ByteRange.Merge(written.Append(range));
+            }
         }
 
-        return (
-            ByteRange.Merge(_writes.Select(w => Clip(shard, _layout.ToShard(shard, w.Range))).Concat(written)),
-            written
-        );
+        // Beyond the old size, a shard already reads as zeroes, so only new data changes it there.
+        IEnumerable<ByteRange> overwritten = _writes.Select(w => ClipToOldSize(shard, _layout.ToShard(shard, w.Range)));
+        List<ByteRange> changed = ByteRange.Merge(overwritten.Concat(written));
+        return new ShardChanges(changed, written);
+    }
+
+    /// <summary>
+    /// Returns the reads that encoding whole stripes needs: the old data that stays in the ranges where any shard
+    /// changes.
+    /// </summary>
+    private List<ShardRange> FindRestOfStripes(List<ByteRange> changed)
+    {
+        List<ShardRange> reads = [];
+        foreach (ByteRange range in changed)
+        {
+            for (int shard = 0; shard < _code.DataShards; shard++)
+            {
+                ByteRange oldData = ClipToOldSize(shard, range);
+                foreach (ByteRange kept in oldData.Except(_shards[shard].Changed))
+                {
+                    reads.Add(new ShardRange(shard, kept));
+                }
+            }
+        }
+
+        return reads;
+    }
+
+    /// <summary>
+    /// Returns the reads that a parity update needs: the old content of the changed data shards and of all parity
+    /// shards.
+    /// </summary>
+    private List<ShardRange> FindOldDataAndParity()
+    {
+        List<ShardRange> reads = [];
+        foreach (ByteRange range in _encoded)
+        {
+            foreach (int shard in GetChangedShards(range).Concat(GetParityShards()))
+            {
+                ByteRange oldContent = ClipToOldSize(shard, range);
+                if (!oldContent.IsEmpty)
+                {
+                    reads.Add(new ShardRange(shard, oldContent));
+                }
+            }
+        }
+
+        return reads;
+    }
+
+    /// <summary>Estimates the cost of reads, in bytes. An unavailable shard must be decoded from k others.</summary>
+    private long GetCost(List<ShardRange> reads, Func<int, bool> isAvailable)
+    {
+        long total = 0;
+        foreach (ShardRange read in reads)
+        {
+            long costPerShard = ReadCostBytes + read.Range.Length;
+            int shardsToRead = isAvailable(read.Shard) ? 1 : _code.DataShards;
+            total += costPerShard * shardsToRead;
+        }
+
+        return total;
     }
 
     /// <summary>Returns the part of a range in which a shard had data.</summary>
-    private ByteRange Clip(int shard, ByteRange range) =>
+    private ByteRange ClipToOldSize(int shard, ByteRange range) =>
         range.Intersect(new ByteRange(0, _layout.GetShardBytes(shard, _oldSize)));
 
     private IEnumerable<int> GetChangedShards(ByteRange range) =>
-        Enumerable
-            .Range(0, _code.DataShards)
-            .Where(shard => _shards[shard].Changed.Exists(r => !r.Intersect(range).IsEmpty));
+        Enumerable.Range(0, _code.DataShards).Where(shard => _shards[shard].Overlaps(range));
+
+    private IEnumerable<int> GetParityShards() => Enumerable.Range(_code.DataShards, _code.ParityShards);
 
     /// <summary>
     /// Returns a new buffer with what has been read of a range, and zeroes wherever else no write will go.
@@ -217,23 +344,27 @@ public sealed class WritePlan
     )
     {
         Memory<byte> bytes = allocate(range.Length);
-        if (_updatesParity || range.Except(_shards[shard].Written).Any())
+        bool willBeOverwritten = !_updatesParity && !range.Except(_shards[shard].Written).Any();
+        if (!willBeOverwritten)
         {
             bytes.Span.Clear();
         }
 
         for (int i = 0; i < Reads.Count; i++)
         {
-            if (Reads[i].Shard == shard && !Reads[i].Range.Intersect(range).IsEmpty)
+            ShardRange read = Reads[i];
+            if (read.Shard == shard && !read.Range.Intersect(range).IsEmpty)
             {
-                old[i].CopyTo(bytes[(int)(Reads[i].Range.From - range.From)..]);
+                int start = (int)(read.Range.From - range.From);
+                old[i].CopyTo(bytes[start..]);
             }
         }
 
         return bytes;
     }
 
-    private ReadOnlyMemory<byte> ApplyWrites(int shard, ByteRange range, Memory<byte> bytes)
+    /// <summary>Applies the changes to the object, in order, to a buffer that holds a range of a data shard.</summary>
+    private void ApplyWrites(int shard, ByteRange range, Memory<byte> bytes)
     {
         foreach (RangeWrite write in _writes)
         {
@@ -248,7 +379,19 @@ public sealed class WritePlan
                 _layout.CopyToShard(shard, part.From, target, write.Range.From, write.Bytes.Span);
             }
         }
+    }
 
-        return bytes;
+    /// <summary>The changes to one data shard.</summary>
+    /// <param name="Changed">The ranges that change.</param>
+    /// <param name="Written">The parts of those ranges that get data. The other parts become zeroes.</param>
+    private readonly record struct ShardChanges(List<ByteRange> Changed, List<ByteRange> Written)
+    {
+        public IEnumerable<ByteRange> GetZeroed()
+        {
+            List<ByteRange> written = Written;
+            return Changed.SelectMany(changed => changed.Except(written));
+        }
+
+        public bool Overlaps(ByteRange range) => Changed.Exists(changed => !changed.Intersect(range).IsEmpty);
     }
 }

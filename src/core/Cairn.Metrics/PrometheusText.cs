@@ -17,16 +17,25 @@ public static class PrometheusText
         {
             foreach (MetricFamily family in page.Families.Where(static f => f.Samples.Count > 0))
             {
-                text.Append("# HELP ").Append(family.Name).Append(' ').Append(Escape(family.Help)).Append('\n');
-                text.Append("# TYPE ").Append(family.Name).Append(' ').Append(GetTypeName(family.Kind)).Append('\n');
-                foreach (MetricSample sample in family.Samples)
-                {
-                    AppendSample(text, family.Name, sample, page.CommonLabels);
-                }
+                AppendFamily(text, family, page.CommonLabels);
             }
         }
 
         return text.ToString();
+    }
+
+    private static void AppendFamily(
+        StringBuilder text,
+        MetricFamily family,
+        IReadOnlyList<(string Name, string Value)> commonLabels
+    )
+    {
+        text.Append(CultureInfo.InvariantCulture, $"# HELP {family.Name} {Escape(family.Help)}\n");
+        text.Append(CultureInfo.InvariantCulture, $"# TYPE {family.Name} {GetTypeName(family.Kind)}\n");
+        foreach (MetricSample sample in family.Samples)
+        {
+            AppendSample(text, family.Name, sample, commonLabels);
+        }
     }
 
     private static string GetTypeName(MetricKind kind) =>
@@ -42,7 +51,7 @@ public static class PrometheusText
         StringBuilder text,
         string name,
         MetricSample sample,
-        IReadOnlyList<(string Name, string Value)> common
+        IReadOnlyList<(string Name, string Value)> commonLabels
     )
     {
         text.Append(name).Append(sample.Suffix);
@@ -52,7 +61,7 @@ public static class PrometheusText
             AppendLabel(text, labelsStart, label, value);
         }
 
-        foreach ((string label, string value) in common)
+        foreach ((string label, string value) in commonLabels)
         {
             if (!Array.Exists(sample.Labels, own => own.Name == label))
             {
@@ -60,16 +69,26 @@ public static class PrometheusText
             }
         }
 
-        text.Append(text.Length > labelsStart ? "} " : " ").Append(CultureInfo.InvariantCulture, $"{sample.Value}\n");
+        bool hasLabels = text.Length > labelsStart;
+        if (hasLabels)
+        {
+            text.Append('}');
+        }
+
+        text.Append(CultureInfo.InvariantCulture, $" {sample.Value}\n");
     }
 
+    /// <summary>Appends a label, unless its value is empty. The first label of a sample opens the braces.</summary>
     private static void AppendLabel(StringBuilder text, int labelsStart, string name, string value)
     {
-        if (value.Length > 0)
+        if (value.Length == 0)
         {
-            text.Append(text.Length > labelsStart ? ',' : '{').Append(name).Append("=\"");
-            text.Append(Escape(value).Replace("\"", "\\\"", StringComparison.Ordinal)).Append('"');
+            return;
         }
+
+        char separator = text.Length > labelsStart ? ',' : '{';
+        string escaped = Escape(value).Replace("\"", "\\\"", StringComparison.Ordinal);
+        text.Append(CultureInfo.InvariantCulture, $"{separator}{name}=\"{escaped}\"");
     }
 
     private static string Escape(string text) =>

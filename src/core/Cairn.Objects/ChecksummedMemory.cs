@@ -44,24 +44,36 @@ public sealed class ChecksummedMemory : MemoryManager<byte>
     /// Returns the checksums of the leading full blocks, or an empty span if they are unknown or the data is not
     /// block-aligned.
     /// </summary>
-    public static ReadOnlySpan<uint> GetChecksums(ReadOnlyMemory<byte> bytes) =>
-        MemoryMarshal.TryGetMemoryManager(bytes, out ChecksummedMemory? memory, out int from, out int length)
-        && from % Crc32CCombiner.BlockBytes == 0
-            ? memory._checksums.AsSpan(from / Crc32CCombiner.BlockBytes, length / Crc32CCombiner.BlockBytes)
-            : default;
+    public static ReadOnlySpan<uint> GetChecksums(ReadOnlyMemory<byte> bytes)
+    {
+        if (!MemoryMarshal.TryGetMemoryManager(bytes, out ChecksummedMemory? memory, out int start, out int length))
+        {
+            return default;
+        }
+
+        if (start % Crc32CCombiner.BlockBytes != 0)
+        {
+            return default;
+        }
+
+        int firstBlock = start / Crc32CCombiner.BlockBytes;
+        int fullBlocks = length / Crc32CCombiner.BlockBytes;
+        return memory._checksums.AsSpan(firstBlock, fullBlocks);
+    }
 
     /// <summary>Returns the location of the data on disk if it has not been read yet; otherwise null.</summary>
     /// <param name="isEntireBuffer">Whether the data is the entire buffer rather than a slice.</param>
     public static IDeferredData? GetDeferredData(ReadOnlyMemory<byte> bytes, out bool isEntireBuffer)
     {
-        bool isChecksummed = MemoryMarshal.TryGetMemoryManager(
-            bytes,
-            out ChecksummedMemory? memory,
-            out int _,
-            out int length
-        );
-        isEntireBuffer = isChecksummed && length == memory!._length;
-        return isChecksummed && memory!._deferredData is { IsRead: false } deferredData ? deferredData : null;
+        if (!MemoryMarshal.TryGetMemoryManager(bytes, out ChecksummedMemory? memory, out int _, out int length))
+        {
+            isEntireBuffer = false;
+            return null;
+        }
+
+        isEntireBuffer = length == memory._length;
+        IDeferredData? deferredData = memory._deferredData;
+        return deferredData is { IsRead: false } ? deferredData : null;
     }
 
     /// <summary>

@@ -89,24 +89,48 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
             return 1;
         }
 
-        int order = Pool.CompareTo(other.Pool);
-        order = order != 0 ? order : SortHash.CompareTo(other.SortHash);
-        order = order != 0 ? order : Utf8Order.Instance.Compare(Namespace, other.Namespace);
-        order = order != 0 ? order : Utf8Order.Instance.Compare(Name, other.Name);
-        return order != 0 ? order : Snapshot.CompareTo(other.Snapshot);
+        if (Pool != other.Pool)
+        {
+            return Pool.CompareTo(other.Pool);
+        }
+
+        if (Hash != other.Hash)
+        {
+            return SortHash.CompareTo(other.SortHash);
+        }
+
+        int byNamespace = Utf8Order.Instance.Compare(Namespace, other.Namespace);
+        if (byNamespace != 0)
+        {
+            return byNamespace;
+        }
+
+        int byName = Utf8Order.Instance.Compare(Name, other.Name);
+        if (byName != 0)
+        {
+            return byName;
+        }
+
+        return Snapshot.CompareTo(other.Snapshot);
     }
 
-    public override string ToString() =>
-        $"{Pool}:{(Namespace.Length == 0 ? "" : Namespace + "/")}{Name}{(Snapshot == Head ? "" : $"@{Snapshot:x}")}";
+    public override string ToString()
+    {
+        string namespacePrefix = Namespace.Length == 0 ? "" : Namespace + "/";
+        string snapshotSuffix = Snapshot == Head ? "" : $"@{Snapshot:x}";
+        return $"{Pool}:{namespacePrefix}{Name}{snapshotSuffix}";
+    }
 
     /// <summary>Returns the sort key for a hash: the hash with its bits reversed.</summary>
     public static uint GetSortHash(uint hash) => ReverseBits(hash);
 
-    private static uint ReverseBits(uint v)
+    /// <summary>Swaps adjacent bits, then pairs of bits, nibbles, bytes and finally the two halves.</summary>
+    private static uint ReverseBits(uint value)
     {
-        v = ((v >> 1) & 0x55555555) | ((v & 0x55555555) << 1);
-        v = ((v >> 2) & 0x33333333) | ((v & 0x33333333) << 2);
-        v = ((v >> 4) & 0x0f0f0f0f) | ((v & 0x0f0f0f0f) << 4);
-        return BitOperations.RotateLeft(((v & 0x00ff00ff) << 8) | ((v >> 8) & 0x00ff00ff), 16);
+        value = ((value >> 1) & 0x55555555) | ((value & 0x55555555) << 1);
+        value = ((value >> 2) & 0x33333333) | ((value & 0x33333333) << 2);
+        value = ((value >> 4) & 0x0f0f0f0f) | ((value & 0x0f0f0f0f) << 4);
+        value = ((value >> 8) & 0x00ff00ff) | ((value & 0x00ff00ff) << 8);
+        return BitOperations.RotateLeft(value, 16);
     }
 }

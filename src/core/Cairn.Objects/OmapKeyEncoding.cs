@@ -12,6 +12,8 @@ namespace Cairn.Objects;
 public static class OmapKeyEncoding
 {
     private const int EscapeBase = 0xDC00;
+    private const int MaxBytesPerChar = 3;
+    private const int MaxStackChars = 256;
 
     public static string GetString(ReadOnlySpan<byte> bytes)
     {
@@ -21,7 +23,8 @@ public static class OmapKeyEncoding
         }
 
         char[] chars = new char[bytes.Length];
-        for (int length = 0; ; )
+        int length = 0;
+        while (true)
         {
             OperationStatus status = Utf8.ToUtf16(
                 bytes,
@@ -36,7 +39,9 @@ public static class OmapKeyEncoding
                 return new string(chars, 0, length);
             }
 
-            chars[length++] = (char)(EscapeBase + bytes[read]);
+            // The decoder stopped at a byte that is not valid UTF-8.
+            chars[length] = (char)(EscapeBase + bytes[read]);
+            length++;
             bytes = bytes[(read + 1)..];
         }
     }
@@ -45,7 +50,8 @@ public static class OmapKeyEncoding
     /// <returns>The number of bytes written.</returns>
     public static int GetBytes(ReadOnlySpan<char> key, Span<byte> destination)
     {
-        for (int length = 0; ; )
+        int length = 0;
+        while (true)
         {
             OperationStatus status = Utf8.FromUtf16(
                 key,
@@ -60,15 +66,19 @@ public static class OmapKeyEncoding
                 return length;
             }
 
-            destination[length++] = (byte)key[read];
+            // The encoder stopped at an unpaired surrogate, whose low byte is the original byte.
+            destination[length] = (byte)key[read];
+            length++;
             key = key[(read + 1)..];
         }
     }
 
     public static byte[] GetBytes(ReadOnlySpan<char> key)
     {
-        Span<byte> bytes = key.Length <= 256 ? stackalloc byte[3 * key.Length] : new byte[3 * key.Length];
-        return bytes[..GetBytes(key, bytes)].ToArray();
+        int maxBytes = MaxBytesPerChar * key.Length;
+        Span<byte> bytes = key.Length <= MaxStackChars ? stackalloc byte[maxBytes] : new byte[maxBytes];
+        int length = GetBytes(key, bytes);
+        return bytes[..length].ToArray();
     }
 
     public static int GetByteCount(string key) =>
@@ -78,15 +88,22 @@ public static class OmapKeyEncoding
     public static bool IsBinary(string key)
     {
         ReadOnlySpan<char> rest = key;
-        for (int at; (at = rest.IndexOfAnyInRange('\uD800', '\uDFFF')) >= 0; rest = rest[(at + 2)..])
+        while (true)
         {
-            if (at + 1 == rest.Length || !char.IsSurrogatePair(rest[at], rest[at + 1]))
+            int surrogate = rest.IndexOfAnyInRange('\uD800', '\uDFFF');
+            if (surrogate < 0)
+            {
+                return false;
+            }
+
+            bool isPaired = surrogate + 1 < rest.Length && char.IsSurrogatePair(rest[surrogate], rest[surrogate + 1]);
+            if (!isPaired)
             {
                 return true;
             }
-        }
 
-        return false;
+            rest = rest[(surrogate + 2)..];
+        }
     }
 
     /// <summary>Whether <see cref="GetString"/> can return this string.</summary>
@@ -95,6 +112,7 @@ public static class OmapKeyEncoding
     /// <summary>Returns the first key after all keys with this prefix, or null if there is none.</summary>
     public static string? GetPrefixEnd(string prefix)
     {
+        // The result is the prefix up to its last byte that can be incremented, with that byte incremented.
         Span<byte> end = GetBytes(prefix).AsSpan().TrimEnd(byte.MaxValue);
         if (end.IsEmpty)
         {

@@ -10,15 +10,26 @@ public readonly record struct OmapRange(string From, string? To, bool IsReverse 
     public static OmapRange FromPrefix(string prefix, bool isReverse = false) =>
         new(prefix, OmapKeyEncoding.GetPrefixEnd(prefix), isReverse);
 
-    public bool Contains(string key) =>
-        Utf8Order.Instance.Compare(key, From) >= 0 && (To is null || Utf8Order.Instance.Compare(key, To) < 0);
+    public bool Contains(string key) => IsAtOrAfterStart(key) && IsBeforeEnd(key);
 
     /// <summary>Returns what a listing has yet to cover after a key, or the entire range if that is null.</summary>
-    public OmapRange After(string? key) =>
-        key is null ? this
-        : IsReverse
-            ? To is null || Utf8Order.Instance.Compare(key, To) < 0 ? this with { To = key }
-                : this
-        : Utf8Order.Instance.Compare(key, From) >= 0 ? this with { From = key + '\0' }
-        : this;
+    public OmapRange After(string? key)
+    {
+        if (key is null)
+        {
+            return this;
+        }
+
+        if (IsReverse)
+        {
+            return IsBeforeEnd(key) ? this with { To = key } : this;
+        }
+
+        // The lowest key after this one is the same key with a zero byte appended.
+        return IsAtOrAfterStart(key) ? this with { From = key + '\0' } : this;
+    }
+
+    private bool IsAtOrAfterStart(string key) => Utf8Order.Instance.Compare(key, From) >= 0;
+
+    private bool IsBeforeEnd(string key) => To is null || Utf8Order.Instance.Compare(key, To) < 0;
 }

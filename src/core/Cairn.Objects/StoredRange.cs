@@ -20,8 +20,9 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         byte[] all = new byte[ranges.Count * EncodedBytes];
         for (int i = 0; i < ranges.Count; i++)
         {
-            BinaryPrimitives.WriteUInt64LittleEndian(all.AsSpan(i * EncodedBytes), ranges[i].Offset);
-            BinaryPrimitives.WriteUInt64LittleEndian(all.AsSpan((i * EncodedBytes) + 8), ranges[i].Length);
+            Span<byte> entry = all.AsSpan(i * EncodedBytes);
+            BinaryPrimitives.WriteUInt64LittleEndian(entry, ranges[i].Offset);
+            BinaryPrimitives.WriteUInt64LittleEndian(entry[sizeof(ulong)..], ranges[i].Length);
         }
 
         return all;
@@ -32,11 +33,10 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         var ranges = new StoredRange[encoded.Length / EncodedBytes];
         for (int i = 0; i < ranges.Length; i++)
         {
-            ReadOnlySpan<byte> one = encoded[(i * EncodedBytes)..];
-            ranges[i] = new StoredRange(
-                BinaryPrimitives.ReadUInt64LittleEndian(one),
-                BinaryPrimitives.ReadUInt64LittleEndian(one[8..])
-            );
+            ReadOnlySpan<byte> entry = encoded[(i * EncodedBytes)..];
+            ulong offset = BinaryPrimitives.ReadUInt64LittleEndian(entry);
+            ulong length = BinaryPrimitives.ReadUInt64LittleEndian(entry[sizeof(ulong)..]);
+            ranges[i] = new StoredRange(offset, length);
         }
 
         return ranges;
@@ -48,8 +48,9 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
     /// </summary>
     public static IReadOnlyList<StoredRange> Merge(IEnumerable<StoredRange> ranges)
     {
-        List<StoredRange> merged = Merge([.. ranges.OrderBy(static r => r.Offset)], minGap: 1);
-        return merged.Count <= MaxSmallGaps ? merged : Merge(merged, BlockBytes);
+        List<StoredRange> sorted = [.. ranges.OrderBy(static r => r.Offset)];
+        List<StoredRange> merged = Merge(sorted, minGap: 1);
+        return merged.Count <= MaxSmallGaps ? merged : Merge(merged, minGap: BlockBytes);
     }
 
     /// <param name="minGap">Ranges with fewer than this many bytes between them are merged.</param>
@@ -60,7 +61,9 @@ public readonly record struct StoredRange(ulong Offset, ulong Length)
         {
             if (merged.Count > 0 && next.Offset < merged[^1].End + minGap)
             {
-                merged[^1] = new StoredRange(merged[^1].Offset, Math.Max(merged[^1].End, next.End) - merged[^1].Offset);
+                StoredRange last = merged[^1];
+                ulong end = Math.Max(last.End, next.End);
+                merged[^1] = new StoredRange(last.Offset, end - last.Offset);
             }
             else
             {

@@ -14,21 +14,38 @@ public sealed class Utf8Order : IComparer<string>
 
     public int Compare(string? x, string? y)
     {
-        ReadOnlySpan<char> a = x,
-            b = y;
-        int common = a.CommonPrefixLength(b);
-        return common == a.Length || common == b.Length ? a.Length.CompareTo(b.Length)
-            : (char.IsLowSurrogate(a[common]) || char.IsLowSurrogate(b[common]))
-            && (common == 0 || !char.IsHighSurrogate(a[common - 1]))
-                ? OmapKeyEncoding
-                    .GetBytes(a[common..])
-                    .AsSpan()
-                    .SequenceCompareTo(OmapKeyEncoding.GetBytes(b[common..]))
-            : GetRank(a[common]).CompareTo(GetRank(b[common]));
+        ReadOnlySpan<char> left = x;
+        ReadOnlySpan<char> right = y;
+        int common = left.CommonPrefixLength(right);
+        if (common == left.Length || common == right.Length)
+        {
+            return left.Length.CompareTo(right.Length);
+        }
+
+        bool hasLowSurrogate = char.IsLowSurrogate(left[common]) || char.IsLowSurrogate(right[common]);
+        bool followsHighSurrogate = common > 0 && char.IsHighSurrogate(left[common - 1]);
+        if (hasLowSurrogate && !followsHighSurrogate)
+        {
+            // The first difference is a raw byte of a binary key, so the rest must be compared as bytes.
+            byte[] leftBytes = OmapKeyEncoding.GetBytes(left[common..]);
+            byte[] rightBytes = OmapKeyEncoding.GetBytes(right[common..]);
+            return leftBytes.AsSpan().SequenceCompareTo(rightBytes);
+        }
+
+        return GetRank(left[common]).CompareTo(GetRank(right[common]));
     }
 
-    private static int GetRank(char c) =>
-        c >= '\uE000' ? c - 0x800
-        : c >= '\uD800' ? c + 0x2000
-        : c;
+    /// <summary>Returns a code unit's rank in UTF-8 order, in which the surrogates come after all others.</summary>
+    private static int GetRank(char c)
+    {
+        const int SurrogateCount = 0x800;
+        const int CountAboveSurrogates = 0x2000;
+
+        if (c >= '\uE000')
+        {
+            return c - SurrogateCount;
+        }
+
+        return c >= '\uD800' ? c + CountAboveSurrogates : c;
+    }
 }

@@ -28,19 +28,20 @@ public static class Crc32CCombiner
     {
         foreach (uint checksum in checksums)
         {
-            crc = (Pclmulqdq.IsSupported ? ShiftBlockHardware(crc) : ShiftBlockSoftware(crc)) ^ checksum;
+            uint shifted = Pclmulqdq.IsSupported ? ShiftBlockHardware(crc) : ShiftBlockSoftware(crc);
+            crc = shifted ^ checksum;
         }
 
         return crc;
     }
 
-    internal static uint ShiftBlockHardware(uint crc) =>
-        BitOperations.Crc32C(
-            0,
-            Pclmulqdq
-                .CarrylessMultiply(Vector128.CreateScalar((ulong)crc), Vector128.CreateScalar(BlockShiftFolded), 0x00)
-                .ToScalar()
-        );
+    internal static uint ShiftBlockHardware(uint crc)
+    {
+        Vector128<ulong> remainder = Vector128.CreateScalar((ulong)crc);
+        Vector128<ulong> factor = Vector128.CreateScalar(BlockShiftFolded);
+        ulong product = Pclmulqdq.CarrylessMultiply(remainder, factor, 0x00).ToScalar();
+        return BitOperations.Crc32C(0, product);
+    }
 
     internal static uint ShiftBlockSoftware(uint crc) => Crc32CPolynomial.Multiply(crc, BlockShift);
 }

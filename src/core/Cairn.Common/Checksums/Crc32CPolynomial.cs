@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Cairn.Common.Checksums;
 
 /// <summary>
@@ -8,13 +10,16 @@ internal static class Crc32CPolynomial
 {
     private const uint Reflected = 0x82F63B78;
 
+    /// <summary>The polynomial x^0, which is the highest bit in the bit-reflected form.</summary>
+    private const uint One = 0x80000000;
+
     /// <summary>Returns x to the power <paramref name="n"/> modulo the polynomial, bit-reflected.</summary>
     public static uint PowerOfX(int n)
     {
-        uint power = 0x80000000; // x^0
+        uint power = One;
         for (int i = 0; i < n; i++)
         {
-            power = (power >> 1) ^ ((power & 1) == 0 ? 0 : Reflected);
+            power = MultiplyByX(power);
         }
 
         return power;
@@ -27,10 +32,15 @@ internal static class Crc32CPolynomial
     public static uint Multiply(uint a, uint b)
     {
         uint product = 0;
-        for (; a != 0; a <<= 1)
+        while (a != 0)
         {
-            product ^= (a & 0x80000000) == 0 ? 0 : b;
-            b = (b >> 1) ^ ((b & 1) == 0 ? 0 : Reflected);
+            if ((a & One) != 0)
+            {
+                product ^= b;
+            }
+
+            a <<= 1;
+            b = MultiplyByX(b);
         }
 
         return product;
@@ -42,9 +52,21 @@ internal static class Crc32CPolynomial
     /// </summary>
     /// <remarks>
     /// The bit-reflected product of two 64-bit factors is off by one position, hence the shift. The halves lie 32 bits
-    /// above and below the middle, so the powers are D + 32 and D - 32. Source: Gopal et al., "Fast CRC Computation for
-    /// Generic Polynomials Using PCLMULQDQ", Intel 2009.
+    /// above and below the middle, so the powers are the distance in bits plus 32 and minus 32. Source: Gopal et al.,
+    /// "Fast CRC Computation for Generic Polynomials Using PCLMULQDQ", Intel 2009.
     /// </remarks>
-    public static (ulong Low, ulong High) GetFoldConstants(int bytes) =>
-        ((ulong)PowerOfX(bytes * 8 + 32) << 1, (ulong)PowerOfX(bytes * 8 - 32) << 1);
+    public static (ulong Low, ulong High) GetFoldConstants(int bytes)
+    {
+        int bits = bytes * 8;
+        ulong low = (ulong)PowerOfX(bits + 32) << 1;
+        ulong high = (ulong)PowerOfX(bits - 32) << 1;
+        return (low, high);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static uint MultiplyByX(uint value)
+    {
+        uint reduction = (value & 1) == 0 ? 0 : Reflected;
+        return (value >> 1) ^ reduction;
+    }
 }

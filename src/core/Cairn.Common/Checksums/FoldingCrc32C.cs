@@ -11,6 +11,10 @@ namespace Cairn.Common.Checksums;
 /// following blocks by carry-less multiplication. The final value has the same remainder as the entire input and is
 /// reduced with the serial instruction.
 /// </summary>
+/// <remarks>
+/// The update methods are hot from the start, and tiered compilation would optimize them too late. Each one advances
+/// the span past the bytes that it has consumed.
+/// </remarks>
 internal static class FoldingCrc32C
 {
     /// <summary>Below this size, the setup costs more than it gains.</summary>
@@ -18,80 +22,101 @@ internal static class FoldingCrc32C
 
     public const int MinWideBytes = 512;
 
+    // These values select which 64-bit halves of each 128-bit lane a carry-less multiplication uses.
+    private const byte LowHalves = 0x00;
+    private const byte HighHalves = 0x11;
+
+    // Each pair of factors shifts a value past the number of bytes in its name.
     private static readonly (ulong Low, ulong High) Fold64 = Crc32CPolynomial.GetFoldConstants(64);
     private static readonly (ulong Low, ulong High) Fold256 = Crc32CPolynomial.GetFoldConstants(256);
     private static readonly (ulong Low, ulong High) Fold32 = Crc32CPolynomial.GetFoldConstants(32);
     private static readonly (ulong Low, ulong High) Fold128 = Crc32CPolynomial.GetFoldConstants(128);
 
     /// <summary>Consumes one or more full groups of 256 bytes, using 512-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the start; tiered compilation would optimize it too late.
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
-        ref byte at = ref MemoryMarshal.GetReference(data);
-        Vector512<ulong> far = Vector512.Create(Vector256.Create(Vector128.Create(Fold256.Low, Fold256.High)));
-        Vector512<ulong> a = Load512(ref at, 0) ^ Vector512.CreateScalar((ulong)state);
-        Vector512<ulong> b = Load512(ref at, 64);
-        Vector512<ulong> c = Load512(ref at, 128);
-        Vector512<ulong> d = Load512(ref at, 192);
+        ref byte start = ref MemoryMarshal.GetReference(data);
+        Vector512<ulong> pastGroup = Broadcast512(Fold256.Low, Fold256.High);
+        Vector512<ulong> a = Load512(ref start, 0) ^ Vector512.CreateScalar((ulong)state);
+        Vector512<ulong> b = Load512(ref start, 64);
+        Vector512<ulong> c = Load512(ref start, 128);
+        Vector512<ulong> d = Load512(ref start, 192);
+
         int done = 256;
         for (; data.Length - done >= 256; done += 256)
         {
-            a = Fold(a, far) ^ Load512(ref at, done);
-            b = Fold(b, far) ^ Load512(ref at, done + 64);
-            c = Fold(c, far) ^ Load512(ref at, done + 128);
-            d = Fold(d, far) ^ Load512(ref at, done + 192);
+            a = Fold(a, pastGroup) ^ Load512(ref start, done);
+            b = Fold(b, pastGroup) ^ Load512(ref start, done + 64);
+            c = Fold(c, pastGroup) ^ Load512(ref start, done + 128);
+            d = Fold(d, pastGroup) ^ Load512(ref start, done + 192);
         }
 
-        Vector512<ulong> near = Vector512.Create(Vector256.Create(Vector128.Create(Fold64.Low, Fold64.High)));
-        b ^= Fold(a, near);
-        c ^= Fold(b, near);
-        d ^= Fold(c, near);
+        // The four registers are folded into the last one.
+        Vector512<ulong> pastRegister = Broadcast512(Fold64.Low, Fold64.High);
+        b ^= Fold(a, pastRegister);
+        c ^= Fold(b, pastRegister);
+        d ^= Fold(c, pastRegister);
+
         data = data[done..];
-        return Reduce(Reduce(0, d.GetLower()), d.GetUpper());
+        uint lowerState = Reduce(0, d.GetLower());
+        return Reduce(lowerState, d.GetUpper());
     }
 
     /// <summary>Consumes one or more full groups of 128 bytes, using 256-bit registers.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the start; tiered compilation would optimize it too late.
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
-        ref byte at = ref MemoryMarshal.GetReference(data);
-        Vector256<ulong> far = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
-        Vector256<ulong> a = Load256(ref at, 0) ^ Vector256.CreateScalar((ulong)state);
-        Vector256<ulong> b = Load256(ref at, 32);
-        Vector256<ulong> c = Load256(ref at, 64);
-        Vector256<ulong> d = Load256(ref at, 96);
+        ref byte start = ref MemoryMarshal.GetReference(data);
+        Vector256<ulong> pastGroup = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
+        Vector256<ulong> a = Load256(ref start, 0) ^ Vector256.CreateScalar((ulong)state);
+        Vector256<ulong> b = Load256(ref start, 32);
+        Vector256<ulong> c = Load256(ref start, 64);
+        Vector256<ulong> d = Load256(ref start, 96);
+
         int done = 128;
         for (; data.Length - done >= 128; done += 128)
         {
-            a = Fold(a, far) ^ Load256(ref at, done);
-            b = Fold(b, far) ^ Load256(ref at, done + 32);
-            c = Fold(c, far) ^ Load256(ref at, done + 64);
-            d = Fold(d, far) ^ Load256(ref at, done + 96);
+            a = Fold(a, pastGroup) ^ Load256(ref start, done);
+            b = Fold(b, pastGroup) ^ Load256(ref start, done + 32);
+            c = Fold(c, pastGroup) ^ Load256(ref start, done + 64);
+            d = Fold(d, pastGroup) ^ Load256(ref start, done + 96);
         }
 
-        Vector256<ulong> near = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
-        b ^= Fold(a, near);
-        c ^= Fold(b, near);
-        d ^= Fold(c, near);
+        // The four registers are folded into the last one.
+        Vector256<ulong> pastRegister = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
+        b ^= Fold(a, pastRegister);
+        c ^= Fold(b, pastRegister);
+        d ^= Fold(c, pastRegister);
+
         data = data[done..];
         return Reduce(0, d);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector512<ulong> Fold(Vector512<ulong> value, Vector512<ulong> factors) =>
-        Pclmulqdq.V512.CarrylessMultiply(value, factors, 0x00) ^ Pclmulqdq.V512.CarrylessMultiply(value, factors, 0x11);
+        Pclmulqdq.V512.CarrylessMultiply(value, factors, LowHalves)
+        ^ Pclmulqdq.V512.CarrylessMultiply(value, factors, HighHalves);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector256<ulong> Fold(Vector256<ulong> value, Vector256<ulong> factors) =>
-        Pclmulqdq.V256.CarrylessMultiply(value, factors, 0x00) ^ Pclmulqdq.V256.CarrylessMultiply(value, factors, 0x11);
+        Pclmulqdq.V256.CarrylessMultiply(value, factors, LowHalves)
+        ^ Pclmulqdq.V256.CarrylessMultiply(value, factors, HighHalves);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<ulong> Load512(ref byte start, int at) =>
-        Vector512.LoadUnsafe(ref start, (nuint)at).AsUInt64();
+    private static Vector512<ulong> Load512(ref byte start, int offset) =>
+        Vector512.LoadUnsafe(ref start, (nuint)offset).AsUInt64();
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector256<ulong> Load256(ref byte start, int at) =>
-        Vector256.LoadUnsafe(ref start, (nuint)at).AsUInt64();
+    private static Vector256<ulong> Load256(ref byte start, int offset) =>
+        Vector256.LoadUnsafe(ref start, (nuint)offset).AsUInt64();
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector512<ulong> Broadcast512(ulong low, ulong high)
+    {
+        Vector128<ulong> pair = Vector128.Create(low, high);
+        return Vector512.Create(Vector256.Create(pair));
+    }
 
     private static uint Reduce(uint state, Vector256<ulong> value)
     {

@@ -24,7 +24,9 @@ internal static class InterleavedCrc32C
 
     public static bool IsSupported => Sse42.X64.IsSupported && Pclmulqdq.IsSupported;
 
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // Hot from the start; tiered compilation would optimize it too late.
+    /// <summary>Consumes all full groups of three segments, and advances the span past them.</summary>
+    /// <remarks>This method is hot from the start, and tiered compilation would optimize it too late.</remarks>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update(uint state, ref ReadOnlySpan<byte> data)
     {
         while (data.Length >= MinBytes)
@@ -32,17 +34,19 @@ internal static class InterleavedCrc32C
             ReadOnlySpan<ulong> first = MemoryMarshal.Cast<byte, ulong>(data[..SegmentBytes]);
             ReadOnlySpan<ulong> second = MemoryMarshal.Cast<byte, ulong>(data[SegmentBytes..(2 * SegmentBytes)]);
             ReadOnlySpan<ulong> third = MemoryMarshal.Cast<byte, ulong>(data[(2 * SegmentBytes)..MinBytes]);
-            ulong a = state;
-            ulong b = 0;
-            ulong c = 0;
+
+            ulong firstState = state;
+            ulong secondState = 0;
+            ulong thirdState = 0;
             for (int i = 0; i < first.Length && i < second.Length && i < third.Length; i++)
             {
-                a = Sse42.X64.Crc32(a, first[i]);
-                b = Sse42.X64.Crc32(b, second[i]);
-                c = Sse42.X64.Crc32(c, third[i]);
+                firstState = Sse42.X64.Crc32(firstState, first[i]);
+                secondState = Sse42.X64.Crc32(secondState, second[i]);
+                thirdState = Sse42.X64.Crc32(thirdState, third[i]);
             }
 
-            state = (uint)(Sse42.X64.Crc32(0, Multiply(a, TwoSegmentShift) ^ Multiply(b, OneSegmentShift)) ^ c);
+            ulong shifted = Multiply(firstState, TwoSegmentShift) ^ Multiply(secondState, OneSegmentShift);
+            state = (uint)(Sse42.X64.Crc32(0, shifted) ^ thirdState);
             data = data[MinBytes..];
         }
 

@@ -22,25 +22,37 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
 
     public ulong ReadUInt64() => BinaryPrimitives.ReadUInt64LittleEndian(Consume(8));
 
+    /// <summary>
+    /// Reads a LEB128 varint. Each byte holds seven bits, lowest first, and its high bit is set if another byte
+    /// follows.
+    /// </summary>
     public ulong ReadVarUInt()
     {
         ulong value = 0;
         for (int shift = 0; shift < 64; shift += 7)
         {
-            byte b = ReadByte();
-            value |= (ulong)(b & 0x7f) << shift;
-            if (b < 0x80)
+            byte next = ReadByte();
+            value |= (ulong)(next & 0x7f) << shift;
+            if (next >= 0x80)
             {
-                // Each number has exactly one valid encoding: no bits beyond 64, and no trailing zero byte.
-                return shift > 0 && b == 0 || shift == 63 && b > 1
-                    ? throw new MalformedDataException("varint is not minimally encoded")
-                    : value;
+                continue;
             }
+
+            // Each number has exactly one valid encoding: no bits beyond 64, and no trailing zero byte.
+            bool isTrailingZero = shift > 0 && next == 0;
+            bool exceeds64Bits = shift == 63 && next > 1;
+            if (isTrailingZero || exceeds64Bits)
+            {
+                throw new MalformedDataException("varint is not minimally encoded");
+            }
+
+            return value;
         }
 
         throw new MalformedDataException("varint is longer than 10 bytes");
     }
 
+    /// <summary>Reads a zigzag-encoded varint, whose lowest bit is the sign.</summary>
     public long ReadVarInt()
     {
         ulong value = ReadVarUInt();
@@ -51,25 +63,36 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
     public uint ReadVarUInt32()
     {
         ulong value = ReadVarUInt();
-        return value <= uint.MaxValue
-            ? (uint)value
-            : throw new MalformedDataException($"{value} does not fit in 32 bits");
+        if (value > uint.MaxValue)
+        {
+            throw new MalformedDataException($"{value} does not fit in 32 bits");
+        }
+
+        return (uint)value;
     }
 
     /// <summary>Reads a varint that must not exceed <paramref name="max"/>.</summary>
     public int ReadCount(int max)
     {
         ulong value = ReadVarUInt();
-        return value <= (ulong)max
-            ? (int)value
-            : throw new MalformedDataException($"count {value} exceeds the maximum of {max}");
+        if (value > (ulong)max)
+        {
+            throw new MalformedDataException($"count {value} exceeds the maximum of {max}");
+        }
+
+        return (int)value;
     }
 
     /// <summary>Reads a length-prefixed slice of the input. The slice is valid as long as the input is.</summary>
     public ReadOnlySpan<byte> ReadBytes()
     {
         ulong length = ReadVarUInt();
-        return length <= (ulong)_rest.Length ? Consume((int)length) : throw CreateTruncatedException();
+        if (length > (ulong)_rest.Length)
+        {
+            throw CreateTruncatedException();
+        }
+
+        return Consume((int)length);
     }
 
     public string ReadString()

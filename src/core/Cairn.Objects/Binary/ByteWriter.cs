@@ -10,6 +10,8 @@ namespace Cairn.Objects.Binary;
 /// </summary>
 public readonly ref struct ByteWriter(IBufferWriter<byte> output)
 {
+    private const int MaxVarIntBytes = 10;
+
     private static readonly UTF8Encoding StrictUtf8 = new(
         encoderShouldEmitUTF8Identifier: false,
         throwOnInvalidBytes: true
@@ -33,18 +35,23 @@ public readonly ref struct ByteWriter(IBufferWriter<byte> output)
         output.Advance(8);
     }
 
+    /// <summary>
+    /// Writes a LEB128 varint. Each byte holds seven bits, lowest first, and its high bit is set if another byte
+    /// follows.
+    /// </summary>
     public void WriteVarUInt(ulong value)
     {
-        Span<byte> span = output.GetSpan(10);
-        int length = 0;
+        Span<byte> span = output.GetSpan(MaxVarIntBytes);
+        int index = 0;
         while (value >= 0x80)
         {
-            span[length++] = (byte)(value | 0x80);
+            span[index] = (byte)(value | 0x80);
+            index++;
             value >>= 7;
         }
 
-        span[length++] = (byte)value;
-        output.Advance(length);
+        span[index] = (byte)value;
+        output.Advance(index + 1);
     }
 
     /// <summary>Writes a zigzag-encoded varint, so that small negative numbers stay short.</summary>

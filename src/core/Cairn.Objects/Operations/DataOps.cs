@@ -56,10 +56,23 @@ public sealed record ChecksumOp(ChecksumKind Algorithm, ulong Offset, ulong Leng
     /// <summary>The data takes as much of the OSD's memory as if it were returned.</summary>
     public override long ReplyBytes => new ReadOp(Offset, Length).ReplyBytes;
 
-    public override string? ValidationError =>
-        Algorithm is < ChecksumKind.Crc32C or > ChecksumKind.XxHash64 ? $"unknown checksum algorithm {(int)Algorithm}"
-        : Algorithm != ChecksumKind.XxHash64 && Seed > uint.MaxValue ? $"the seed of {Algorithm} must fit in 32 bits"
-        : CheckOverflow(Offset, Length);
+    public override string? ValidationError
+    {
+        get
+        {
+            if (Algorithm is < ChecksumKind.Crc32C or > ChecksumKind.XxHash64)
+            {
+                return $"unknown checksum algorithm {(int)Algorithm}";
+            }
+
+            if (Algorithm != ChecksumKind.XxHash64 && Seed > uint.MaxValue)
+            {
+                return $"the seed of {Algorithm} must fit in 32 bits";
+            }
+
+            return CheckOverflow(Offset, Length);
+        }
+    }
 }
 
 /// <summary>Replaces all of the object's data. Xattrs and omap are preserved.</summary>

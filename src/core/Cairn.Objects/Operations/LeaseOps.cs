@@ -19,16 +19,34 @@ public sealed record AcquireLeaseOp(Lease Lease) : ObjectOp
 
     public override long PayloadBytes => Lease.CalculateSize();
 
-    public override string? ValidationError =>
-        Lease.Id == 0 || Lease.Kind is < LeaseKind.Exclusive or > LeaseKind.Watch ? "a lease requires an ID and a kind"
-        : Lease.DurationMs is < ObjectLimits.MinLeaseMs or > ObjectLimits.MaxLeaseMs
-        && (Lease.DurationMs > 0 || Lease.Kind == LeaseKind.Watch)
-            ? $"a lease must last from a second to a day, not {Lease.DurationMs} ms"
-        : new[] { Lease.Name, Lease.Tag, Lease.Description }.Any(static text =>
-            Encoding.UTF8.GetByteCount(text) > ObjectLimits.MaxLeaseTextBytes || OmapKeyEncoding.IsBinary(text)
-        )
-            ? $"the name, tag and description of a lock must each be at most {ObjectLimits.MaxLeaseTextBytes} bytes of UTF-8"
-        : null;
+    public override string? ValidationError
+    {
+        get
+        {
+            if (Lease.Id == 0 || Lease.Kind is < LeaseKind.Exclusive or > LeaseKind.Watch)
+            {
+                return "a lease requires an ID and a kind";
+            }
+
+            // A lock with a duration of 0 never expires. A watch must always have a duration.
+            bool needsDuration = Lease.DurationMs > 0 || Lease.Kind == LeaseKind.Watch;
+            if (needsDuration && Lease.DurationMs is < ObjectLimits.MinLeaseMs or > ObjectLimits.MaxLeaseMs)
+            {
+                return $"a lease must last from a second to a day, not {Lease.DurationMs} ms";
+            }
+
+            if (!IsValidText(Lease.Name) || !IsValidText(Lease.Tag) || !IsValidText(Lease.Description))
+            {
+                return "the name, tag and description of a lock must each be "
+                    + $"at most {ObjectLimits.MaxLeaseTextBytes} bytes of UTF-8";
+            }
+
+            return null;
+        }
+    }
+
+    private static bool IsValidText(string text) =>
+        Encoding.UTF8.GetByteCount(text) <= ObjectLimits.MaxLeaseTextBytes && !OmapKeyEncoding.IsBinary(text);
 }
 
 /// <summary>Ends a lock or a watch.</summary>
@@ -103,11 +121,22 @@ public sealed record PollWatchOp(
 
     public override IReadOnlyList<string> Names => [.. Acknowledgements.Select(static a => a.Key)];
 
-    public override string? ValidationError =>
-        Acknowledgements.Count > MaxAcknowledgements
-        || Acknowledgements.Any(static a => a.Value.Length > ObjectLimits.MaxNotifyReplyBytes)
-            ? $"a poll can have {MaxAcknowledgements} acknowledgements of up to {ObjectLimits.MaxNotifyReplyBytes} bytes each"
-            : null;
+    public override string? ValidationError
+    {
+        get
+        {
+            bool isWithinLimits =
+                Acknowledgements.Count <= MaxAcknowledgements
+                && Acknowledgements.All(static a => a.Value.Length <= ObjectLimits.MaxNotifyReplyBytes);
+            if (isWithinLimits)
+            {
+                return null;
+            }
+
+            return $"a poll can have {MaxAcknowledgements} acknowledgements "
+                + $"of up to {ObjectLimits.MaxNotifyReplyBytes} bytes each";
+        }
+    }
 }
 
 /// <summary>
@@ -126,12 +155,23 @@ public sealed record NotifyOp(ReadOnlyMemory<byte> Payload, ulong TimeoutMs) : O
 
     public override long PayloadBytes => Payload.Length;
 
-    public override string? ValidationError =>
-        Payload.Length > ObjectLimits.MaxNotifyBytes
-            ? $"a notification has {Payload.Length} bytes; the maximum is {ObjectLimits.MaxNotifyBytes}"
-        : TimeoutMs is 0 or > ObjectLimits.MaxLeaseMs
-            ? $"the timeout must be from a millisecond to a day, not {TimeoutMs} ms"
-        : null;
+    public override string? ValidationError
+    {
+        get
+        {
+            if (Payload.Length > ObjectLimits.MaxNotifyBytes)
+            {
+                return $"a notification has {Payload.Length} bytes; the maximum is {ObjectLimits.MaxNotifyBytes}";
+            }
+
+            if (TimeoutMs is 0 or > ObjectLimits.MaxLeaseMs)
+            {
+                return $"the timeout must be from a millisecond to a day, not {TimeoutMs} ms";
+            }
+
+            return null;
+        }
+    }
 }
 
 /// <summary>

@@ -63,10 +63,23 @@ public sealed record ListObjectsOp(ObjectId? After, int Max, string? Namespace) 
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError =>
-        Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
-        : Snapshot != ObjectId.Head && Namespace is null ? "listing the objects in a snapshot requires a namespace"
-        : null;
+    public override string? ValidationError
+    {
+        get
+        {
+            if (Max <= 0)
+            {
+                return $"the maximum number of entries must be positive, not {Max}";
+            }
+
+            if (Snapshot != ObjectId.Head && Namespace is null)
+            {
+                return "listing the objects in a snapshot requires a namespace";
+            }
+
+            return null;
+        }
+    }
 }
 
 /// <summary>
@@ -88,10 +101,23 @@ public sealed record ListChangedObjectsOp(ObjectId? After, int Max, string Names
 
     public override IReadOnlyList<string> Names => Namespaces;
 
-    public override string? ValidationError =>
-        Max <= 0 ? $"the maximum number of entries must be positive, not {Max}"
-        : Since >= Snapshot ? $"snapshot {Since} is not older than snapshot {Snapshot}"
-        : null;
+    public override string? ValidationError
+    {
+        get
+        {
+            if (Max <= 0)
+            {
+                return $"the maximum number of entries must be positive, not {Max}";
+            }
+
+            if (Since >= Snapshot)
+            {
+                return $"snapshot {Since} is not older than snapshot {Snapshot}";
+            }
+
+            return null;
+        }
+    }
 }
 
 /// <summary>

@@ -13,16 +13,15 @@ public sealed record OmapSetOp(IReadOnlyList<KeyValuePair<string, ReadOnlyMemory
     public override string Kind => "omap-set";
 
     public override StepTraits Traits =>
-        StepTraits.Writes
-        | (
-            IsForReclaim && PayloadBytes + Values.Sum(static v => (long)v.Key.Length) <= MaxReclaimBytes
-                ? StepTraits.EnablesReclaim
-                : 0
-        );
+        IsForReclaim && GetKeyAndValueSize() <= MaxReclaimBytes
+            ? StepTraits.Writes | StepTraits.EnablesReclaim
+            : StepTraits.Writes;
 
     public override long PayloadBytes => Values.Sum(static v => (long)v.Value.Length);
 
     public override IReadOnlyList<string> OmapKeys => [.. Values.Select(static v => v.Key)];
+
+    private long GetKeyAndValueSize() => PayloadBytes + Values.Sum(static v => (long)v.Key.Length);
 }
 
 public sealed record OmapRemoveKeysOp(IReadOnlyList<string> Keys) : ObjectOp
@@ -95,8 +94,16 @@ public sealed record OmapGetRangeOp(string? After, int Max) : ObjectOp
 
     public override long ReplyBytes => ReplySizeEstimator.OmapEntries;
 
-    public override IReadOnlyList<string> OmapKeys =>
-        [.. new[] { After, Prefix.Length > 0 ? Prefix : null }.OfType<string>()];
+    /// <summary>The cursor and the prefix, each only if it is set.</summary>
+    public override IReadOnlyList<string> OmapKeys
+    {
+        get
+        {
+            string? prefix = Prefix.Length > 0 ? Prefix : null;
+            string?[] keys = [After, prefix];
+            return [.. keys.OfType<string>()];
+        }
+    }
 
     public override string? ValidationError =>
         Max > 0 ? null : $"the maximum number of entries must be positive, not {Max}";

@@ -15,12 +15,16 @@ public static class OpValidator
     {
         if (op.Id.Client == 0)
         {
-            return CreateInvalidArgument("the request has no client ID"); // In the log, client 0 has a special meaning.
+            // In the PG log, client 0 has a special meaning.
+            return CreateInvalidArgument("the request has no client ID");
         }
 
-        return op.Object is null
-            ? ValidatePgSteps(op)
-            : ValidateObject(op, op.Object, limits) ?? ValidateSteps(op.Steps, limits);
+        if (op.Object is null)
+        {
+            return ValidatePgSteps(op);
+        }
+
+        return ValidateObject(op, op.Object, limits) ?? ValidateSteps(op.Steps, limits);
     }
 
     /// <remarks>
@@ -40,15 +44,27 @@ public static class OpValidator
             return CreateInvalidArgument($"a PG operation must have exactly one step, but has {op.Steps.Count}");
         }
 
-        ObjectId? after = (op.Steps[0] as ListObjectsOp)?.After
-            ?? (op.Steps[0] as ListChangedObjectsOp)?.After
-            ?? (op.Steps[0] as ListIntentsOp)?.After;
-        string? fault =
-            after is not null && after.Pool != op.Pg.Pool
-                ? $"the listing cursor belongs to pool {after.Pool}, but the PG belongs to pool {op.Pg.Pool}"
-                : op.Steps[0].ValidationError;
-        return fault is null ? null : CreateInvalidArgument(fault).WithStep(op.Steps, 0);
+        ObjectOp step = op.Steps[0];
+        ObjectId? cursor = GetListingCursor(step);
+        if (cursor is not null && cursor.Pool != op.Pg.Pool)
+        {
+            string message =
+                $"the listing cursor belongs to pool {cursor.Pool}, but the PG belongs to pool {op.Pg.Pool}";
+            return CreateInvalidArgument(message).WithStep(op.Steps, 0);
+        }
+
+        string? error = step.ValidationError;
+        return error is null ? null : CreateInvalidArgument(error).WithStep(op.Steps, 0);
     }
+
+    private static ObjectId? GetListingCursor(ObjectOp step) =>
+        step switch
+        {
+            ListObjectsOp list => list.After,
+            ListChangedObjectsOp list => list.After,
+            ListIntentsOp list => list.After,
+            _ => null,
+        };
 
     private static OpError? ValidateObject(OsdOp op, ObjectId id, OpLimits limits)
     {
@@ -57,6 +73,11 @@ public static class OpValidator
             return CreateInvalidArgument($"object {id} is not in the same pool as pg {op.Pg}");
         }
 
+        return ValidateNames(op, id, limits) ?? ValidateSnapshotAccess(op, id);
+    }
+
+    private static OpError? ValidateNames(OsdOp op, ObjectId id, OpLimits limits)
+    {
         if (id.Name.Length == 0)
         {
             return CreateInvalidArgument("the object name is empty");
@@ -70,31 +91,49 @@ public static class OpValidator
         }
 
         // An object that was created with a longer name before the limit was lowered can still be read and removed.
-        int nameMax = op.Steps.Any(static s => s.IsWrite && !s.Traits.HasFlag(StepTraits.FreesSpace))
-            ? limits.MaxNameBytes
-            : ObjectLimits.MaxNameBytes;
-        if (OmapKeyEncoding.GetByteCount(id.Name) is var bytes && bytes > nameMax)
+        bool needsSpace = op.Steps.Any(static s => s.IsWrite && !s.Traits.HasFlag(StepTraits.FreesSpace));
+        int maxNameBytes = needsSpace ? limits.MaxNameBytes : ObjectLimits.MaxNameBytes;
+        int nameBytes = OmapKeyEncoding.GetByteCount(id.Name);
+        if (nameBytes > maxNameBytes)
         {
-            return new(
+            return new OpError(
                 OpStatus.NameTooLong,
-                $"the object name is {bytes} bytes long, which exceeds the limit of {nameMax} (osd_max_object_name_len)"
+                $"the object name is {nameBytes} bytes long, "
+                    + $"which exceeds the limit of {maxNameBytes} (osd_max_object_name_len)"
             );
         }
 
-        if (OmapKeyEncoding.GetByteCount(id.Namespace) > ObjectLimits.MaxNamespaceBytes)
+        int namespaceBytes = OmapKeyEncoding.GetByteCount(id.Namespace);
+        if (namespaceBytes > ObjectLimits.MaxNamespaceBytes)
         {
-            return new(
+            return new OpError(
                 OpStatus.NameTooLong,
-                $"the namespace name is {OmapKeyEncoding.GetByteCount(id.Namespace)} bytes long, "
+                $"the namespace name is {namespaceBytes} bytes long, "
                     + $"which exceeds the limit of {ObjectLimits.MaxNamespaceBytes}"
             );
         }
 
-        return id.Snapshot == ObjectId.Head ? null
-            : op.IsWrite ? CreateInvalidArgument("cannot write to a snapshot")
-            : op.Steps.Any(static s => s.Traits.HasFlag(StepTraits.Standalone) || s is AssertLockOp)
-                ? CreateInvalidArgument("a snapshot has no locks or watches")
-            : null;
+        return null;
+    }
+
+    private static OpError? ValidateSnapshotAccess(OsdOp op, ObjectId id)
+    {
+        if (id.Snapshot == ObjectId.Head)
+        {
+            return null;
+        }
+
+        if (op.IsWrite)
+        {
+            return CreateInvalidArgument("cannot write to a snapshot");
+        }
+
+        if (op.Steps.Any(static s => s.Traits.HasFlag(StepTraits.Standalone) || s is AssertLockOp))
+        {
+            return CreateInvalidArgument("a snapshot has no locks or watches");
+        }
+
+        return null;
     }
 
     /// <summary>Validates the steps of an operation on an object. Clients do this too, before they send it.</summary>
@@ -112,76 +151,99 @@ public static class OpValidator
             );
         }
 
-        if (steps.Count > 1 && steps.Any(static s => s is RollbackOp))
+        return ValidateCombination(steps) ?? ValidateEachStepAndTotals(steps, limits);
+    }
+
+    /// <summary>Checks that the steps can be part of the same operation.</summary>
+    private static OpError? ValidateCombination(IReadOnlyList<ObjectOp> steps)
+    {
+        if (steps.Count == 1)
+        {
+            return null;
+        }
+
+        if (steps.Any(static s => s is RollbackOp))
         {
             return CreateInvalidArgument("a restore cannot be combined with other steps");
         }
 
-        if (
-            steps.Count > 1
-            && steps.FirstOrDefault(static s => s.Traits.HasFlag(StepTraits.Standalone)) is { } standalone
-        )
+        ObjectOp? standalone = steps.FirstOrDefault(static s => s.Traits.HasFlag(StepTraits.Standalone));
+        if (standalone is not null)
         {
             return CreateInvalidArgument($"a {standalone.Kind} step cannot be combined with other steps");
         }
 
-        if (
-            steps.Count > MaxOmapPages
-            && steps.Count(static s => s is OmapGetRangeOp or OmapRemoveRangeOp) is > MaxOmapPages and int pages
-        )
+        if (steps.Count > MaxOmapPages)
         {
-            return new(
-                OpStatus.TooLarge,
-                $"the operation reads {pages} omap pages, which exceeds the limit of {MaxOmapPages}"
-            );
+            int pages = steps.Count(static s => s is OmapGetRangeOp or OmapRemoveRangeOp);
+            if (pages > MaxOmapPages)
+            {
+                return CreateTooLarge(
+                    $"the operation reads {pages} omap pages, which exceeds the limit of {MaxOmapPages}"
+                );
+            }
         }
 
-        // The cost of each listing follows the object's extents, however small the range.
-        if (steps.Count > 1 && steps.Count(static s => s is ListExtentsOp or ListChangedExtentsOp) > 1)
+        // The cost of each listing depends on the number of the object's extents, however small the range.
+        int extentListings = steps.Count(static s => s is ListExtentsOp or ListChangedExtentsOp);
+        if (extentListings > 1)
         {
-            return new(OpStatus.TooLarge, "an operation can list extents only once");
+            return CreateTooLarge("an operation can list extents only once");
         }
 
-        long payload = 0;
-        long attributes = 0;
-        ulong repeated = 0;
+        return null;
+    }
+
+    /// <summary>Validates each step, and then the limits on the sizes of all steps together.</summary>
+    private static OpError? ValidateEachStepAndTotals(IReadOnlyList<ObjectOp> steps, OpLimits limits)
+    {
+        long payloadBytes = 0;
+        long attributeBytes = 0;
+        ulong writeSameBytes = 0;
         for (int i = 0; i < steps.Count; i++)
         {
-            if (StepValidator.Validate(steps[i], limits) is { } fault)
+            ObjectOp step = steps[i];
+            OpError? error = StepValidator.Validate(step, limits);
+            if (error is not null)
             {
-                return fault.WithStep(steps, i);
+                return error.WithStep(steps, i);
             }
 
-            payload += steps[i].PayloadBytes;
-            attributes += StepValidator.GetAttributeBytes(steps[i]);
-            repeated += (steps[i] as WriteSameOp)?.Length ?? 0;
+            payloadBytes += step.PayloadBytes;
+            attributeBytes += StepValidator.GetAttributeBytes(step);
+            if (step is WriteSameOp writeSame)
+            {
+                writeSameBytes += writeSame.Length;
+            }
         }
 
-        if (repeated > ObjectLimits.MaxWriteSameBytes)
+        if (writeSameBytes > ObjectLimits.MaxWriteSameBytes)
         {
-            return new(
-                OpStatus.TooLarge,
-                $"the write-same steps fill {repeated} bytes; the limit is {ObjectLimits.MaxWriteSameBytes}"
+            return CreateTooLarge(
+                $"the write-same steps fill {writeSameBytes} bytes; the limit is {ObjectLimits.MaxWriteSameBytes}"
             );
         }
 
-        if (attributes > limits.MaxAttributeBytes)
+        if (attributeBytes > limits.MaxAttributeBytes)
         {
-            return new(
-                OpStatus.TooLarge,
-                $"the operation changes {attributes} bytes of xattrs and omap entries, "
+            return CreateTooLarge(
+                $"the operation changes {attributeBytes} bytes of xattrs and omap entries, "
                     + $"which exceeds the limit of {limits.MaxAttributeBytes}"
             );
         }
 
-        return payload > limits.MaxOperationBytes
-            ? new(
-                OpStatus.TooLarge,
-                $"the operation has a payload of {payload} bytes, which exceeds the limit of {limits.MaxOperationBytes} "
-                    + "(osd_max_write_size)"
-            )
-            : null;
+        if (payloadBytes > limits.MaxOperationBytes)
+        {
+            return CreateTooLarge(
+                $"the operation has a payload of {payloadBytes} bytes, "
+                    + $"which exceeds the limit of {limits.MaxOperationBytes} (osd_max_write_size)"
+            );
+        }
+
+        return null;
     }
 
     private static OpError CreateInvalidArgument(string message) => new(OpStatus.InvalidArgument, message);
+
+    private static OpError CreateTooLarge(string message) => new(OpStatus.TooLarge, message);
 }

@@ -64,13 +64,18 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
     /// <summary>
     /// Returns the request with its age increased by a delay in transit, or in a queue outside its PG.
     /// </summary>
-    public OsdOp WithDelay(long delayMs) =>
-        delayMs <= 0 || (AgeMs == 0 && delayMs < NegligibleDelayMs)
-            ? this
-            : this with
-            {
-                AgeMs = AgeMs + (uint)Math.Min(delayMs, uint.MaxValue - AgeMs),
-            };
+    public OsdOp WithDelay(long delayMs)
+    {
+        bool isStillFresh = AgeMs == 0 && delayMs < NegligibleDelayMs;
+        if (delayMs <= 0 || isStillFresh)
+        {
+            return this;
+        }
+
+        // The age saturates instead of wrapping around.
+        uint addedMs = (uint)Math.Min(delayMs, uint.MaxValue - AgeMs);
+        return this with { AgeMs = AgeMs + addedMs };
+    }
 }
 
 /// <summary>The result of one step.</summary>

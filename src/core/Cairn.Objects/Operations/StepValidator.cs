@@ -3,39 +3,66 @@ namespace Cairn.Objects.Operations;
 /// <summary>Validates the names, sizes and ranges of one step on an object.</summary>
 public static class StepValidator
 {
-    public static OpError? Validate(ObjectOp step, OpLimits limits) =>
-        step.Traits.HasFlag(StepTraits.TargetsPg)
-            ? CreateInvalidArgument("the step applies to a PG, so the operation must not specify an object")
-        : step.ValidationError is { } fault ? CreateInvalidArgument(fault)
-        : step.Xattr is { } name ? ValidateXattrName(name) ?? ValidateXattrValue(step, name, limits)
-        : step.OmapKeys is { Count: > 0 } keys ? ValidateOmapKeys(keys, limits)
-        : ValidateExtent(step.Extent.Offset, step.Extent.Length, limits);
+    /// <returns>Null if the step is valid.</returns>
+    public static OpError? Validate(ObjectOp step, OpLimits limits)
+    {
+        if (step.Traits.HasFlag(StepTraits.TargetsPg))
+        {
+            return CreateInvalidArgument("the step applies to a PG, so the operation must not specify an object");
+        }
+
+        string? error = step.ValidationError;
+        if (error is not null)
+        {
+            return CreateInvalidArgument(error);
+        }
+
+        string? xattr = step.Xattr;
+        if (xattr is not null)
+        {
+            return ValidateXattrName(xattr) ?? ValidateXattrValue(step, xattr, limits);
+        }
+
+        IReadOnlyList<string> omapKeys = step.OmapKeys;
+        if (omapKeys is { Count: > 0 })
+        {
+            return ValidateOmapKeys(omapKeys, limits);
+        }
+
+        return ValidateExtent(step.Extent.Offset, step.Extent.Length, limits);
+    }
 
     /// <summary>Returns an upper bound on what the step adds to the transaction, apart from bulk data.</summary>
     public static long GetAttributeBytes(ObjectOp step)
     {
         // Only xattrs and omap entries have names. For them the payload is their values.
         IReadOnlyList<string> names = step.IsWrite ? step.Names : [];
-        return names.Count == 0
-            ? ObjectLimits.AttributeOverhead
-            : names.Sum(static n => GetAttributeBytes(n, 0)) + step.PayloadBytes;
+        if (names.Count == 0)
+        {
+            return ObjectLimits.AttributeOverhead;
+        }
+
+        long nameBytes = names.Sum(static name => GetAttributeBytes(name, valueBytes: 0));
+        return nameBytes + step.PayloadBytes;
     }
 
     public static long GetAttributeBytes(string name, int valueBytes) =>
         ObjectLimits.AttributeOverhead + OmapKeyEncoding.GetByteCount(name) + valueBytes;
 
-    private static OpError? ValidateExtent(ulong offset, ulong length, OpLimits limits) =>
-        length > limits.MaxObjectBytes || offset > limits.MaxObjectBytes - length
-            ? new(
-                OpStatus.TooLarge,
-                $"{length} bytes at offset {offset} extend beyond the maximum object size of {limits.MaxObjectBytes} bytes "
-                    + (
-                        limits.MaxObjectBytes < 1UL << 32
-                            ? "(osd_max_object_size)"
-                            : "(the highest possible osd_max_object_size)"
-                    )
-            )
-            : null;
+    private static OpError? ValidateExtent(ulong offset, ulong length, OpLimits limits)
+    {
+        ulong maxBytes = limits.MaxObjectBytes;
+        if (length <= maxBytes && offset <= maxBytes - length)
+        {
+            return null;
+        }
+
+        string origin = maxBytes <= uint.MaxValue ? "osd_max_object_size" : "the highest possible osd_max_object_size";
+        return new OpError(
+            OpStatus.TooLarge,
+            $"{length} bytes at offset {offset} extend beyond the maximum object size of {maxBytes} bytes ({origin})"
+        );
+    }
 
     private static OpError? ValidateXattrName(string name)
     {
@@ -57,30 +84,52 @@ public static class StepValidator
         }
 
         int bytes = OmapKeyEncoding.GetByteCount(name);
-        return bytes > ObjectLimits.MaxXattrNameBytes
-            ? new(
+        if (bytes > ObjectLimits.MaxXattrNameBytes)
+        {
+            return new OpError(
                 OpStatus.NameTooLong,
                 $"the xattr name is {bytes} bytes long, which exceeds the limit of {ObjectLimits.MaxXattrNameBytes}"
-            )
-            : null;
+            );
+        }
+
+        return null;
     }
 
-    private static OpError? ValidateXattrValue(ObjectOp step, string name, OpLimits limits) =>
-        step.IsWrite && step.PayloadBytes > limits.MaxXattrValueBytes
-            ? new(
+    private static OpError? ValidateXattrValue(ObjectOp step, string name, OpLimits limits)
+    {
+        if (step.IsWrite && step.PayloadBytes > limits.MaxXattrValueBytes)
+        {
+            return new OpError(
                 OpStatus.TooLarge,
-                $"the value of xattr '{name}' is {step.PayloadBytes} bytes long, which exceeds the limit of {limits.MaxXattrValueBytes} "
-                    + "(osd_max_attr_size)"
-            )
-            : null;
+                $"the value of xattr '{name}' is {step.PayloadBytes} bytes long, "
+                    + $"which exceeds the limit of {limits.MaxXattrValueBytes} (osd_max_attr_size)"
+            );
+        }
 
-    private static OpError? ValidateOmapKeys(IReadOnlyList<string> keys, OpLimits limits) =>
-        keys.Count > limits.MaxOmapEntries
-            ? new(
+        return null;
+    }
+
+    private static OpError? ValidateOmapKeys(IReadOnlyList<string> keys, OpLimits limits)
+    {
+        if (keys.Count > limits.MaxOmapEntries)
+        {
+            return new OpError(
                 OpStatus.TooLarge,
                 $"the step has {keys.Count} omap keys, which exceeds the limit of {limits.MaxOmapEntries}"
-            )
-            : keys.Select(key => ValidateOmapKey(key, limits)).FirstOrDefault(static fault => fault is not null);
+            );
+        }
+
+        foreach (string key in keys)
+        {
+            OpError? error = ValidateOmapKey(key, limits);
+            if (error is not null)
+            {
+                return error;
+            }
+        }
+
+        return null;
+    }
 
     private static OpError? ValidateOmapKey(string key, OpLimits limits)
     {
@@ -92,12 +141,15 @@ public static class StepValidator
         }
 
         int bytes = OmapKeyEncoding.GetByteCount(key);
-        return bytes > limits.MaxOmapKeyBytes
-            ? new(
+        if (bytes > limits.MaxOmapKeyBytes)
+        {
+            return new OpError(
                 OpStatus.NameTooLong,
                 $"an omap key is {bytes} bytes long, which exceeds the limit of {limits.MaxOmapKeyBytes}"
-            )
-            : null;
+            );
+        }
+
+        return null;
     }
 
     private static OpError CreateInvalidArgument(string message) => new(OpStatus.InvalidArgument, message);

@@ -13,13 +13,16 @@ public static class ObjectCloneQuery
         ObjectId head
     )
     {
-        for (ObjectId id = head; catalog.TryStat(pg, id, out ObjectStat stat); id = head.AtSnapshot(stat.OlderClone))
+        ObjectId id = head;
+        while (catalog.TryStat(pg, id, out ObjectStat stat))
         {
             yield return (id, stat);
             if (stat.OlderClone == 0)
             {
                 yield break;
             }
+
+            id = head.AtSnapshot(stat.OlderClone);
         }
     }
 
@@ -33,6 +36,7 @@ public static class ObjectCloneQuery
         ulong snapshot
     )
     {
+        // The candidate is the oldest clone or head whose ID is not below the snapshot.
         (ObjectId Id, ObjectStat Stat)? found = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ListHeadAndClones(catalog, pg, head))
         {
@@ -44,7 +48,14 @@ public static class ObjectCloneQuery
             found = state;
         }
 
-        return found is { Stat: { IsWhiteout: false } stat } && stat.Since < snapshot ? found : null;
+        if (found is null)
+        {
+            return null;
+        }
+
+        ObjectStat stat = found.Value.Stat;
+        bool existedAtSnapshot = !stat.IsWhiteout && stat.Since < snapshot;
+        return existedAtSnapshot ? found : null;
     }
 
     /// <summary>
@@ -59,29 +70,35 @@ public static class ObjectCloneQuery
         ulong since
     )
     {
+        // The changes between each pair of adjacent clones are collected, back to the one that serves the snapshot.
         List<StoredRange> found = [];
-        (ObjectId Id, ObjectStat Stat) newer = state;
-        while (since <= newer.Stat.Since)
+        ObjectStat newer = state.Stat;
+        while (since <= newer.Since)
         {
-            ObjectId older = state.Id.AtSnapshot(newer.Stat.OlderClone);
-            if (
-                newer.Stat.OlderClone < since
-                || newer.Stat.OlderClone == 0
-                || !catalog.TryStat(pg, older, out ObjectStat stat)
-            )
+            ObjectId olderId = state.Id.AtSnapshot(newer.OlderClone);
+            bool hasOlderClone = newer.OlderClone != 0 && newer.OlderClone >= since;
+            if (!hasOlderClone || !catalog.TryStat(pg, olderId, out ObjectStat older))
             {
-                return [new StoredRange(0, state.Stat.Size)]; // The object did not exist in that snapshot.
+                // The object did not exist in that snapshot, so all of it has changed.
+                return [new StoredRange(0, state.Stat.Size)];
             }
 
-            found.AddRange(ListChangesSinceClone(catalog, pg, (older, stat), newer.Stat));
-            newer = (older, stat);
+            found.AddRange(ListChangesSinceClone(catalog, pg, (olderId, older), newer));
+            newer = older;
         }
 
+        return JoinAndClip(found, state.Stat.Size);
+    }
+
+    /// <summary>Sorts ranges, joins those that overlap or touch, and cuts them off at a size.</summary>
+    private static List<StoredRange> JoinAndClip(List<StoredRange> ranges, ulong size)
+    {
         List<StoredRange> joined = [];
-        foreach (StoredRange range in found.OrderBy(static r => r.Offset))
+        foreach (StoredRange range in ranges.OrderBy(static r => r.Offset))
         {
-            ulong from = Math.Max(range.Offset, joined.Count > 0 ? joined[^1].End : 0);
-            ulong to = Math.Min(range.End, state.Stat.Size);
+            ulong joinedEnd = joined.Count > 0 ? joined[^1].End : 0;
+            ulong from = Math.Max(range.Offset, joinedEnd);
+            ulong to = Math.Min(range.End, size);
             if (from < to)
             {
                 StoredRange.Append(joined, from, to);

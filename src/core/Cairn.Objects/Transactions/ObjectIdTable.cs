@@ -9,7 +9,9 @@ internal struct ObjectIdTable
     private ObjectId? _first;
     private List<ObjectId>? _others;
 
-    public readonly int Count => _first is null ? 0 : 1 + (_others?.Count ?? 0);
+    public readonly int Count => _first is null ? 0 : 1 + OtherCount;
+
+    private readonly int OtherCount => _others?.Count ?? 0;
 
     public readonly ObjectId this[int index] => index == 0 ? _first! : _others![index - 1];
 
@@ -21,7 +23,8 @@ internal struct ObjectIdTable
         }
         else
         {
-            (_others ??= []).Add(id);
+            _others ??= [];
+            _others.Add(id);
         }
     }
 }

@@ -5,6 +5,9 @@ namespace Cairn.Objects.Transactions;
 /// <summary>Encodes the operations of one transaction, writing each object id in full only once.</summary>
 internal struct StoreOpEncoder
 {
+    /// <summary>An ID is written in full again unless it is among this many most recently added ones.</summary>
+    private const int MaxSearchedIds = 8;
+
     private ObjectIdTable _objectIds;
 
     public void Encode(StoreOp op, ByteWriter writer)
@@ -168,11 +171,13 @@ internal struct StoreOpEncoder
         WriteObjectId(op.Object, writer);
     }
 
+    /// <summary>Writes either a one-based reference to an earlier ID, or 0 followed by the ID.</summary>
     private void WriteObjectId(ObjectId id, ByteWriter writer)
     {
         // Search backwards, since most operations are on the most recent object. A transaction has few objects, so a
         // list is faster than a dictionary.
-        for (int i = _objectIds.Count - 1; i >= 0 && i >= _objectIds.Count - 8; i--)
+        int oldestSearched = Math.Max(0, _objectIds.Count - MaxSearchedIds);
+        for (int i = _objectIds.Count - 1; i >= oldestSearched; i--)
         {
             if (_objectIds[i].Equals(id))
             {
@@ -186,6 +191,7 @@ internal struct StoreOpEncoder
         writer.WriteVarInt(id.Pool);
         writer.WriteString(id.Namespace);
         writer.WriteString(id.Name);
+
         // Add 1 so that Head, the common case, wraps to 0 instead of taking ten bytes.
         writer.WriteVarUInt(unchecked(id.Snapshot + 1));
     }

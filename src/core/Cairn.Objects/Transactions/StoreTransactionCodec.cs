@@ -37,7 +37,7 @@ public static class StoreTransactionCodec
         foreach (StoreOp op in transaction)
         {
             encoder.Encode(op, writer);
-            if (op is WriteData { Data.IsEmpty: false } write)
+            if (op is WriteData write && !write.Data.IsEmpty)
             {
                 payload?.Add(write.Data);
             }
@@ -52,7 +52,15 @@ public static class StoreTransactionCodec
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         ReadOnlyMemory<byte> rest = payload;
-        StoreTransaction transaction = Decode(header, length =>
+        StoreTransaction transaction = Decode(header, TakeData);
+        if (!rest.IsEmpty)
+        {
+            throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
+        }
+
+        return transaction;
+
+        ReadOnlyMemory<byte> TakeData(int length)
         {
             if (length > rest.Length)
             {
@@ -64,10 +72,7 @@ public static class StoreTransactionCodec
             ReadOnlyMemory<byte> data = rest[..length];
             rest = rest[length..];
             return data;
-        });
-        return rest.IsEmpty
-            ? transaction
-            : throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
+        }
     }
 
     /// <summary>
