@@ -5,9 +5,9 @@ using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
-using ListCertificatesReply = Cairn.Messaging.Wire.ListCertificatesReply;
 using Token = Cairn.Messaging.Wire.Token;
 
 namespace Cairn.Admin.Auth;
@@ -18,6 +18,8 @@ namespace Cairn.Admin.Auth;
 /// </summary>
 public sealed class AuthAdmin
 {
+    private static readonly TimeSpan VolumeHostTokenLifetime = TimeSpan.FromMinutes(2);
+
     private readonly MonitorConnection _monitors;
 
     internal AuthAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -44,13 +46,13 @@ public sealed class AuthAdmin
 
     /// <summary>Generates a key on this host, and obtains its certificate with a join token.</summary>
     /// <param name="configFile">The configuration file, which is created if it does not exist.</param>
-    /// <exception cref="AdminException">
-    /// The token is invalid or used, or the file belongs to another cluster.
-    /// </exception>
     /// <param name="expected">If not null, a token for any other entity is refused and remains unused.</param>
     /// <param name="outputDirectory">
     /// The directory for the key and the certificates, or null for the configured one.
     /// </param>
+    /// <exception cref="AdminException">
+    /// The token is invalid or used, or the file belongs to another cluster.
+    /// </exception>
     public static Task<JoinResult> JoinAsync(
         string token,
         string configFile,
@@ -69,7 +71,8 @@ public sealed class AuthAdmin
     )
     {
         await WarnIfUnknownAsync(request.Entity, cancellationToken);
-        string text = JoinTokens.Format(await JoinTokens.CreateAsync(_monitors, request, lifetime, cancellationToken));
+        Token token = await JoinTokens.CreateAsync(_monitors, request, lifetime, cancellationToken);
+        string text = JoinTokens.Format(token);
         if (!request.KeepOld)
         {
             _monitors.Notify(
@@ -100,21 +103,13 @@ public sealed class AuthAdmin
         CancellationToken cancellationToken = default
     )
     {
+        // This throws if the client does not exist.
         await GetClientAsync(client, cancellationToken);
-        IssuedCertificate issued = await IssueForServiceAsync(client, directory, cancellationToken, ifNeeded: false);
-        foreach (
-            (string link, string file) in new[]
-            {
-                ("ca-cert.pem", TrustedCas.FileName),
-                ("client-cert.pem", $"{client}.crt"),
-                ("client-key.pem", $"{client}.key"),
-            }
-        )
-        {
-            File.Delete(Path.Combine(directory, link));
-            File.CreateSymbolicLink(Path.Combine(directory, link), file);
-        }
 
+        IssuedCertificate issued = await IssueForServiceAsync(client, directory, cancellationToken, ifNeeded: false);
+        ReplaceSymbolicLink(Path.Combine(directory, "ca-cert.pem"), TrustedCas.FileName);
+        ReplaceSymbolicLink(Path.Combine(directory, "client-cert.pem"), $"{client}.crt");
+        ReplaceSymbolicLink(Path.Combine(directory, "client-key.pem"), $"{client}.key");
         return issued;
     }
 
@@ -131,19 +126,18 @@ public sealed class AuthAdmin
         CancellationToken cancellationToken = default
     )
     {
-        await AddClientAsync(
-            client,
-            new ClientCapabilities(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd),
-            cancellationToken
-        );
+        ClientCapabilities caps = new(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd);
+        await AddClientAsync(client, caps, cancellationToken);
+
         CertificateRequest request = new(EntityName.Parse(client), [], Confirm: true);
         Token token = await JoinTokens.CreateAsync(
             _monitors,
             request,
-            TimeSpan.FromMinutes(2),
+            VolumeHostTokenLifetime,
             cancellationToken,
             isIssue: true
         );
+
         try
         {
             (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemJoinTokenAsync(
@@ -164,8 +158,12 @@ public sealed class AuthAdmin
     public static void SaveIdentity(string tlsDirectory, string client, ECDsa key, string certificates)
     {
         Directory.CreateDirectory(tlsDirectory);
-        string trusted = certificates[PemEncoding.Find(certificates).Location.End..].TrimStart();
-        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), trusted, isSecret: false);
+
+        // The first PEM block is the client's certificate. The trusted CAs follow it.
+        Index endOfCertificate = PemEncoding.Find(certificates).Location.End;
+        string trustedCas = certificates[endOfCertificate..].TrimStart();
+        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), trustedCas, isSecret: false);
+
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(certificates);
         PemFile.WriteIdentity(tlsDirectory, EntityName.Parse(client), key, certificate);
     }
@@ -176,9 +174,13 @@ public sealed class AuthAdmin
     public async Task<CertificateFiles> RenewAsync(CancellationToken cancellationToken = default)
     {
         await _monitors.RenewCertificateAsync(cancellationToken);
-        return _monitors.Identity.SaveError is { } error
-            ? throw new AdminException(ErrorCode.IoError, $"cannot write the renewed certificate: {error}")
-            : new CertificateFiles($"{_monitors.Identity.Name}", TlsDirectory);
+        string? saveError = _monitors.Identity.SaveError;
+        if (saveError is not null)
+        {
+            throw new AdminException(ErrorCode.IoError, $"cannot write the renewed certificate: {saveError}");
+        }
+
+        return new CertificateFiles($"{_monitors.Identity.Name}", TlsDirectory);
     }
 
     /// <summary>Revokes all certificates and join tokens of an entity. Capabilities are not removed.</summary>
@@ -199,13 +201,8 @@ public sealed class AuthAdmin
         }
 
         await WarnIfUnknownAsync(entity, cancellationToken);
-        return await _monitors.ApplyAsync(
-            new()
-            {
-                AuthRevoke = new() { Entity = $"{entity}", Confirm = confirm },
-            },
-            cancellationToken
-        );
+        AuthRevoke revoke = new() { Entity = $"{entity}", Confirm = confirm };
+        return await _monitors.ApplyAsync(new Command { AuthRevoke = revoke }, cancellationToken);
     }
 
     /// <summary>
@@ -232,24 +229,24 @@ public sealed class AuthAdmin
         string id,
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) =>
-        !confirm && _monitors.Identity.Credential is var own && own.Name == entity && own.KeyId == ParseId(id)
-            ? throw new AdminException(
+    )
+    {
+        if (!confirm && IsOwnCertificate(entity, id))
+        {
+            throw new AdminException(
                 ErrorCode.ConfirmationRequired,
                 $"cannot revoke certificate {id}: you would lock yourself out; pass --yes-i-really-mean-it to proceed"
-            )
-            : await _monitors.ApplyAsync(
-                new()
-                {
-                    AuthRevokeOne = new()
-                    {
-                        Entity = $"{entity}",
-                        KeyId = ParseId(id),
-                        Confirm = confirm,
-                    },
-                },
-                cancellationToken
             );
+        }
+
+        AuthRevokeOne revoke = new()
+        {
+            Entity = $"{entity}",
+            KeyId = ParseId(id),
+            Confirm = confirm,
+        };
+        return await _monitors.ApplyAsync(new Command { AuthRevokeOne = revoke }, cancellationToken);
+    }
 
     /// <summary>Revokes one unused join token.</summary>
     /// <param name="id">See <see cref="JoinTokenInfo.Id"/>.</param>
@@ -257,32 +254,26 @@ public sealed class AuthAdmin
         EntityName entity,
         string id,
         CancellationToken cancellationToken = default
-    ) =>
-        await _monitors.ApplyAsync(
-            new()
-            {
-                AuthRevokeOne = new() { Entity = $"{entity}", TokenId = ParseId(id) },
-            },
-            cancellationToken
-        );
+    )
+    {
+        AuthRevokeOne revoke = new() { Entity = $"{entity}", TokenId = ParseId(id) };
+        return await _monitors.ApplyAsync(new Command { AuthRevokeOne = revoke }, cancellationToken);
+    }
 
     /// <summary>Adds a client. It also needs a certificate.</summary>
     public Task<CommandOutcome> AddClientAsync(
         string client,
         ClientCapabilities caps,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                AuthAdd = new()
-                {
-                    Entity = client,
-                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        AuthAdd add = new()
+        {
+            Entity = client,
+            Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+        };
+        return _monitors.ApplyAsync(new Command { AuthAdd = add }, cancellationToken);
+    }
 
     /// <summary>Replaces all capabilities of a client.</summary>
     /// <param name="confirm">Whether to proceed even if the client loses access to volumes that it has open.</param>
@@ -291,19 +282,16 @@ public sealed class AuthAdmin
         ClientCapabilities caps,
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                AuthCaps = new()
-                {
-                    Entity = client,
-                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
-                    Confirm = confirm,
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        AuthCaps replace = new()
+        {
+            Entity = client,
+            Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+            Confirm = confirm,
+        };
+        return _monitors.ApplyAsync(new Command { AuthCaps = replace }, cancellationToken);
+    }
 
     /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>
     /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
@@ -311,26 +299,26 @@ public sealed class AuthAdmin
         string client,
         bool confirm = false,
         CancellationToken cancellationToken = default
-    ) =>
-        _monitors.ApplyAsync(
-            new()
-            {
-                AuthRemove = new() { Entity = client, Confirm = confirm },
-            },
-            cancellationToken
-        );
+    )
+    {
+        AuthRemove remove = new() { Entity = client, Confirm = confirm };
+        return _monitors.ApplyAsync(new Command { AuthRemove = remove }, cancellationToken);
+    }
 
     /// <summary>
     /// Lists the clients by name. Daemons and unknown names are included if they have a certificate or a token.
     /// </summary>
     public Task<IReadOnlyList<ClientInfo>> ListClientsAsync(CancellationToken cancellationToken = default) =>
-        ListAsync("", cancellationToken);
+        ClientListing.ListAsync(_monitors, entity: "", cancellationToken);
 
     /// <summary>Gets one client, or a daemon that has a certificate or a token.</summary>
     /// <exception cref="AdminException">It does not exist.</exception>
-    public async Task<ClientInfo> GetClientAsync(string client, CancellationToken cancellationToken = default) =>
-        (await ListAsync(client, cancellationToken)).FirstOrDefault(c => c.Entity == client)
-        ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
+    public async Task<ClientInfo> GetClientAsync(string client, CancellationToken cancellationToken = default)
+    {
+        IReadOnlyList<ClientInfo> clients = await ClientListing.ListAsync(_monitors, client, cancellationToken);
+        return clients.FirstOrDefault(c => c.Entity == client)
+            ?? throw new AdminException(ErrorCode.ClientNotFound, $"{client} does not exist");
+    }
 
     /// <summary>
     /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a
@@ -343,113 +331,82 @@ public sealed class AuthAdmin
         CancellationToken token
     )
     {
-        static string[] Split(string? caps) =>
-            (caps ?? "").Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
         while (true)
         {
-            ClientCaps? old = (await _monitors.GetMapAsync(token)).Auth.GetValueOrDefault(client);
-            (string[] mon, string[] osd) = ([.. editMon(Split(old?.Mon))], [.. editOsd(Split(old?.Osd))]);
-            if (
-                old is not null
-                && mon.SequenceEqual(Split(old.Mon).Distinct())
-                && osd.SequenceEqual(Split(old.Osd).Distinct())
-            )
+            OsdMap map = await _monitors.GetMapAsync(token);
+            ClientCaps? old = map.Auth.GetValueOrDefault(client);
+            string[] mon = [.. editMon(SplitGrants(old?.Mon))];
+            string[] osd = [.. editOsd(SplitGrants(old?.Osd))];
+            if (old is not null && HasSameGrants(old.Mon, mon) && HasSameGrants(old.Osd, osd))
             {
                 return;
             }
 
+            ClientCapabilities caps = new(string.Join(", ", mon), string.Join(", ", osd));
+            ErrorCode conflict = old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange;
             try
             {
-                ClientCapabilities caps = new(string.Join(", ", mon), string.Join(", ", osd));
-                await (
-                    old is null
-                        ? AddClientAsync(client, caps, token)
-                        : _monitors.ApplyAsync(
-                            new()
-                            {
-                                AuthCaps = new()
-                                {
-                                    Entity = client,
-                                    Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
-                                    Expected = new() { Mon = old.Mon, Osd = old.Osd },
-                                },
-                            },
-                            token
-                        )
-                );
+                if (old is null)
+                {
+                    await AddClientAsync(client, caps, token);
+                }
+                else
+                {
+                    await ReplaceCapabilitiesIfUnchangedAsync(client, old, caps, token);
+                }
             }
-            catch (AdminException e)
-                when (e.Reason == (old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange))
+            catch (AdminException e) when (e.Reason == conflict)
             {
-                // A concurrent command has created or changed it.
+                // A concurrent command has created or changed the client, so the next round edits its new grants.
             }
         }
     }
 
-    private static ulong ParseId(string text) =>
-        CredentialIds.TryParse(text, out ulong id)
-            ? id
-            : throw new AdminException(
+    private Task<CommandOutcome> ReplaceCapabilitiesIfUnchangedAsync(
+        string client,
+        ClientCaps expected,
+        ClientCapabilities caps,
+        CancellationToken cancellationToken
+    )
+    {
+        AuthCaps replace = new()
+        {
+            Entity = client,
+            Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
+            Expected = new() { Mon = expected.Mon, Osd = expected.Osd },
+        };
+        return _monitors.ApplyAsync(new Command { AuthCaps = replace }, cancellationToken);
+    }
+
+    private static string[] SplitGrants(string? caps) =>
+        (caps ?? "").Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    private static bool HasSameGrants(string caps, string[] grants) =>
+        grants.SequenceEqual(SplitGrants(caps).Distinct());
+
+    private bool IsOwnCertificate(EntityName entity, string id)
+    {
+        Credential own = _monitors.Identity.Credential;
+        return own.Name == entity && own.KeyId == ParseId(id);
+    }
+
+    private static ulong ParseId(string text)
+    {
+        if (!CredentialIds.TryParse(text, out ulong id))
+        {
+            throw new AdminException(
                 ErrorCode.InvalidArgument,
                 $"invalid ID '{text}': expected 16 hexadecimal digits from 'cairn auth ls'"
             );
+        }
 
-    /// <param name="entity">The entity whose certificates are needed, or empty for all.</param>
-    private async Task<IReadOnlyList<ClientInfo>> ListAsync(string entity, CancellationToken cancellationToken)
+        return id;
+    }
+
+    private static void ReplaceSymbolicLink(string path, string target)
     {
-        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        ListCertificatesReply known = new();
-        try
-        {
-            known = await _monitors.CallAsync(
-                (m, call) => m.ListCertificatesAsync(new() { Entity = entity }, call),
-                cancellationToken
-            );
-        }
-        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
-        {
-            _monitors.Notify($"certificates are not listed: {e.Message}");
-        }
-
-        // Tokens expire by the cluster clock, which lags behind the wall clock by the time in which no monitor was
-        // running.
-        long clockLagMs = map.Revocations.JoinTokens.IsEmpty
-            ? 0
-            : _monitors.Time.GetUtcNow().ToUnixTimeMilliseconds()
-                - (await _monitors.GetMonStatAsync(cancellationToken)).ClockMs;
-        ILookup<string, JoinTokenInfo> tokens = map.Revocations.JoinTokens.ToLookup(
-            static t => t.Entity,
-            t => new JoinTokenInfo(CredentialIds.Format(t.GetId()), t.CreatedBy, t.UntilMs + clockLagMs)
-        );
-        ulong[] issuers = map.Revocations.TrustedCas is { } cas
-            ? [.. TrustedCas.From(cas).All.Select(static ca => Credential.GetKeyId(ca.PublicKey))]
-            : [];
-        ILookup<string, CertificateInfo> certificates = known.Certificates.ToLookup(
-            static c => c.Entity,
-            c => new CertificateInfo(
-                CredentialIds.Format(c.KeyId),
-                c.IssuedUnixMs,
-                c.ExpiresUnixMs,
-                c.Address,
-                map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
-                c.IssuerKeyId == 0 || issuers.Length == 0 || c.IssuerKeyId == issuers[0] ? CertificateTrust.Current
-                    : issuers.Contains(c.IssuerKeyId) ? CertificateTrust.NeedsRenewal
-                    : CertificateTrust.Untrusted
-            )
-        );
-        string[] names =
-        [
-            ClientCaps.Administrator,
-            .. map.Auth.Keys,
-            .. tokens.Select(static g => g.Key),
-            .. certificates.Select(static g => g.Key),
-        ];
-        return
-        [
-            .. from name in names.Distinct().Order(StringComparer.Ordinal)
-            let caps = ClientCaps.Get(map, name)
-            select new ClientInfo(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]]),
-        ];
+        File.Delete(path);
+        File.CreateSymbolicLink(path, target);
     }
 
     /// <summary>
@@ -484,11 +441,9 @@ public sealed class AuthAdmin
         IReadOnlyList<string>? hosts = null
     )
     {
-        IssuedCertificate issued = await IssueAsync(
-            new CertificateRequest(EntityName.Parse(client), hosts ?? [], KeepOld: true),
-            new(TlsDirectory, tlsDirectory, IfNeeded: ifNeeded),
-            token
-        );
+        CertificateRequest request = new(EntityName.Parse(client), hosts ?? [], KeepOld: true);
+        IssueOptions options = new(TlsDirectory, OutputDirectory: tlsDirectory, IfNeeded: ifNeeded);
+        IssuedCertificate issued = await IssueAsync(request, options, token);
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));
         return issued;
     }

@@ -22,13 +22,21 @@ namespace Cairn.Admin.Auth;
 /// connection to every daemon with the certificates that apply after the step. The monitors check the clients that have
 /// volumes open; for the others, the administrator decides how long to wait between steps.
 /// </summary>
+/// <remarks>
+/// Step 1 adds a new CA as <c>Next</c>, which is trusted but issues nothing. Step 2 makes it <c>Current</c>, and keeps
+/// trusting the old CA as <c>Previous</c>. Step 3 removes the old CA. Each step changes the list of trusted CAs in the
+/// OSD map with a single command, and that list alone determines which step is next.
+/// </remarks>
 internal static class CaRotation
 {
+    private const string OverrideHint = "or pass --yes-i-really-mean-it to proceed anyway";
+
     /// <summary>Daemons learn of a step from the next map and renew their certificates within seconds.</summary>
     private static readonly TimeSpan ReadyTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
+    /// <summary>Performs the next step, and sends a notice about what to do before the following one.</summary>
     /// <param name="abort">Whether to undo the latest step instead.</param>
     public static async Task<CommandOutcome> RunStepAsync(
         MonitorConnection monitors,
@@ -40,23 +48,11 @@ internal static class CaRotation
         monitors.ThrowIfActingForUser("use the CA key");
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
-        (TrustedCaList wanted, string nextStepHint) = existing switch
-        {
-            { Next.IsEmpty: false } when abort => (
-                existing.NextHasIssued
-                    ? await KeepOnlyCurrentCaAsync(monitors, map, existing, confirm, cancellationToken)
-                    : new TrustedCaList { Current = existing.Current },
-                "The cluster uses only its previous CA."
-            ),
-            { Previous.IsEmpty: false } when abort => SwitchBack(monitors, existing),
-            _ when abort => throw new AdminException(ErrorCode.Refused, "cannot abort: no CA rotation is in progress"),
-            { Next.IsEmpty: false } => await SwitchToNextCaAsync(monitors, map, existing, confirm, cancellationToken),
-            { Previous.IsEmpty: false } => (
-                await KeepOnlyCurrentCaAsync(monitors, map, existing, confirm, cancellationToken),
-                "Step 3 of 3 complete. Old certificates are now rejected; replace any that remain with 'cairn auth issue' or a token."
-            ),
-            _ => AddNextCa(monitors, existing),
-        };
+        Step step = abort
+            ? await PrepareAbortAsync(monitors, map, existing, confirm, cancellationToken)
+            : await PrepareNextStepAsync(monitors, map, existing, confirm, cancellationToken);
+
+        TrustedCaList wanted = step.Wanted;
         wanted.Version = existing.Version + 1;
         ulong issuer = Credential.GetKeyId(TrustedCas.From(wanted).Current.PublicKey);
         AuthSetTrustedCas command = new()
@@ -66,7 +62,9 @@ internal static class CaRotation
             CurrentKeyId = issuer,
             Confirm = confirm,
         };
-        if (existing is { Next.IsEmpty: true, Previous.IsEmpty: true })
+
+        bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
+        if (startsRotation)
         {
             using ClusterCa current = ClusterCa.Open(
                 monitors.Config.TlsDirectory,
@@ -77,30 +75,91 @@ internal static class CaRotation
 
         CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
         monitors.Identity.Update(null, TrustedCas.From(wanted));
-        monitors.Notify(nextStepHint);
+        monitors.Notify(step.Notice);
         return outcome;
     }
 
-    /// <summary>Undoes step 2. Both CAs stay trusted, so nobody is locked out.</summary>
-    private static (TrustedCaList, string) SwitchBack(MonitorConnection monitors, TrustedCaList existing)
+    private static async Task<Step> PrepareNextStepAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        TrustedCaList existing,
+        bool isConfirmed,
+        CancellationToken cancellationToken
+    )
+    {
+        if (!existing.Next.IsEmpty)
+        {
+            return await SwitchToNextCaAsync(monitors, map, existing, isConfirmed, cancellationToken);
+        }
+
+        if (!existing.Previous.IsEmpty)
+        {
+            TrustedCaList wanted = await KeepOnlyCurrentCaAsync(
+                monitors,
+                map,
+                existing,
+                isConfirmed,
+                cancellationToken
+            );
+            return new Step(
+                wanted,
+                "Step 3 of 3 complete. Old certificates are now rejected; "
+                    + "replace any that remain with 'cairn auth issue' or a token."
+            );
+        }
+
+        return AddNextCa(monitors, existing);
+    }
+
+    private static async Task<Step> PrepareAbortAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        TrustedCaList existing,
+        bool isConfirmed,
+        CancellationToken cancellationToken
+    )
+    {
+        if (!existing.Next.IsEmpty)
+        {
+            // If step 2 was undone, some daemons may still have a certificate from the CA that is being removed.
+            TrustedCaList wanted = existing.NextHasIssued
+                ? await KeepOnlyCurrentCaAsync(monitors, map, existing, isConfirmed, cancellationToken)
+                : new TrustedCaList { Current = existing.Current };
+            return new Step(wanted, "The cluster uses only its previous CA.");
+        }
+
+        if (!existing.Previous.IsEmpty)
+        {
+            return SwitchBack(monitors, existing);
+        }
+
+        throw new AdminException(ErrorCode.Refused, "cannot abort: no CA rotation is in progress");
+    }
+
+    /// <summary>Prepares to undo step 2. Both CAs stay trusted, so nobody is locked out.</summary>
+    private static Step SwitchBack(MonitorConnection monitors, TrustedCaList existing)
     {
         using X509Certificate2 previous = X509CertificateLoader.LoadCertificate(existing.Previous.Span);
 
         // Without its key, the old CA could not issue certificates.
         ClusterCa.Open(monitors.Config.TlsDirectory, previous).Dispose();
-        return (
-            new TrustedCaList
-            {
-                Current = existing.Previous,
-                Next = existing.Current,
-                NextHasIssued = true,
-            },
-            "Step 2 has been undone. Running daemons and clients are renewing their certificates. On hosts without a long-running client, "
-                + "run 'cairn auth renew' for each client. Then run this command again to remove the new CA."
+
+        TrustedCaList wanted = new()
+        {
+            Current = existing.Previous,
+            Next = existing.Current,
+            NextHasIssued = true,
+        };
+        return new Step(
+            wanted,
+            "Step 2 has been undone. Running daemons and clients are renewing their certificates. "
+                + "On hosts without a long-running client, run 'cairn auth renew' for each client. "
+                + "Then run this command again to remove the new CA."
         );
     }
 
-    private static (TrustedCaList, string) AddNextCa(MonitorConnection monitors, TrustedCaList existing)
+    /// <summary>Prepares step 1 by creating the new CA.</summary>
+    private static Step AddNextCa(MonitorConnection monitors, TrustedCaList existing)
     {
         X509Certificate2 current = monitors.Identity.TrustedCas.Current;
 
@@ -112,18 +171,22 @@ internal static class CaRotation
             existing.Version + 1,
             monitors.Time
         );
-        return (
-            new TrustedCaList
-            {
-                Current = ByteString.CopyFrom(current.RawData),
-                Next = ByteString.CopyFrom(next.Certificate.RawData),
-            },
-            $"Step 1 of 3 complete. Back up {monitors.Config.TlsDirectory}/ca.key and copy it to every monitor host that has the old key. "
+
+        TrustedCaList wanted = new()
+        {
+            Current = ByteString.CopyFrom(current.RawData),
+            Next = ByteString.CopyFrom(next.Certificate.RawData),
+        };
+        return new Step(
+            wanted,
+            $"Step 1 of 3 complete. Back up {monitors.Config.TlsDirectory}/ca.key "
+                + "and copy it to every monitor host that has the old key. "
                 + "On hosts without a long-running client, run 'cairn auth renew'. Then run this command again."
         );
     }
 
-    private static async Task<(TrustedCaList, string)> SwitchToNextCaAsync(
+    /// <summary>Prepares step 2 by waiting until every daemon trusts the new CA.</summary>
+    private static async Task<Step> SwitchToNextCaAsync(
         MonitorConnection monitors,
         OsdMap map,
         TrustedCaList existing,
@@ -143,13 +206,18 @@ internal static class CaRotation
             );
         }
 
-        return (
+        return new Step(
             new TrustedCaList { Current = existing.Next, Previous = existing.Current },
-            "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. On hosts without a long-running client, "
-                + "run 'cairn auth renew' for each client; 'cairn auth ls' shows which still need it. Then run this command again."
+            "Step 2 of 3 complete. Running daemons and clients are renewing their certificates. "
+                + "On hosts without a long-running client, run 'cairn auth renew' for each client; "
+                + "'cairn auth ls' shows which still need it. Then run this command again."
         );
     }
 
+    /// <summary>
+    /// Waits until this client and every daemon have a certificate from the current CA, and returns a list that trusts
+    /// no other CA.
+    /// </summary>
     private static async Task<TrustedCaList> KeepOnlyCurrentCaAsync(
         MonitorConnection monitors,
         OsdMap map,
@@ -193,19 +261,14 @@ internal static class CaRotation
         CancellationToken cancellationToken
     )
     {
-        const string OverrideHint = "or pass --yes-i-really-mean-it to proceed anyway";
-        OsdId[] osds =
-        [
-            .. Enumerable
-                .Range(0, map.Osds.Length)
-                .Select(static i => new OsdId(i))
-                .Where(o => map.GetOsd(o) is { Destroyed: false }),
-        ];
-        if (osds.Where(o => !map.IsUp(o)).ToArray() is { Length: > 0 } down)
+        OsdId[] osds = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Destroyed: false })];
+        OsdId[] down = [.. osds.Where(o => !map.IsUp(o))];
+        if (down.Length > 0)
         {
             throw new AdminException(
                 ErrorCode.OsdDown,
-                $"OSDs that are down would be locked out ({string.Join(", ", down)}); start or remove them, {OverrideHint}"
+                $"OSDs that are down would be locked out ({string.Join(", ", down)}); "
+                    + $"start or remove them, {OverrideHint}"
             );
         }
 
@@ -217,19 +280,17 @@ internal static class CaRotation
             monitors.Time
         );
         uint version = map.Revocations.TrustedCas!.Version;
-        List<(EntityName Name, string Address)> waiting =
+        List<Daemon> waiting =
         [
-            .. map.Monitors.Members.Select(static m => (EntityName.Monitor(m.Name), m.Address)),
-            .. osds.Select(o => (EntityName.Osd(o.Value), map.GetOsd(o)!.AdminAddress)),
+            .. map.Monitors.Members.Select(static m => new Daemon(EntityName.Monitor(m.Name), m.Address)),
+            .. osds.Select(o => new Daemon(EntityName.Osd(o.Value), map.GetOsd(o)!.AdminAddress)),
         ];
-        for (
-            long started = monitors.Time.GetTimestamp();
-            ;
-            await Task.Delay(PollInterval, monitors.Time, cancellationToken)
-        )
+
+        long started = monitors.Time.GetTimestamp();
+        while (true)
         {
             bool[] ready = await Task.WhenAll(
-                waiting.Select(d => IsReadyAsync(d.Name, d.Address, newIdentity, version, cancellationToken))
+                waiting.Select(daemon => IsReadyAsync(daemon, newIdentity, version, cancellationToken))
             );
             waiting = [.. waiting.Where((_, i) => !ready[i])];
             if (waiting.Count == 0)
@@ -239,53 +300,63 @@ internal static class CaRotation
 
             if (monitors.Time.GetElapsedTime(started) > ReadyTimeout)
             {
+                string names = string.Join(", ", waiting.Select(static d => d.Name));
                 throw new AdminException(
                     ErrorCode.Unavailable,
-                    $"some daemons are unreachable or {failureDescription} ({string.Join(", ", waiting.Select(static d => d.Name))}); "
-                        + "check their logs, "
-                        + $"{OverrideHint}"
+                    $"some daemons are unreachable or {failureDescription} ({names}); check their logs, {OverrideHint}"
                 );
             }
+
+            await Task.Delay(PollInterval, monitors.Time, cancellationToken);
         }
     }
 
+    /// <summary>Whether a connection to the daemon succeeds with the identity.</summary>
     /// <param name="version">
     /// The version of the trusted CAs. A daemon that lacks it may be about to switch to the wrong CA.
     /// </param>
     private static async Task<bool> IsReadyAsync(
-        EntityName daemon,
-        string address,
+        Daemon daemon,
         EntityIdentity identity,
         uint version,
         CancellationToken cancellationToken
     )
     {
-        using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, daemon.Type);
+        using GrpcChannel channel = GrpcChannelFactory.Create(
+            HostPort.Parse(daemon.Address),
+            identity,
+            daemon.Name.Type
+        );
         CallOptions options = new(
             deadline: identity.Time.GetDeadline(CallTimeout),
             cancellationToken: cancellationToken
         );
         try
         {
-            if (daemon.IsOsd)
+            if (daemon.Name.IsOsd)
             {
-                OsdStatusReply status = await new OsdAdmin.OsdAdminClient(channel).OsdStatusAsync(
-                    new OsdStatusRequest(),
-                    options
-                );
+                OsdAdmin.OsdAdminClient osd = new(channel);
+                OsdStatusReply status = await osd.OsdStatusAsync(new OsdStatusRequest(), options);
                 return !status.HasAdoptedCaVersion || status.AdoptedCaVersion >= version;
             }
 
-            ProbeReply probe = await new MonitorService.MonitorServiceClient(channel).ProbeAsync(
-                new ProbeRequest(),
-                options
-            );
+            MonitorService.MonitorServiceClient monitor = new(channel);
+            ProbeReply probe = await monitor.ProbeAsync(new ProbeRequest(), options);
             return !probe.HasAdoptedCaVersion || probe.AdoptedCaVersion >= version;
         }
         catch (RpcException e)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            return e.StatusCode == StatusCode.PermissionDenied; // The daemon accepted the connection.
+
+            // A daemon that denies the request has accepted the connection.
+            return e.StatusCode == StatusCode.PermissionDenied;
         }
     }
+
+    /// <summary>A step that is ready to be submitted to the monitors.</summary>
+    /// <param name="Wanted">The trusted CAs after the step.</param>
+    /// <param name="Notice">The message for the administrator after the step.</param>
+    private readonly record struct Step(TrustedCaList Wanted, string Notice);
+
+    private readonly record struct Daemon(EntityName Name, string Address);
 }

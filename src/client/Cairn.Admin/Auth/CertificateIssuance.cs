@@ -26,16 +26,13 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     public async Task<IssuedCertificate> RunAsync(CancellationToken cancellationToken)
     {
         string target = options.OutputDirectory ?? options.TlsDirectory;
-        if (
-            options.IfNeeded
-            && HasValidCertificate(
-                target,
-                request.Entity,
-                options.Offline ? null : await monitors.GetMapAsync(cancellationToken)
-            )
-        )
+        if (options.IfNeeded)
         {
-            return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: false, IsNew: false);
+            OsdMap? map = options.Offline ? null : await monitors.GetMapAsync(cancellationToken);
+            if (HasValidCertificate(target, request.Entity, map))
+            {
+                return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: false, IsNew: false);
+            }
         }
 
         if (options.Offline)
@@ -47,22 +44,18 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         using FileStream exclusive = Lock(target);
 
         // Signing with the CA key would bypass the capabilities of a gateway's user.
-        bool? revokedLocally = monitors.User is null
-            ? await TryIssueLocallyAsync(trustedCas, target, cancellationToken)
-            : null;
-        if (revokedLocally is null)
+        if (monitors.User is null)
         {
-            Token token = await JoinTokens.CreateAsync(
-                monitors,
-                request,
-                TokenLifetime,
-                cancellationToken,
-                isIssue: true
-            );
-            await JoinTokens.RedeemAsync(token, target, monitors.Time, cancellationToken);
+            IssuedCertificate? issued = await TryIssueLocallyAsync(trustedCas, target, cancellationToken);
+            if (issued is not null)
+            {
+                return issued;
+            }
         }
 
-        return new IssuedCertificate($"{request.Entity}", target, revokedLocally ?? !request.KeepOld, IsNew: true);
+        Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
+        await JoinTokens.RedeemAsync(token, target, monitors.Time, cancellationToken);
+        return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: !request.KeepOld, IsNew: true);
     }
 
     /// <summary>
@@ -76,9 +69,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             string path = Path.Combine(directory, $"{request.Entity}.lock");
 
             // OpenOrCreate would create the target of a symbolic link that the directory's owner has put there.
-            var (mode, access) = File.Exists(path)
-                ? (FileMode.Open, FileAccess.Read)
-                : (FileMode.CreateNew, FileAccess.Write);
+            bool exists = File.Exists(path);
+            FileMode mode = exists ? FileMode.Open : FileMode.CreateNew;
+            FileAccess access = exists ? FileAccess.Read : FileAccess.Write;
             return new FileStream(path, mode, access, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -91,16 +84,16 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
     }
 
-    /// <returns>
-    /// Whether the previous certificates were revoked, or null if the key of the current CA is not on this host.
-    /// </returns>
-    private async Task<bool?> TryIssueLocallyAsync(
+    /// <summary>Signs a certificate with the CA key on this host, and writes it to the target directory.</summary>
+    /// <returns>Null if the key of the current CA is not on this host.</returns>
+    private async Task<IssuedCertificate?> TryIssueLocallyAsync(
         TrustedCas trustedCas,
         string target,
         CancellationToken cancellationToken
     )
     {
-        (EntityName entity, string tlsDirectory) = (request.Entity, options.TlsDirectory);
+        EntityName entity = request.Entity;
+        string tlsDirectory = options.TlsDirectory;
         using ClusterCa? ca = options.Offline
             ? ClusterCa.Open(tlsDirectory)
             : TryOpenCa(tlsDirectory, trustedCas.Current);
@@ -111,51 +104,46 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
 
         using ECDsa key = ClusterCa.GenerateKey();
         Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
-        (uint generation, bool hasRevoked) = (
-            Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity)),
-            false
-        );
+        uint generation = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity));
+        bool hasRevoked = false;
         if (!options.Offline)
         {
-            await using MonitorConnection asCa = monitors.WithIdentity(
-                ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time)
-            );
+            EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
+            await using MonitorConnection asCa = monitors.WithIdentity(admin);
             ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
-            if (request.KeepOld && !replies.Any(static r => r is { HasLeader: true, Epoch: > 0 }))
+            bool areMonitorsAvailable = replies.Any(static r => r.HasLeader && r.Epoch > 0);
+            if (request.KeepOld && !areMonitorsAvailable)
             {
                 generation = replies.Select(static r => r.Epoch).Append(generation).Max();
                 monitors.Notify(
-                    "the monitors are unavailable; if they reject the new certificate as revoked, run this command again"
+                    "the monitors are unavailable; "
+                        + "if they reject the new certificate as revoked, run this command again"
                 );
-            }
-            else if (await TryRegisterAsync(asCa, ca, holder, cancellationToken) is { } registered)
-            {
-                (generation, hasRevoked) = registered;
             }
             else
             {
-                return null;
+                uint? registeredGeneration = await TryRegisterAsync(asCa, ca, holder, cancellationToken);
+                if (registeredGeneration is null)
+                {
+                    return null;
+                }
+
+                generation = registeredGeneration.Value;
+                hasRevoked = !request.KeepOld;
             }
         }
 
-        using X509Certificate2 certificate = ca.Sign(
-            holder with
-            {
-                Generation = generation,
-            },
-            new PublicKey(key),
-            request.Hosts,
-            monitors.Time
-        );
+        Credential credential = holder with { Generation = generation };
+        using X509Certificate2 certificate = ca.Sign(credential, new PublicKey(key), request.Hosts, monitors.Time);
         PemFile.WriteIdentity(target, entity, key, certificate);
-        return hasRevoked;
+        return new IssuedCertificate($"{entity}", target, RevokedPrevious: hasRevoked, IsNew: true);
     }
 
     /// <summary>
     /// Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.
     /// </summary>
-    /// <returns>Null if the cluster now uses another CA.</returns>
-    private async Task<(uint Generation, bool HasRevoked)?> TryRegisterAsync(
+    /// <returns>The generation of the new certificate, or null if the cluster now uses another CA.</returns>
+    private async Task<uint?> TryRegisterAsync(
         MonitorConnection asCa,
         ClusterCa ca,
         Credential holder,
@@ -164,7 +152,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     {
         try
         {
-            await asCa.GetMapAsync(cancellationToken); // The map updates the trusted CAs.
+            // Fetching the map updates the trusted CAs of the connection's identity.
+            await asCa.GetMapAsync(cancellationToken);
             if (asCa.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
             {
                 return null;
@@ -177,14 +166,14 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
                 Confirm = request.Confirm,
             };
             CommandResult result = await asCa.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
-            return (result.Generation, !request.KeepOld);
+            return result.Generation;
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
         {
             throw new AdminException(
                 e.Reason,
-                $"no certificate was issued, because the previous ones of {holder.Name} cannot be revoked: {e.Message}. "
-                    + "To issue one without revoking them, use --keep-old or --offline",
+                $"no certificate was issued, because the previous ones of {holder.Name} cannot be revoked: "
+                    + $"{e.Message}. To issue one without revoking them, use --keep-old or --offline",
                 e
             );
         }
@@ -210,30 +199,34 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         {
             if (probe.IsCompletedSuccessfully)
             {
-                replies.Add(await probe);
-                if (replies[^1].HasLeader)
+                ProbeReply reply = await probe;
+                replies.Add(reply);
+                if (reply.HasLeader)
                 {
                     break;
                 }
             }
-            else if (
-                probe.Exception?.InnerException is RpcException { Status.DebugException: { } cause }
-                && cause.GetBaseException() is AuthenticationException
-            )
+            else if (IsAuthenticationFailure(probe.Exception?.InnerException))
             {
                 hasUntrustedMonitor = true;
             }
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        return replies.Count == 0 && hasUntrustedMonitor
-            ? throw new AdminException(
+        if (replies.Count == 0 && hasUntrustedMonitor)
+        {
+            throw new AdminException(
                 ErrorCode.CertificateUntrusted,
                 "the monitors' certificates were issued by a CA that this host does not trust; if the CA was rotated, "
                     + "rejoin with a token from 'cairn auth token'"
-            )
-            : [.. replies];
+            );
+        }
+
+        return [.. replies];
     }
+
+    private static bool IsAuthenticationFailure(Exception? error) =>
+        error is RpcException rpcError && rpcError.Status.DebugException?.GetBaseException() is AuthenticationException;
 
     private static ClusterCa? TryOpenCa(string tlsDirectory, X509Certificate2 authority)
     {

@@ -2,7 +2,6 @@ using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin.Connection;
-using Cairn.Client;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
@@ -18,7 +17,9 @@ using Google.Protobuf;
 namespace Cairn.Admin.Auth;
 
 /// <summary>
-/// A new host obtains its certificate with a one-line join token, so no key has to be copied.
+/// A new host obtains its certificate with a one-line join token, so no key has to be copied. The token contains a
+/// claim, which consists of a random secret and the names to be certified. The monitors store the hash of the claim
+/// instead of the secret, and sign a key for the host that presents the claim itself.
 /// </summary>
 internal static class JoinTokens
 {
@@ -41,6 +42,7 @@ internal static class JoinTokens
     {
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
+
         ByteString secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes));
         ByteString claim = new Claim
         {
@@ -52,13 +54,11 @@ internal static class JoinTokens
         {
             Token = new()
             {
-                TokenHash = ByteString.CopyFrom(SHA256.HashData(claim.Span)),
+                TokenHash = HashClaim(claim),
                 Entity = $"{request.Entity}",
                 Hosts = { request.Hosts },
                 KeepExisting = request.KeepOld,
-                ParentHash = parent is null
-                    ? ByteString.Empty
-                    : ByteString.CopyFrom(SHA256.HashData(parent.Claim.Span)),
+                ParentHash = parent is null ? ByteString.Empty : HashClaim(parent.Claim),
             },
             DurationMs = (ulong)lifetime.TotalMilliseconds,
             Confirm = request.Confirm,
@@ -68,17 +68,17 @@ internal static class JoinTokens
             new() { AuthCreateToken = create },
             cancellationToken
         );
+
+        IEnumerable<string> monitorAddresses =
+            map.Monitors.Version > 0
+                ? map.Monitors.Members.Select(m => m.Address)
+                : config.MonitorHosts.Select(h => $"{h}");
         return new Token
         {
             Claim = claim,
             Epoch = result.Epoch,
             Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
-            Monitors =
-            {
-                map.Monitors.Version > 0
-                    ? map.Monitors.Members.Select(m => m.Address)
-                    : config.MonitorHosts.Select(h => $"{h}"),
-            },
+            Monitors = { monitorAddresses },
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
             MsMode = Encryption.EncryptionAdmin.GetMode(monitors, map),
         };
@@ -95,6 +95,7 @@ internal static class JoinTokens
         return monitors.SubmitAsync(new() { AuthRevokeOne = revoke }, cancellationToken);
     }
 
+    /// <summary>Redeems a token from its text, and creates the configuration file if it does not exist.</summary>
     public static async Task<JoinResult> JoinAsync(
         string text,
         string configFile,
@@ -126,17 +127,15 @@ internal static class JoinTokens
         {
             throw new AdminException(
                 ErrorCode.WrongCluster,
-                $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; use --conf to specify another file"
+                $"{path} belongs to cluster {config.Fsid}, but the token is for cluster {fsid}; "
+                    + "use --conf to specify another file"
             );
         }
 
-        List<EntityName> redeemed = await RedeemAsync(
-            token,
-            directory ??= config.TlsDirectory,
-            TimeProvider.System,
-            cancellationToken
-        );
-        return new JoinResult($"{config.Entity}", directory, [.. redeemed.SkipLast(1).Select(static e => $"{e}")]);
+        directory ??= config.TlsDirectory;
+        List<EntityName> redeemed = await RedeemAsync(token, directory, TimeProvider.System, cancellationToken);
+        IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
+        return new JoinResult($"{config.Entity}", directory, [.. daemons]);
     }
 
     /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>
@@ -149,23 +148,25 @@ internal static class JoinTokens
     )
     {
         List<EntityName> redeemed = [];
-        string GetPendingPath(ByteString claim) => Path.Combine(directory, $"{GetEntity(claim)}.pending");
         Directory.CreateDirectory(directory);
 
-        // The claims of a host's daemons are valid only until its own is redeemed.
+        // The claims of a host's daemons are valid only until the host's own claim is redeemed, so that one is last.
         foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
         {
             // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and
             // the command can be repeated after an interruption: the monitors accept the same claim again for the same
             // key.
             using ECDsa key = ClusterCa.GenerateKey();
-            if (File.Exists(GetPendingPath(claim)))
+            EntityName entity = GetEntity(claim);
+            string pendingPath = GetPendingKeyPath(directory, entity);
+            if (File.Exists(pendingPath))
             {
-                key.ImportFromPem(await File.ReadAllTextAsync(GetPendingPath(claim), cancellationToken));
+                string pem = await File.ReadAllTextAsync(pendingPath, cancellationToken);
+                key.ImportFromPem(pem);
             }
             else
             {
-                PemFile.Replace(GetPendingPath(claim), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+                PemFile.Replace(pendingPath, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
             }
 
             try
@@ -177,8 +178,8 @@ internal static class JoinTokens
                     cancellationToken
                 );
                 PemFile.WriteTrustedCas(directory, trustedCas);
-                PemFile.WriteIdentity(directory, GetEntity(claim), key, certificate);
-                redeemed.Add(GetEntity(claim));
+                PemFile.WriteIdentity(directory, entity, key, certificate);
+                redeemed.Add(entity);
             }
             catch (MonitorException e) when (e.Code == ErrorCode.InUse && claim != token.Claim)
             {
@@ -186,7 +187,11 @@ internal static class JoinTokens
             }
         }
 
-        Array.ForEach(GetClaims(token), claim => File.Delete(GetPendingPath(claim)));
+        foreach (ByteString claim in GetClaims(token))
+        {
+            File.Delete(GetPendingKeyPath(directory, GetEntity(claim)));
+        }
+
         return redeemed;
     }
 
@@ -195,16 +200,15 @@ internal static class JoinTokens
         try
         {
             ReadOnlySpan<char> trimmed = text.AsSpan().Trim();
-            Token token = trimmed.StartsWith(Prefix, StringComparison.Ordinal)
-                ? Messaging.Wire.Token.Parser.ParseFrom(Base64Url.DecodeFromChars(trimmed[Prefix.Length..]))
-                : new Token();
-            _ = TrustedCas.From(0, token.TrustedCas);
-            Array.ForEach(GetClaims(token), static claim => GetEntity(claim));
-            return
-                token is { Fsid.Length: FsidBytes, Monitors.Count: > 0, MsMode: "crc" or "secure" }
-                && token.Monitors.All(static m => HostPort.TryParse(m, out _))
-                ? token
-                : throw new FormatException();
+            if (!trimmed.StartsWith(Prefix, StringComparison.Ordinal))
+            {
+                throw new FormatException();
+            }
+
+            byte[] encoded = Base64Url.DecodeFromChars(trimmed[Prefix.Length..]);
+            Token token = Token.Parser.ParseFrom(encoded);
+            ThrowIfMalformed(token);
+            return token;
         }
         catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or CryptographicException)
         {
@@ -214,6 +218,28 @@ internal static class JoinTokens
             );
         }
     }
+
+    private static void ThrowIfMalformed(Token token)
+    {
+        // The CA certificates and the claims are parsed only because parsing throws if they are malformed.
+        TrustedCas.From(0, token.TrustedCas);
+        foreach (ByteString claim in GetClaims(token))
+        {
+            GetEntity(claim);
+        }
+
+        bool hasValidMode = token.MsMode is "crc" or "secure";
+        bool hasValidMonitors = token.Monitors.Count > 0 && token.Monitors.All(static m => HostPort.TryParse(m, out _));
+        if (token.Fsid.Length != FsidBytes || !hasValidMode || !hasValidMonitors)
+        {
+            throw new FormatException();
+        }
+    }
+
+    private static ByteString HashClaim(ByteString claim) => ByteString.CopyFrom(SHA256.HashData(claim.Span));
+
+    private static string GetPendingKeyPath(string directory, EntityName entity) =>
+        Path.Combine(directory, $"{entity}.pending");
 
     private static ByteString[] GetClaims(Token token) => [token.Claim, .. token.DaemonClaims];
 

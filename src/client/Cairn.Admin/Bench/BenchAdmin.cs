@@ -1,8 +1,8 @@
-using System.Globalization;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Volumes;
 using Cairn.Client;
 using Cairn.Volumes;
+using RunMetadata = (long Objects, int Size, ulong Seed, int Namespaces);
 
 namespace Cairn.Admin.Bench;
 
@@ -32,7 +32,8 @@ public sealed class BenchAdmin
     )
     {
         options = Validate(options);
-        if (options.Objects == 0 && (options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero))
+        bool needsObjectCount = options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero;
+        if (needsObjectCount && options.Objects == 0)
         {
             throw new AdminException(
                 ErrorCode.InvalidArgument,
@@ -40,18 +41,20 @@ public sealed class BenchAdmin
             );
         }
 
-        return await RunInterruptibleAsync(pool, options, cancellationToken, async (work, meter, old) =>
+        return await RunInterruptibleAsync(pool, options, MeasureAsync, cancellationToken);
+
+        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjects)
         {
-            (BenchReport report, IReadOnlyList<long> written, long count) = await work.RunWritesAsync(
+            (BenchReport report, IReadOnlyList<long> writtenChunks, long objects) = await workload.RunWritesAsync(
                 meter,
                 cancellationToken
             );
             if (verify)
             {
-                BenchReport check = await work.VerifyAsync(written, cancellationToken);
+                BenchReport check = await workload.VerifyAsync(writtenChunks, cancellationToken);
                 report = report with
                 {
-                    Verified = written.Count,
+                    Verified = writtenChunks.Count,
                     Mismatches = check.Errors,
                     FirstError = report.FirstError ?? check.FirstError,
                 };
@@ -59,17 +62,17 @@ public sealed class BenchAdmin
 
             if (keep)
             {
-                await work.FillPartialObjectsAsync(written, count, cancellationToken);
-                await work.RemoveObjectsAsync(count, old, cancellationToken);
-                await work.SaveMetadataAsync(count, cancellationToken);
+                await workload.FillPartialObjectsAsync(writtenChunks, objects, cancellationToken);
+                await workload.RemoveObjectsAsync(from: objects, end: oldObjects, cancellationToken);
+                await workload.SaveMetadataAsync(objects, cancellationToken);
             }
             else
             {
-                await work.RemoveObjectsAsync(0, Math.Max(count, old), cancellationToken);
+                await workload.RemoveObjectsAsync(from: 0, end: Math.Max(objects, oldObjects), cancellationToken);
             }
 
             return report;
-        });
+        }
     }
 
     /// <summary>
@@ -88,21 +91,23 @@ public sealed class BenchAdmin
             pool,
             cancellationToken
         );
-        (long objects, int size, ulong seed, int namespaces) = await BenchWorkload.LoadMetadataAsync(
+        RunMetadata? metadata = await BenchWorkload.LoadMetadataAsync(
             clients.Pools[0],
             options.Name,
             cancellationToken
-        )
-            ?? throw new AdminException(
+        );
+        if (metadata is null)
+        {
+            throw new AdminException(
                 ErrorCode.ObjectNotFound,
                 $"no benchmark objects to read; run 'cairn bench write --keep --name {options.Name}' first"
             );
-        options = Validate(options with { Size = size, Objects = objects, Namespaces = namespaces });
-        return await new BenchWorkload(clients.Pools, options, seed).RunReadsAsync(
-            verify,
-            clients.CreateUsageMeter(),
-            cancellationToken
-        );
+        }
+
+        RunMetadata kept = metadata.Value;
+        options = Validate(options with { Size = kept.Size, Objects = kept.Objects, Namespaces = kept.Namespaces });
+        BenchWorkload workload = new(clients.Pools, options, kept.Seed);
+        return await workload.RunReadsAsync(verify, clients.CreateUsageMeter(), cancellationToken);
     }
 
     /// <summary>Prefills objects, runs a benchmark of mixed reads and overwrites, and removes the objects.</summary>
@@ -112,12 +117,17 @@ public sealed class BenchAdmin
         int readPercent,
         bool verify,
         CancellationToken cancellationToken = default
-    ) => RunInterruptibleAsync(pool, Validate(options), cancellationToken, async (work, meter, _) =>
+    )
+    {
+        return RunInterruptibleAsync(pool, Validate(options), MeasureAsync, cancellationToken);
+
+        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjects)
         {
-            BenchReport report = await work.RunMixedAsync(readPercent, verify, meter, cancellationToken);
-            await work.RemoveObjectsAsync(0, options.Objects, cancellationToken);
+            BenchReport report = await workload.RunMixedAsync(readPercent, verify, meter, cancellationToken);
+            await workload.RemoveObjectsAsync(from: 0, end: options.Objects, cancellationToken);
             return report;
-        });
+        }
+    }
 
     /// <summary>Removes the objects that a benchmark has kept, or left behind when it was interrupted.</summary>
     /// <param name="isPrefix">Whether to include all runs whose name starts with this one and a dot.</param>
@@ -131,16 +141,19 @@ public sealed class BenchAdmin
     )
     {
         await using BenchClientSet clients = await BenchClientSet.ConnectAsync(_monitors, 1, pool, cancellationToken);
-        bool found = false;
-        foreach (
-            string run in isPrefix
-                ? await BenchWorkload.FindRunsAsync(clients.Pools[0], name, cancellationToken)
-                : [name]
-        )
+        IReadOnlyList<string> runs = [name];
+        if (isPrefix)
         {
-            if (await BenchWorkload.LoadMetadataAsync(clients.Pools[0], run, cancellationToken) is { } leftover)
+            runs = await BenchWorkload.FindRunsAsync(clients.Pools[0], name, cancellationToken);
+        }
+
+        bool found = false;
+        foreach (string run in runs)
+        {
+            RunMetadata? leftover = await BenchWorkload.LoadMetadataAsync(clients.Pools[0], run, cancellationToken);
+            if (leftover is not null)
             {
-                await RemoveRunObjectsAsync(clients, run, inFlight, leftover, from: 0, cancellationToken);
+                await RemoveRunObjectsAsync(clients, run, inFlight, leftover.Value, from: 0, cancellationToken);
                 found = true;
             }
         }
@@ -180,22 +193,27 @@ public sealed class BenchAdmin
         options = options with { Size = opSize, Objects = volume.Size / opSize };
         BenchPlan plan = new(options, (ulong)Random.Shared.NextInt64());
         byte[][] buffers = [.. Enumerable.Range(0, options.InFlight).Select(_ => new byte[opSize])];
-        Array.ForEach(buffers, Random.Shared.NextBytes);
+        foreach (byte[] buffer in buffers)
+        {
+            Random.Shared.NextBytes(buffer);
+        }
+
         using OsdAdminClients osds = new(_monitors);
-        return await new BenchRun(options, _monitors.Time).RunAsync(
-            isWrite ? "write" : "read",
-            long.MaxValue,
-            (worker, operation) =>
-                isWrite
-                    ? volume
-                        .WriteAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None)
-                        .AsTask()
-                    : volume
-                        .ReadAsync(plan.GetChunkNumber(operation) * opSize, buffers[worker], CancellationToken.None)
-                        .AsTask(),
-            new ResourceUsageMeter(client.Map, osds, _monitors),
-            cancellationToken
-        );
+        BenchRun run = new(options, _monitors.Time);
+        ResourceUsageMeter meter = new(client.Map, osds, _monitors);
+        string work = isWrite ? "write" : "read";
+        return await run.RunAsync(work, operations: long.MaxValue, TransferAsync, meter, cancellationToken);
+
+        Task TransferAsync(int worker, long operation)
+        {
+            long offset = plan.GetChunkNumber(operation) * opSize;
+            if (isWrite)
+            {
+                return volume.WriteAsync(offset, buffers[worker], CancellationToken.None).AsTask();
+            }
+
+            return volume.ReadAsync(offset, buffers[worker], CancellationToken.None).AsTask();
+        }
     }
 
     /// <summary>
@@ -209,26 +227,37 @@ public sealed class BenchAdmin
         CancellationToken cancellationToken
     )
     {
-        if (
-            await BenchWorkload.LoadMetadataAsync(clients.Pools[0], options.Name, cancellationToken) is not { } leftover
-        )
+        RunMetadata? metadata = await BenchWorkload.LoadMetadataAsync(
+            clients.Pools[0],
+            options.Name,
+            cancellationToken
+        );
+        if (metadata is null)
         {
             return 0;
         }
 
-        long old =
-            (leftover.Size, leftover.Namespaces) == (options.Size, options.Namespaces)
-                ? Math.Min(leftover.Objects, options.Objects)
-                : 0;
-        await RemoveRunObjectsAsync(clients, options.Name, options.InFlight, leftover, from: old, cancellationToken);
-        return old;
+        RunMetadata leftover = metadata.Value;
+        bool hasSameLayout = leftover.Size == options.Size && leftover.Namespaces == options.Namespaces;
+        long remaining = hasSameLayout ? Math.Min(leftover.Objects, options.Objects) : 0;
+        await RemoveRunObjectsAsync(
+            clients,
+            options.Name,
+            options.InFlight,
+            leftover,
+            from: remaining,
+            cancellationToken
+        );
+        return remaining;
     }
 
+    /// <summary>Removes objects of an earlier run, and also the run's metadata if no object remains.</summary>
+    /// <param name="from">The number of the first object to remove.</param>
     private static async Task RemoveRunObjectsAsync(
         BenchClientSet clients,
         string name,
         int inFlight,
-        (long Objects, int Size, ulong Seed, int Namespaces) leftover,
+        RunMetadata leftover,
         long from,
         CancellationToken cancellationToken
     )
@@ -243,43 +272,53 @@ public sealed class BenchAdmin
             Objects = leftover.Objects,
             Namespaces = leftover.Namespaces,
         };
-        await new BenchWorkload(clients.Pools, options, leftover.Seed).RemoveObjectsAsync(
-            from,
-            leftover.Objects,
-            cancellationToken
-        );
+        BenchWorkload workload = new(clients.Pools, options, leftover.Seed);
+        await workload.RemoveObjectsAsync(from, leftover.Objects, cancellationToken);
+
         if (from == 0)
         {
             await BenchWorkload.RemoveMetadataAsync(clients.Pools[0], name, cancellationToken);
         }
     }
 
+    /// <summary>Checks the options, and returns them with the effective operation size and concurrency.</summary>
     private static BenchOptions Validate(BenchOptions options)
     {
+        int opSize = options.OpSize == 0 ? options.Size : options.OpSize;
+        if (opSize < 1 || opSize > options.Size || options.Size % opSize != 0)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"--op-size must divide the object size ({UnitFormatter.FormatBytes(options.Size)})"
+            );
+        }
+
+        if (options.WarmUp > TimeSpan.Zero && options.Duration == TimeSpan.Zero)
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --duration");
+        }
+
         // Every client needs at least one operation in flight.
-        (int opSize, int inFlight) = (
-            options.OpSize == 0 ? options.Size : options.OpSize,
-            Math.Max(options.InFlight, options.Threads)
-        );
-        return opSize < 1 || opSize > options.Size || options.Size % opSize != 0
-                ? throw new AdminException(
-                    ErrorCode.InvalidArgument,
-                    $"--op-size must divide the object size ({UnitFormatter.FormatBytes(options.Size)})"
-                )
-            : options.WarmUp > TimeSpan.Zero && options.Duration == TimeSpan.Zero
-                ? throw new AdminException(ErrorCode.InvalidArgument, "--warm-up requires a nonzero --duration")
-            : (long)inFlight * opSize > MaxBytesInFlight
-                ? throw new AdminException(
-                    ErrorCode.LimitExceeded,
-                    $"{inFlight} concurrent operations of {UnitFormatter.FormatBytes(opSize)} exceed the memory limit of "
-                        + $"{UnitFormatter.FormatBytes(MaxBytesInFlight)}; reduce --in-flight or --op-size"
-                )
-            : options with { OpSize = opSize, InFlight = inFlight };
+        int inFlight = Math.Max(options.InFlight, options.Threads);
+        if ((long)inFlight * opSize > MaxBytesInFlight)
+        {
+            throw new AdminException(
+                ErrorCode.LimitExceeded,
+                $"{inFlight} concurrent operations of {UnitFormatter.FormatBytes(opSize)} exceed the memory limit of "
+                    + $"{UnitFormatter.FormatBytes(MaxBytesInFlight)}; reduce --in-flight or --op-size"
+            );
+        }
+
+        return options with
+        {
+            OpSize = opSize,
+            InFlight = inFlight,
+        };
     }
 
     /// <summary>
-    /// An interrupted run leaves its objects, and a record of them. Removing them could take as long as writing them
-    /// did.
+    /// Connects the clients and runs a benchmark that creates objects. An interrupted run leaves its objects, and a
+    /// record of them, because removing them could take as long as writing them did.
     /// </summary>
     /// <param name="measure">
     /// Runs the benchmark. Its last argument is the number of objects that remain from an earlier run.
@@ -287,8 +326,8 @@ public sealed class BenchAdmin
     private async Task<BenchReport> RunInterruptibleAsync(
         string pool,
         BenchOptions options,
-        CancellationToken cancellationToken,
-        Func<BenchWorkload, ResourceUsageMeter, long, Task<BenchReport>> measure
+        Func<BenchWorkload, ResourceUsageMeter, long, Task<BenchReport>> measure,
+        CancellationToken cancellationToken
     )
     {
         await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
@@ -297,31 +336,32 @@ public sealed class BenchAdmin
             pool,
             cancellationToken
         );
-        BenchWorkload work = new(clients.Pools, options, (ulong)Random.Shared.NextInt64());
-        long old = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
+        BenchWorkload workload = new(clients.Pools, options, seed: (ulong)Random.Shared.NextInt64());
+        long oldObjects = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
         try
         {
-            return await measure(work, clients.CreateUsageMeter(), old);
+            return await measure(workload, clients.CreateUsageMeter(), oldObjects);
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
             using CancellationTokenSource timeout = new(InterruptTimeout, _monitors.Time);
             try
             {
-                await work.SaveMetadataAsync(Math.Max(work.Objects, old), timeout.Token);
+                await workload.SaveMetadataAsync(Math.Max(workload.Objects, oldObjects), timeout.Token);
             }
             catch (OperationCanceledException)
             {
                 throw new AdminException(
                     ErrorCode.Interrupted,
-                    $"interrupted; the benchmark objects ('{options.Name}.0' and so on) could not be removed; remove them "
-                        + "manually once the pool accepts writes again"
+                    $"interrupted; the benchmark objects ('{options.Name}.0' and so on) could not be removed; "
+                        + "remove them manually once the pool accepts writes again"
                 );
             }
 
             throw new AdminException(
                 ErrorCode.Interrupted,
-                $"interrupted; run 'cairn bench cleanup -p {pool} --name {options.Name}' to remove the benchmark objects"
+                $"interrupted; run 'cairn bench cleanup -p {pool} --name {options.Name}' "
+                    + "to remove the benchmark objects"
             );
         }
     }

@@ -31,7 +31,9 @@ internal sealed class BenchClientSet : IAsyncDisposable
         {
             CairnClient client = await monitors.ConnectClientAsync(cancellationToken);
             clients._clients.Add(client);
-            clients._pools.Add(await client.OpenPoolAsync(pool, cancellationToken));
+
+            PoolContext context = await client.OpenPoolAsync(pool, cancellationToken);
+            clients._pools.Add(context);
         }
 
         return clients;

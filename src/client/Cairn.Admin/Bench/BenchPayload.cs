@@ -12,6 +12,9 @@ internal sealed class BenchPayload
     private const int StampInterval = 512;
     private const int StampBytes = sizeof(ulong);
 
+    /// <summary>2^64 divided by the golden ratio. It spreads consecutive object numbers over all bits.</summary>
+    private const ulong ObjectNumberMultiplier = 0x9E3779B97F4A7C15;
+
     private readonly byte[] _randomBytes;
     private readonly ulong _seed;
 
@@ -19,7 +22,9 @@ internal sealed class BenchPayload
     {
         _seed = seed;
         _randomBytes = new byte[size];
-        new Random((int)(seed ^ (seed >> 32))).NextBytes(_randomBytes);
+
+        int foldedSeed = (int)(seed ^ (seed >> 32));
+        new Random(foldedSeed).NextBytes(_randomBytes);
     }
 
     /// <summary>Fills a buffer with the object's contents, starting at an offset.</summary>
@@ -33,9 +38,10 @@ internal sealed class BenchPayload
     public void WriteBlockHeaders(Span<byte> buffer, long number, int offset)
     {
         Span<byte> stamp = stackalloc byte[StampBytes];
-        foreach ((int from, int noise, _) in EnumerateBlocks(offset, buffer.Length))
+        foreach (Block block in EnumerateBlocks(offset, buffer.Length))
         {
-            GetStampBytes(from, noise, number, stamp).CopyTo(buffer[(from - offset)..]);
+            ReadOnlySpan<byte> stampBytes = GetStampBytes(block, number, stamp);
+            stampBytes.CopyTo(buffer[(block.Start - offset)..]);
         }
     }
 
@@ -51,49 +57,58 @@ internal sealed class BenchPayload
         }
 
         Span<byte> stamp = stackalloc byte[StampBytes];
-        foreach ((int from, int noise, int end) in EnumerateBlocks(offset, length))
+        foreach (Block block in EnumerateBlocks(offset, length))
         {
-            if (!data[(from - offset)..(noise - offset)].SequenceEqual(GetStampBytes(from, noise, number, stamp)))
+            ReadOnlySpan<byte> actualStamp = data[(block.Start - offset)..(block.StampEnd - offset)];
+            ReadOnlySpan<byte> expectedStamp = GetStampBytes(block, number, stamp);
+            if (!actualStamp.SequenceEqual(expectedStamp))
             {
-                return $"contains unexpected data at offset {from}";
+                return $"contains unexpected data at offset {block.Start}";
             }
 
-            if (!data[(noise - offset)..(end - offset)].SequenceEqual(_randomBytes.AsSpan(noise, end - noise)))
+            ReadOnlySpan<byte> actualBody = data[(block.StampEnd - offset)..(block.End - offset)];
+            ReadOnlySpan<byte> expectedBody = _randomBytes.AsSpan(block.StampEnd, block.End - block.StampEnd);
+            if (!actualBody.SequenceEqual(expectedBody))
             {
-                return $"is corrupt between offsets {noise} and {end}";
+                return $"is corrupt between offsets {block.StampEnd} and {block.End}";
             }
         }
 
         return null;
     }
 
-    /// <summary>
-    /// Enumerates the blocks in a range of an object: the start of each block, the end of its stamp, and the end of the
-    /// block.
-    /// </summary>
-    private static IEnumerable<(int From, int Noise, int End)> EnumerateBlocks(int offset, int length)
+    /// <summary>Enumerates the blocks in a range of an object. The first and the last are cut to the range.</summary>
+    private static IEnumerable<Block> EnumerateBlocks(int offset, int length)
     {
         int end = offset + length;
-        for (int block = offset - (offset % StampInterval); block < end; block += StampInterval)
+        int firstBlockStart = offset - (offset % StampInterval);
+        for (int blockStart = firstBlockStart; blockStart < end; blockStart += StampInterval)
         {
-            yield return (
-                Math.Max(block, offset),
-                Math.Clamp(block + StampBytes, offset, end),
-                Math.Min(block + StampInterval, end)
+            yield return new Block(
+                Start: Math.Max(blockStart, offset),
+                StampEnd: Math.Clamp(blockStart + StampBytes, offset, end),
+                End: Math.Min(blockStart + StampInterval, end)
             );
         }
     }
 
     /// <summary>
-    /// The part of the stamp that falls into the range. It is empty if the range begins after the stamp.
+    /// Computes a block's stamp in <paramref name="stamp"/>, and returns the part of it that falls into the range. That
+    /// part is empty if the range begins after the stamp.
     /// </summary>
-    private ReadOnlySpan<byte> GetStampBytes(int from, int to, long number, Span<byte> stamp)
+    private ReadOnlySpan<byte> GetStampBytes(Block block, long number, Span<byte> stamp)
     {
-        int inBlock = from % StampInterval;
-        BinaryPrimitives.WriteUInt64LittleEndian(
-            stamp,
-            _seed + ((ulong)number * 0x9E3779B97F4A7C15) + (uint)(from - inBlock)
-        );
-        return from < to ? stamp.Slice(inBlock, to - from) : default;
+        int offsetInBlock = block.Start % StampInterval;
+        uint alignedStart = (uint)(block.Start - offsetInBlock);
+        ulong value = _seed + ((ulong)number * ObjectNumberMultiplier) + alignedStart;
+        BinaryPrimitives.WriteUInt64LittleEndian(stamp, value);
+
+        int length = block.StampEnd - block.Start;
+        return length > 0 ? stamp.Slice(offsetInBlock, length) : default;
     }
+
+    /// <summary>
+    /// The part of a block that is in a range, as offsets in the object. The stamp is followed by random bytes.
+    /// </summary>
+    private readonly record struct Block(int Start, int StampEnd, int End);
 }

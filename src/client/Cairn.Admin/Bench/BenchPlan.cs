@@ -14,20 +14,28 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     public long ChunkCount => options.Objects * options.ChunksPerObject;
 
     /// <summary>Returns the number of the chunk that an operation accesses.</summary>
-    public long GetChunkNumber(long operation) =>
-        ChunkCount switch
+    public long GetChunkNumber(long operation)
+    {
+        if (ChunkCount == 0)
         {
-            0 => operation,
-            _ when options.Pattern == BenchPattern.Sequential => operation % ChunkCount,
-            _ => (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _), // This uses the upper bits.
-        };
+            return operation;
+        }
+
+        if (options.Pattern == BenchPattern.Sequential)
+        {
+            return operation % ChunkCount;
+        }
+
+        // The high half of the product is less than ChunkCount, and is determined by the upper bits of the hash.
+        return (long)Math.BigMul(Hash(operation), (ulong)ChunkCount, out _);
+    }
 
     public long GetObjectNumber(long chunk) => chunk / options.ChunksPerObject;
 
     public int GetOffset(long chunk) => (int)(chunk % options.ChunksPerObject) * options.OpSize;
 
     /// <summary>Whether an operation of a mixed run is a read.</summary>
-    /// <remarks>This uses the lower bits, so it is independent of the choice of chunk.</remarks>
+    /// <remarks>This uses the lower bits of the hash, so it is independent of the choice of chunk.</remarks>
     public bool IsRead(long operation, int readPercent) => (uint)Hash(operation) % 100 < readPercent;
 
     /// <summary>
@@ -37,12 +45,14 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     {
         HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
         HashSet<long> written = [];
-        for (
-            long operation = 0;
-            operation < operations && (ChunkCount == 0 || written.Count + uncertain.Count < ChunkCount);
-            operation++
-        )
+        for (long operation = 0; operation < operations; operation++)
         {
+            bool hasSeenEveryChunk = ChunkCount != 0 && written.Count + uncertain.Count >= ChunkCount;
+            if (hasSeenEveryChunk)
+            {
+                break;
+            }
+
             long chunk = GetChunkNumber(operation);
             if (!uncertain.Contains(chunk))
             {

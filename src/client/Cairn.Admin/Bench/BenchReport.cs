@@ -1,10 +1,10 @@
-using System.Globalization;
-
 namespace Cairn.Admin.Bench;
 
 /// <summary>The results of a benchmark. Latencies are in milliseconds.</summary>
 public sealed record BenchReport
 {
+    private const int BytesPerMib = 1 << 20;
+
     /// <summary>The workload: "write", "read" or "mixed".</summary>
     public required string Work { get; init; }
 
@@ -106,7 +106,14 @@ public sealed record BenchReport
     )
     {
         static double Ms(double microseconds) => Math.Round(microseconds / 1000, 4);
+
         double rate = done / elapsed.TotalSeconds;
+        double slowestThreadShare = done == 0 ? 0 : doneByThread.Min() * (double)doneByThread.Length / done;
+        double clientCpuUsPerOp = costs.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp);
+        IEnumerable<HistogramBucket> histogram = latencies
+            .GroupByPowersOfTwo()
+            .Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count));
+
         return new BenchReport
         {
             Work = work,
@@ -120,22 +127,17 @@ public sealed record BenchReport
             Seconds = Math.Round(elapsed.TotalSeconds, 3),
             Ops = done,
             OpsPerSecond = Math.Round(rate, 1),
-            MibPerSecond = Math.Round(rate * options.OpSize / (1 << 20), 2),
+            MibPerSecond = Math.Round(rate * options.OpSize / BytesPerMib, 2),
             MeanMs = Ms(latencies.MeanMicroseconds),
             P50Ms = Ms(latencies.GetPercentile(0.50)),
             P90Ms = Ms(latencies.GetPercentile(0.90)),
             P99Ms = Ms(latencies.GetPercentile(0.99)),
             P999Ms = Ms(latencies.GetPercentile(0.999)),
             MaxMs = Ms(latencies.MaxMicroseconds),
-            SlowestThreadShare = done == 0 ? 0 : Math.Round(doneByThread.Min() * (double)doneByThread.Length / done, 3),
-            Histogram =
-            [
-                .. latencies
-                    .GroupByPowersOfTwo()
-                    .Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count)),
-            ],
+            SlowestThreadShare = Math.Round(slowestThreadShare, 3),
+            Histogram = [.. histogram],
             Processes = costs,
-            ClientCpuUsPerOp = Math.Round(costs.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp), 2),
+            ClientCpuUsPerOp = Math.Round(clientCpuUsPerOp, 2),
             CpuUsPerOp = Math.Round(costs.Sum(static c => c.CpuUsPerOp), 2),
         };
     }

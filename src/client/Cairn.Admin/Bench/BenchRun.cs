@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace Cairn.Admin.Bench;
 
 /// <summary>
@@ -15,11 +13,15 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     private readonly Lock _gate = new();
     private readonly long[] _completedByThread = new long[options.Threads];
     private readonly TaskCompletionSource _measurementStarted = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private long _next = -1;
-    private long _done;
-    private long _last = long.MaxValue;
-    private long _started;
+    private long _latestOperation = -1;
+    private long _completedCount;
+    private long _operationLimit = long.MaxValue;
+
+    // These are timestamps of the TimeProvider. The end is long.MaxValue during the warm-up, and if there is no limit.
+    private long _startedAt;
+    private long _endsAt = long.MaxValue;
     private long _lastCompletedAt;
+
     private long _longestStallTicks;
 
     /// <summary>The numbers of the operations that failed.</summary>
@@ -28,11 +30,12 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     public string? FirstError { get; private set; }
 
     /// <summary>The number of operations started, including the warm-up.</summary>
-    public long StartedCount => Math.Min(Interlocked.Read(ref _next) + 1, _last);
+    public long StartedCount => Math.Min(Interlocked.Read(ref _latestOperation) + 1, _operationLimit);
 
     /// <summary>The number of operations measured.</summary>
-    public long CompletedCount => Interlocked.Read(ref _done);
+    public long CompletedCount => Interlocked.Read(ref _completedCount);
 
+    /// <summary>Runs the warm-up, if there is one, and then the measurement. Call it only once.</summary>
     /// <param name="operations">The number of operations, or long.MaxValue to run until the time is up.</param>
     /// <param name="operation">Performs one operation, given the worker index and the operation number.</param>
     /// <param name="meter">
@@ -46,73 +49,103 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        _last = operations;
-        long end = long.MaxValue;
+        _operationLimit = operations;
         Task[] workers = [];
         if (options.WarmUp > TimeSpan.Zero)
         {
-            workers = StartWorkers(() => Volatile.Read(ref end), operation, cancellationToken);
+            workers = StartWorkers(operation, cancellationToken);
             await Task.Delay(options.WarmUp, time, cancellationToken);
         }
 
-        await (meter?.BeginAsync(cancellationToken) ?? Task.CompletedTask);
-        long started = time.GetTimestamp();
-        Volatile.Write(ref _started, started);
-        Volatile.Write(ref _lastCompletedAt, started);
-        Volatile.Write(
-            ref end,
-            options.Duration > TimeSpan.Zero
-                ? started + (long)(options.Duration.TotalSeconds * time.TimestampFrequency)
-                : long.MaxValue
-        );
+        if (meter is not null)
+        {
+            await meter.BeginAsync(cancellationToken);
+        }
+
+        long startedAt = StartMeasurement();
+        if (workers.Length == 0)
+        {
+            workers = StartWorkers(operation, cancellationToken);
+        }
+
+        await Task.WhenAll(workers);
+        TimeSpan elapsed = time.GetElapsedTime(startedAt);
+
+        IReadOnlyList<ProcessResourceUsage> costs = [];
+        if (meter is not null)
+        {
+            costs = await meter.EndAsync(CompletedCount, cancellationToken);
+        }
+
+        return CreateReport(work, elapsed, costs);
+    }
+
+    /// <summary>Ends the warm-up, and returns the timestamp at which the measurement started.</summary>
+    private long StartMeasurement()
+    {
+        long now = time.GetTimestamp();
+        long endsAt = long.MaxValue;
+        if (options.Duration > TimeSpan.Zero)
+        {
+            endsAt = now + (long)(options.Duration.TotalSeconds * time.TimestampFrequency);
+        }
+
+        Volatile.Write(ref _startedAt, now);
+        Volatile.Write(ref _lastCompletedAt, now);
+        Volatile.Write(ref _endsAt, endsAt);
         _measurementStarted.SetResult();
-        await Task.WhenAll(
-            workers.Length > 0 ? workers : StartWorkers(() => Volatile.Read(ref end), operation, cancellationToken)
+        return now;
+    }
+
+    private BenchReport CreateReport(string work, TimeSpan elapsed, IReadOnlyList<ProcessResourceUsage> costs)
+    {
+        BenchReport report = BenchReport.Create(
+            work,
+            options,
+            elapsed,
+            CompletedCount,
+            _latencies,
+            costs,
+            _completedByThread
         );
-        TimeSpan elapsed = time.GetElapsedTime(started);
-        IReadOnlyList<ProcessResourceUsage> costs = meter is null
-            ? []
-            : await meter.EndAsync(CompletedCount, cancellationToken);
-        return BenchReport.Create(work, options, elapsed, CompletedCount, _latencies, costs, _completedByThread) with
+        int wholeSeconds = (int)Math.Min(elapsed.TotalSeconds, MaxSeconds);
+        return report with
         {
             Errors = FailedOperations.Count,
             FirstError = FirstError,
             LongestStallMs = Math.Round(1000.0 * _longestStallTicks / time.TimestampFrequency, 2),
-            OpsBySecond = _completedBySecond[..(int)Math.Min(elapsed.TotalSeconds, MaxSeconds)],
+            OpsBySecond = _completedBySecond[..wholeSeconds],
         };
     }
 
-    private Task[] StartWorkers(Func<long> end, Func<int, long, Task> operation, CancellationToken cancellationToken) =>
-        [
-            .. Enumerable
-                .Range(0, options.InFlight)
-                .Select(worker =>
-                    Task.Run(() => RunWorkerAsync(worker, end, operation, cancellationToken), cancellationToken)
-                ),
-        ];
+    private Task[] StartWorkers(Func<int, long, Task> operation, CancellationToken cancellationToken)
+    {
+        Task StartWorker(int worker) =>
+            Task.Run(() => RunWorkerAsync(worker, operation, cancellationToken), cancellationToken);
 
-    private async Task RunWorkerAsync(
-        int worker,
-        Func<long> end,
-        Func<int, long, Task> operation,
-        CancellationToken cancellationToken
-    )
+        return [.. Enumerable.Range(0, options.InFlight).Select(StartWorker)];
+    }
+
+    /// <summary>Performs one operation after another, until the time is up or none remain.</summary>
+    private async Task RunWorkerAsync(int worker, Func<int, long, Task> operation, CancellationToken cancellationToken)
     {
         LatencyHistogram latencies = new();
         long done = 0;
         bool isMeasured = false;
         while (true)
         {
+            // Here isMeasured still describes the previous operation, so a worker that starts late performs at least
+            // one measured operation.
             long began = time.GetTimestamp();
-            if (isMeasured && began >= end()) // A worker that starts late still performs one measured operation.
+            if (isMeasured && began >= Volatile.Read(ref _endsAt))
             {
                 break;
             }
 
             cancellationToken.ThrowIfCancellationRequested();
             isMeasured = _measurementStarted.Task.IsCompleted;
-            long number = Interlocked.Increment(ref _next);
-            if (number >= _last)
+            long number = Interlocked.Increment(ref _latestOperation);
+            if (number >= _operationLimit)
             {
                 break;
             }
@@ -143,18 +176,20 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     private void RecordCompletion()
     {
         long now = time.GetTimestamp();
-        long before = Interlocked.Exchange(ref _lastCompletedAt, now);
-        Interlocked.Increment(ref _done);
-        long second = (now - Volatile.Read(ref _started)) / time.TimestampFrequency;
+        long previousCompletion = Interlocked.Exchange(ref _lastCompletedAt, now);
+        Interlocked.Increment(ref _completedCount);
+
+        long second = (now - Volatile.Read(ref _startedAt)) / time.TimestampFrequency;
         if (second < MaxSeconds)
         {
             Interlocked.Increment(ref _completedBySecond[second]);
         }
 
-        // A race here can lose a microsecond, but never a stall.
-        if (now - before > Interlocked.Read(ref _longestStallTicks))
+        // Workers can race to update the longest stall. That can lose a microsecond, but never a stall.
+        long stallTicks = now - previousCompletion;
+        if (stallTicks > Interlocked.Read(ref _longestStallTicks))
         {
-            Interlocked.Exchange(ref _longestStallTicks, now - before);
+            Interlocked.Exchange(ref _longestStallTicks, stallTicks);
         }
     }
 
@@ -163,7 +198,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         lock (_gate)
         {
             FailedOperations.Add(number);
-            FirstError ??= string.Create(CultureInfo.InvariantCulture, $"{message}");
+            FirstError ??= message;
         }
     }
 }

@@ -11,24 +11,37 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     /// <summary>The memory limit for prefilling or completing objects before or after a run.</summary>
     private const long FillBytesInFlight = 64 << 20;
 
+    private const string MetadataSuffix = ".meta";
+
     private readonly BenchPayload _payload = new(seed, options.Size);
     private readonly BenchPlan _plan = new(options, (ulong)Random.Shared.NextInt64());
+
+    /// <summary>The pool contexts, indexed by client and then by namespace.</summary>
+    private readonly PoolContext[][] _contexts = [.. pools.Select(pool => OpenNamespaces(pool, options))];
+
     private BenchRun? _writeRun;
-    private readonly PoolContext[][] _contexts =
-    [
-        .. pools.Select(pool =>
-            Enumerable.Range(0, options.Namespaces).Select(n => OpenNamespace(pool, options.Name, n)).ToArray()
-        ),
-    ];
 
     /// <summary>An exclusive upper bound on the numbers of the objects that may have been written so far.</summary>
-    public long Objects =>
-        options.Objects > 0 && options.Pattern != BenchPattern.Sequential
-            ? options.Objects
-            : Math.Min(
-                options.Objects > 0 ? options.Objects : long.MaxValue,
-                ((_writeRun?.StartedCount ?? 0) + options.ChunksPerObject - 1) / options.ChunksPerObject
-            );
+    public long Objects
+    {
+        get
+        {
+            bool isLimited = options.Objects > 0;
+            if (isLimited && options.Pattern != BenchPattern.Sequential)
+            {
+                return options.Objects;
+            }
+
+            long startedChunks = _writeRun?.StartedCount ?? 0;
+            long startedObjects = (startedChunks + options.ChunksPerObject - 1) / options.ChunksPerObject;
+            return isLimited ? Math.Min(options.Objects, startedObjects) : startedObjects;
+        }
+    }
+
+    /// <summary>The number of operations of the measured run, or long.MaxValue if its duration limits it.</summary>
+    private long Operations => options.Duration == TimeSpan.Zero ? _plan.ChunkCount : long.MaxValue;
+
+    private BenchOptions SinglePassOptions => options with { Duration = TimeSpan.Zero, WarmUp = TimeSpan.Zero };
 
     /// <summary>Runs the write workload and returns the chunks that are known to be written.</summary>
     public async Task<(BenchReport Report, IReadOnlyList<long> Written, long Objects)> RunWritesAsync(
@@ -39,37 +52,30 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         if (options.Pattern == BenchPattern.Overwrite)
         {
             // Prefill with different data, so that a reader can detect whether a chunk was overwritten.
-            await PrefillObjectsAsync(
-                new BenchPayload(~seed, options.Size),
-                options.Objects,
-                static number => number,
-                cancellationToken
-            );
+            BenchPayload otherPayload = new(~seed, options.Size);
+            await PrefillObjectsAsync(otherPayload, options.Objects, static number => number, cancellationToken);
         }
 
-        BenchRun run = _writeRun = new(options, pools[0].Time);
+        BenchRun run = new(options, pools[0].Time);
+        _writeRun = run;
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
-        BenchReport report = await run.RunAsync(
-            "write",
-            Operations,
-            (worker, operation) =>
-                WriteChunkAsync(worker, _plan.GetChunkNumber(operation), buffers[worker], cancellationToken),
-            meter,
-            cancellationToken
-        );
-        return (report, _plan.GetAcknowledgedChunks(run.StartedCount, run.FailedOperations), Objects);
+        BenchReport report = await run.RunAsync("write", Operations, WriteAsync, meter, cancellationToken);
+
+        IReadOnlyList<long> written = _plan.GetAcknowledgedChunks(run.StartedCount, run.FailedOperations);
+        return (report, written, Objects);
+
+        Task WriteAsync(int worker, long operation) =>
+            WriteChunkAsync(worker, _plan.GetChunkNumber(operation), buffers[worker], cancellationToken);
     }
 
     /// <summary>Reads chunks of the objects repeatedly until the time is up.</summary>
     public Task<BenchReport> RunReadsAsync(bool verify, ResourceUsageMeter meter, CancellationToken cancellationToken)
     {
-        return new BenchRun(options, pools[0].Time).RunAsync(
-            "read",
-            Operations,
-            (worker, operation) => ReadChunkAsync(worker, _plan.GetChunkNumber(operation), verify, cancellationToken),
-            meter,
-            cancellationToken
-        );
+        BenchRun run = new(options, pools[0].Time);
+        return run.RunAsync("read", Operations, ReadAsync, meter, cancellationToken);
+
+        Task ReadAsync(int worker, long operation) =>
+            ReadChunkAsync(worker, _plan.GetChunkNumber(operation), verify, cancellationToken);
     }
 
     /// <summary>Prefills the objects, then reads and overwrites chunks of them.</summary>
@@ -82,34 +88,29 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     {
         await PrefillObjectsAsync(_payload, options.Objects, static number => number, cancellationToken);
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
-        return await new BenchRun(options, pools[0].Time).RunAsync(
-            "mixed",
-            Operations,
-            (worker, operation) =>
-                _plan.IsRead(operation, readPercent)
-                    ? ReadChunkAsync(worker, _plan.GetChunkNumber(operation), verify, cancellationToken)
-                    : WriteChunkAsync(
-                        worker,
-                        _plan.GetChunkNumber(operation),
-                        buffers[worker],
-                        cancellationToken,
-                        isFilled: false
-                    ),
-            meter,
-            cancellationToken
-        );
+        BenchRun run = new(options, pools[0].Time);
+        return await run.RunAsync("mixed", Operations, ReadOrWriteAsync, meter, cancellationToken);
+
+        Task ReadOrWriteAsync(int worker, long operation)
+        {
+            long chunk = _plan.GetChunkNumber(operation);
+            if (_plan.IsRead(operation, readPercent))
+            {
+                return ReadChunkAsync(worker, chunk, verify, cancellationToken);
+            }
+
+            return WriteChunkAsync(worker, chunk, buffers[worker], cancellationToken, isFilled: false);
+        }
     }
 
     /// <summary>Reads and verifies each of the given chunks once.</summary>
     public Task<BenchReport> VerifyAsync(IReadOnlyList<long> chunks, CancellationToken cancellationToken)
     {
-        return new BenchRun(SinglePassOptions, pools[0].Time).RunAsync(
-            "verify",
-            chunks.Count,
-            (worker, operation) => ReadChunkAsync(worker, chunks[(int)operation], verify: true, cancellationToken),
-            meter: null,
-            cancellationToken
-        );
+        BenchRun run = new(SinglePassOptions, pools[0].Time);
+        return run.RunAsync("verify", chunks.Count, VerifyChunkAsync, meter: null, cancellationToken);
+
+        Task VerifyChunkAsync(int worker, long operation) =>
+            ReadChunkAsync(worker, chunks[(int)operation], verify: true, cancellationToken);
     }
 
     /// <summary>
@@ -118,55 +119,58 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     /// <param name="written">The chunks that are known to be written.</param>
     public Task FillPartialObjectsAsync(IReadOnlyList<long> written, long objects, CancellationToken cancellationToken)
     {
-        int[] missing = new int[objects];
-        Array.Fill(missing, options.ChunksPerObject);
+        int[] missingChunks = new int[objects];
+        Array.Fill(missingChunks, options.ChunksPerObject);
         foreach (long chunk in written)
         {
-            missing[_plan.GetObjectNumber(chunk)]--;
+            missingChunks[_plan.GetObjectNumber(chunk)]--;
         }
 
-        List<long> partial =
-        [
-            .. Enumerable
-                .Range(0, missing.Length)
-                .Where(number => missing[number] > 0)
-                .Select(static number => (long)number),
-        ];
+        List<long> partial = [];
+        for (int number = 0; number < missingChunks.Length; number++)
+        {
+            if (missingChunks[number] > 0)
+            {
+                partial.Add(number);
+            }
+        }
+
         return PrefillObjectsAsync(_payload, partial.Count, operation => partial[(int)operation], cancellationToken);
     }
 
+    /// <summary>Removes a range of objects. Those that do not exist are skipped.</summary>
     /// <param name="end">The number of the first object to keep.</param>
-    public Task RemoveObjectsAsync(long from, long end, CancellationToken cancellationToken) =>
-        new BenchRun(SinglePassOptions, pools[0].Time).RunAsync(
-            "remove",
-            Math.Max(0, end - from),
-            async (worker, operation) =>
+    public Task RemoveObjectsAsync(long from, long end, CancellationToken cancellationToken)
+    {
+        BenchRun run = new(SinglePassOptions, pools[0].Time);
+        long count = Math.Max(0, end - from);
+        return run.RunAsync("remove", count, RemoveAsync, meter: null, cancellationToken);
+
+        async Task RemoveAsync(int worker, long operation)
+        {
+            long number = from + operation;
+            try
             {
-                try
-                {
-                    await GetPoolContext(worker, from + operation)
-                        .RemoveAsync(GetObjectName(from + operation), cancellationToken);
-                }
-                catch (ObjectNotFoundException)
-                {
-                    // The object's write failed or was never issued.
-                }
-            },
-            meter: null,
-            cancellationToken
-        );
+                await GetPoolContext(worker, number).RemoveAsync(GetObjectName(number), cancellationToken);
+            }
+            catch (ObjectNotFoundException)
+            {
+                // The object's write failed or was never issued.
+            }
+        }
+    }
 
     /// <summary>Saves a description of the run's objects for `cairn bench read`.</summary>
-    public Task SaveMetadataAsync(long objects, CancellationToken cancellationToken) =>
-        pools[0]
-            .WriteFullAsync(
-                GetMetadataName(options.Name),
-                Encoding.UTF8.GetBytes(
-                    string.Create(CultureInfo.InvariantCulture, $"{objects} {options.Size} {seed} {options.Namespaces}")
-                ),
-                cancellationToken
-            );
+    public Task SaveMetadataAsync(long objects, CancellationToken cancellationToken)
+    {
+        string text = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{objects} {options.Size} {seed} {options.Namespaces}"
+        );
+        return pools[0].WriteFullAsync(GetMetadataName(options.Name), Encoding.UTF8.GetBytes(text), cancellationToken);
+    }
 
+    /// <summary>Reads the description that <see cref="SaveMetadataAsync"/> has saved.</summary>
     /// <returns>Null if no run with this name left any objects.</returns>
     public static async Task<(long Objects, int Size, ulong Seed, int Namespaces)?> LoadMetadataAsync(
         PoolContext pool,
@@ -176,14 +180,13 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     {
         try
         {
-            string[] fields = Encoding
-                .UTF8.GetString(await pool.ReadAsync(GetMetadataName(name), cancellationToken: cancellationToken))
-                .Split(' ');
+            byte[] data = await pool.ReadAsync(GetMetadataName(name), cancellationToken: cancellationToken);
+            string[] fields = Encoding.UTF8.GetString(data).Split(' ');
             return (
-                long.Parse(fields[0], CultureInfo.InvariantCulture),
-                int.Parse(fields[1], CultureInfo.InvariantCulture),
-                ulong.Parse(fields[2], CultureInfo.InvariantCulture),
-                int.Parse(fields[3], CultureInfo.InvariantCulture)
+                Objects: long.Parse(fields[0], CultureInfo.InvariantCulture),
+                Size: int.Parse(fields[1], CultureInfo.InvariantCulture),
+                Seed: ulong.Parse(fields[2], CultureInfo.InvariantCulture),
+                Namespaces: int.Parse(fields[3], CultureInfo.InvariantCulture)
             );
         }
         catch (ObjectNotFoundException)
@@ -201,16 +204,14 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         CancellationToken cancellationToken
     )
     {
-        string meta = GetMetadataName("");
+        string prefix = $"{name}.";
         List<string> names = [];
-        await foreach (ListedObject id in pool.ListObjectsAsync(cancellationToken))
+        await foreach (ListedObject listed in pool.ListObjectsAsync(cancellationToken))
         {
-            if (
-                id.Name.StartsWith($"{name}.", StringComparison.Ordinal)
-                && id.Name.EndsWith(meta, StringComparison.Ordinal)
-            )
+            bool isMetadata = listed.Name.EndsWith(MetadataSuffix, StringComparison.Ordinal);
+            if (isMetadata && listed.Name.StartsWith(prefix, StringComparison.Ordinal))
             {
-                names.Add(id.Name[..^meta.Length]);
+                names.Add(listed.Name[..^MetadataSuffix.Length]);
             }
         }
 
@@ -220,11 +221,8 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     public static Task RemoveMetadataAsync(PoolContext pool, string name, CancellationToken cancellationToken) =>
         pool.RemoveAsync(GetMetadataName(name), cancellationToken);
 
-    private long Operations => options.Duration == TimeSpan.Zero ? _plan.ChunkCount : long.MaxValue;
-
-    private BenchOptions SinglePassOptions => options with { Duration = TimeSpan.Zero, WarmUp = TimeSpan.Zero };
-
     /// <summary>Writes entire objects without measuring.</summary>
+    /// <param name="numberOf">Maps an index below <paramref name="count"/> to the number of an object.</param>
     private async Task PrefillObjectsAsync(
         BenchPayload payload,
         long count,
@@ -232,27 +230,21 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         CancellationToken cancellationToken
     )
     {
-        BenchOptions fillOptions = SinglePassOptions with
-        {
-            InFlight = (int)Math.Clamp(FillBytesInFlight / options.Size, 1, options.InFlight),
-        };
-        byte[][] buffers = CreateBuffers(fillOptions.InFlight, options.Size, payload);
-        BenchReport report = await new BenchRun(fillOptions, pools[0].Time).RunAsync(
-            "fill",
-            count,
-            (worker, operation) =>
-            {
-                long number = numberOf(operation);
-                payload.WriteBlockHeaders(buffers[worker], number, 0);
-                return GetPoolContext(worker, number)
-                    .WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
-            },
-            meter: null,
-            cancellationToken
-        );
+        int inFlight = (int)Math.Clamp(FillBytesInFlight / options.Size, 1, options.InFlight);
+        byte[][] buffers = CreateBuffers(inFlight, options.Size, payload);
+        BenchRun run = new(SinglePassOptions with { InFlight = inFlight }, pools[0].Time);
+        BenchReport report = await run.RunAsync("fill", count, WriteObjectAsync, meter: null, cancellationToken);
         if (report.Errors > 0)
         {
             throw new AdminException(ErrorCode.IoError, $"cannot prefill the benchmark objects: {report.FirstError}");
+        }
+
+        Task WriteObjectAsync(int worker, long operation)
+        {
+            long number = numberOf(operation);
+            payload.WriteBlockHeaders(buffers[worker], number, offset: 0);
+            PoolContext pool = GetPoolContext(worker, number);
+            return pool.WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
         }
     }
 
@@ -272,11 +264,11 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         {
             if (isFilled)
             {
-                _payload.WriteBlockHeaders(buffer, number, 0);
+                _payload.WriteBlockHeaders(buffer, number, offset: 0);
             }
             else
             {
-                _payload.Fill(buffer, number, 0);
+                _payload.Fill(buffer, number, offset: 0);
             }
 
             return pool.WriteFullAsync(GetObjectName(number), buffer, cancellationToken);
@@ -290,30 +282,41 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     {
         long number = _plan.GetObjectNumber(chunk);
         int offset = _plan.GetOffset(chunk);
-        using ReadBuffer read = await GetPoolContext(worker, number)
-            .ReadBufferAsync(GetObjectName(number), offset, options.OpSize, cancellationToken);
-        int length = read.Memory.Length;
-        string? mismatch =
-            verify ? _payload.FindMismatch(read.Memory.Span, number, offset, options.OpSize)
-            : length == options.OpSize ? null
-            : $"returned only {length} bytes";
+        PoolContext pool = GetPoolContext(worker, number);
+        using ReadBuffer read = await pool.ReadBufferAsync(
+            GetObjectName(number),
+            offset,
+            options.OpSize,
+            cancellationToken
+        );
+
+        string? mismatch = null;
+        if (verify)
+        {
+            mismatch = _payload.FindMismatch(read.Memory.Span, number, offset, options.OpSize);
+        }
+        else if (read.Memory.Length != options.OpSize)
+        {
+            mismatch = $"returned only {read.Memory.Length} bytes";
+        }
+
         if (mismatch is not null)
         {
             throw new IOException($"object '{GetObjectName(number)}' {mismatch}");
         }
     }
 
-    private static byte[][] CreateBuffers(int count, int size, BenchPayload payload) =>
-        [
-            .. Enumerable
-                .Range(0, count)
-                .Select(_ =>
-                {
-                    byte[] buffer = new byte[size];
-                    payload.Fill(buffer, 0, 0);
-                    return buffer;
-                }),
-        ];
+    private static byte[][] CreateBuffers(int count, int size, BenchPayload payload)
+    {
+        byte[][] buffers = new byte[count][];
+        for (int i = 0; i < count; i++)
+        {
+            buffers[i] = new byte[size];
+            payload.Fill(buffers[i], number: 0, offset: 0);
+        }
+
+        return buffers;
+    }
 
     private PoolContext GetPoolContext(int worker, long number) =>
         _contexts[worker % _contexts.Length][(int)(number % options.Namespaces)];
@@ -321,7 +324,10 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     private string GetObjectName(long number) =>
         string.Create(CultureInfo.InvariantCulture, $"{options.Name}.{number}");
 
-    private static string GetMetadataName(string name) => $"{name}.meta";
+    private static string GetMetadataName(string name) => name + MetadataSuffix;
+
+    private static PoolContext[] OpenNamespaces(PoolContext pool, BenchOptions options) =>
+        [.. Enumerable.Range(0, options.Namespaces).Select(index => OpenNamespace(pool, options.Name, index))];
 
     private static PoolContext OpenNamespace(PoolContext pool, string name, int index) =>
         index == 0 ? pool : pool.WithNamespace(string.Create(CultureInfo.InvariantCulture, $"{name}-{index}"));

@@ -66,33 +66,43 @@ internal sealed class LatencyHistogram
     /// </summary>
     public IEnumerable<(long BelowMicroseconds, long Count)> GroupByPowersOfTwo()
     {
-        long below = 0;
-        for (int power = 0; below < Count; power++)
+        long seen = 0;
+        for (int power = 0; seen < Count; power++)
         {
+            long upperBound = 1L << power;
+            int firstBucket = GetBucket(upperBound >> 1);
+            int endBucket = GetBucket(upperBound);
             long count = 0;
-            for (int bucket = GetBucket((1L << power) >> 1); bucket < GetBucket(1L << power); bucket++)
+            for (int bucket = firstBucket; bucket < endBucket; bucket++)
             {
                 count += _counts[bucket];
             }
 
-            below += count;
-            if (below > 0)
+            seen += count;
+            if (seen > 0)
             {
-                yield return (1L << power, count);
+                yield return (upperBound, count);
             }
         }
     }
 
-    // The first 64 buckets are one microsecond wide. After that, each power of two has 64 buckets.
+    /// <summary>
+    /// Returns the bucket of a duration. The first 64 buckets are one microsecond wide. After that, each power of two
+    /// has 64 buckets.
+    /// </summary>
     private static int GetBucket(long value)
     {
-        int shift = Math.Max(0, BitOperations.Log2((ulong)Math.Max(value, 1)) - SubBits);
+        int highestBit = BitOperations.Log2((ulong)Math.Max(value, 1));
+        int shift = Math.Max(0, highestBit - SubBits);
         return (shift * SubBuckets) + (int)(value >> shift);
     }
 
+    /// <summary>Returns the longest duration in a bucket, in microseconds.</summary>
     private static long GetUpperBound(int bucket)
     {
         int shift = Math.Max(0, (bucket / SubBuckets) - 1);
-        return ((bucket - ((long)shift * SubBuckets)) << shift) + ((1L << shift) - 1);
+        long lowerBound = (bucket - ((long)shift * SubBuckets)) << shift;
+        long width = 1L << shift;
+        return lowerBound + (width - 1);
     }
 }

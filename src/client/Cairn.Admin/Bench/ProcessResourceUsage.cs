@@ -32,6 +32,8 @@ public sealed record ProcessResourceUsage(
     double CopiesPerByte
 )
 {
+    private const double BytesPerMib = 1 << 20;
+
     /// <summary>
     /// Whether two samples come from the same process. Counters never decrease while a process runs, and a restarted
     /// process is unlikely to have caught up on all of them.
@@ -52,23 +54,25 @@ public sealed record ProcessResourceUsage(
     )
     {
         double PerOp(ulong was, ulong now) => Math.Round((now - (double)was) / Math.Max(1, operations), 3);
-        double payload = after.PayloadBytes - before.PayloadBytes;
-        double cpu = PerOp(before.CpuUs, after.CpuUs);
+
+        double cpuUsPerOp = PerOp(before.CpuUs, after.CpuUs);
+        double payloadBytes = after.PayloadBytes - before.PayloadBytes;
+        double copiesPerByte = payloadBytes > 0 ? (after.CopiedBytes - before.CopiedBytes) / payloadBytes : 0;
         return new ProcessResourceUsage(
             name,
-            Math.Round(cpu / 1000, 5),
-            cpu,
-            Math.Round(after.PeakMemoryBytes / 1048576.0, 1),
-            Math.Round(after.HeapBytes / 1048576.0, 1),
-            (long)(after.Collections - before.Collections),
-            (long)(after.FullCollections - before.FullCollections),
-            Math.Round((after.CollectionPauseUs - before.CollectionPauseUs) / 1000.0, 1),
-            Math.Round(PerOp(before.AllocatedBytes, after.AllocatedBytes), 1),
-            PerOp(before.Sends, after.Sends),
-            PerOp(before.Receives, after.Receives),
-            PerOp(before.LoopWakeups, after.LoopWakeups),
-            PerOp(before.LoopIterations, after.LoopIterations),
-            payload > 0 ? Math.Round((after.CopiedBytes - before.CopiedBytes) / payload, 3) : 0
+            CpuSPer1000Ops: Math.Round(cpuUsPerOp / 1000, 5),
+            CpuUsPerOp: cpuUsPerOp,
+            PeakMemoryMib: Math.Round(after.PeakMemoryBytes / BytesPerMib, 1),
+            HeapMib: Math.Round(after.HeapBytes / BytesPerMib, 1),
+            Collections: (long)(after.Collections - before.Collections),
+            FullCollections: (long)(after.FullCollections - before.FullCollections),
+            PauseMs: Math.Round((after.CollectionPauseUs - before.CollectionPauseUs) / 1000.0, 1),
+            AllocatedBytesPerOp: Math.Round(PerOp(before.AllocatedBytes, after.AllocatedBytes), 1),
+            SendsPerOp: PerOp(before.Sends, after.Sends),
+            ReceivesPerOp: PerOp(before.Receives, after.Receives),
+            WakesPerOp: PerOp(before.LoopWakeups, after.LoopWakeups),
+            RoundsPerOp: PerOp(before.LoopIterations, after.LoopIterations),
+            CopiesPerByte: Math.Round(copiesPerByte, 3)
         );
     }
 }

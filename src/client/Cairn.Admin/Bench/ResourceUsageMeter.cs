@@ -24,17 +24,19 @@ internal sealed class ResourceUsageMeter(OsdMap map, OsdAdminClients osds, Monit
         CancellationToken cancellationToken
     )
     {
-        SortedDictionary<string, ProcessUsage> after = await SampleUsageAsync(cancellationToken);
-        // The usage of a daemon that restarted during the run is unknown.
-        return
-        [
-            .. after
-                .Where(a =>
-                    _before.TryGetValue(a.Key, out ProcessUsage? before)
-                    && ProcessResourceUsage.IsSameProcess(before, a.Value)
-                )
-                .Select(a => ProcessResourceUsage.FromSamples(a.Key, _before[a.Key], a.Value, operations)),
-        ];
+        SortedDictionary<string, ProcessUsage> samples = await SampleUsageAsync(cancellationToken);
+        List<ProcessResourceUsage> usages = [];
+        foreach ((string name, ProcessUsage after) in samples)
+        {
+            // The usage of a daemon that restarted during the run is unknown.
+            ProcessUsage? before = _before.GetValueOrDefault(name);
+            if (before is not null && ProcessResourceUsage.IsSameProcess(before, after))
+            {
+                usages.Add(ProcessResourceUsage.FromSamples(name, before, after, operations));
+            }
+        }
+
+        return usages;
     }
 
     private async Task<SortedDictionary<string, ProcessUsage>> SampleUsageAsync(CancellationToken cancellationToken)
@@ -43,56 +45,68 @@ internal sealed class ResourceUsageMeter(OsdMap map, OsdAdminClients osds, Monit
         {
             ["client"] = ProcessUsageSampler.Sample(),
         };
-        foreach (
-            OsdId osd in Enumerable
-                .Range(0, map.Osds.Length)
-                .Select(static i => new OsdId(i))
-                .Where(o => map.GetOsd(o) is { Up: true, AdminAddress.Length: > 0 })
-        )
+        foreach (OsdId osd in map.GetOsdIds())
         {
-            await AddUsageIfReachableAsync(usages, async () =>
+            OsdState info = map.GetOsd(osd)!;
+            if (!info.Up || info.AdminAddress.Length == 0)
             {
-                OsdStatusReply status = await osds.GetClient(map, osd)
-                    .OsdStatusAsync(
-                        new OsdStatusRequest(),
-                        deadline: osds.Deadline,
-                        cancellationToken: cancellationToken
-                    );
-                return (osd.ToString(), status.Usage);
-            });
+                continue;
+            }
+
+            OsdStatusReply? status = await TryGetStatusAsync(osd, cancellationToken);
+            if (status?.Usage is not null)
+            {
+                usages[osd.ToString()] = status.Usage;
+            }
         }
 
         foreach (MonitorService.MonitorServiceClient monitor in monitorConnection.Clients)
         {
-            await AddUsageIfReachableAsync(usages, async () =>
+            ProbeReply? probe = await TryProbeAsync(monitor, cancellationToken);
+            if (probe?.Usage is not null)
             {
-                ProbeReply probe = await monitor.ProbeAsync(
-                    new ProbeRequest(),
-                    deadline: osds.Deadline,
-                    cancellationToken: cancellationToken
-                );
-                return ($"mon.{probe.Name}", probe.Usage);
-            });
+                usages[$"mon.{probe.Name}"] = probe.Usage;
+            }
         }
 
         return usages;
     }
 
-    private static async Task AddUsageIfReachableAsync(
-        SortedDictionary<string, ProcessUsage> usages,
-        Func<Task<(string Name, ProcessUsage? Usage)>> query
+    /// <returns>Null if the OSD is down, hung or stopping.</returns>
+    private async Task<OsdStatusReply?> TryGetStatusAsync(OsdId osd, CancellationToken cancellationToken)
+    {
+        try
+        {
+            OsdAdmin.OsdAdminClient client = osds.GetClient(map, osd);
+            return await client.OsdStatusAsync(
+                new OsdStatusRequest(),
+                deadline: osds.Deadline,
+                cancellationToken: cancellationToken
+            );
+        }
+        catch (RpcException)
+        {
+            return null;
+        }
+    }
+
+    /// <returns>Null if the monitor is down, hung or stopping.</returns>
+    private async Task<ProbeReply?> TryProbeAsync(
+        MonitorService.MonitorServiceClient monitor,
+        CancellationToken cancellationToken
     )
     {
         try
         {
-            if (await query() is (var name, { } usage))
-            {
-                usages[name] = usage;
-            }
+            return await monitor.ProbeAsync(
+                new ProbeRequest(),
+                deadline: osds.Deadline,
+                cancellationToken: cancellationToken
+            );
         }
         catch (RpcException)
         {
-            // The daemon is down, hung or stopping. The run continues without its figures.
+            return null;
         }
     }
 }

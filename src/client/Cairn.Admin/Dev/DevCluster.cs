@@ -32,23 +32,41 @@ internal sealed record DevCluster
 
     public string GetDataDirectory(DevDaemon daemon) => Path.Combine(RootDirectory, daemon.Name);
 
-    public DevDaemon GetDaemon(string name) =>
-        Daemons.FirstOrDefault(d => d.Name == name)
-        ?? throw new AdminException(
-            ErrorCode.NotFound,
-            $"the dev cluster in {RootDirectory} has no daemon '{name}' "
-                + $"(its daemons: {string.Join(", ", Daemons.Select(d => d.Name))})"
-        );
+    public DevDaemon GetDaemon(string name)
+    {
+        DevDaemon? daemon = Daemons.FirstOrDefault(d => d.Name == name);
+        if (daemon is null)
+        {
+            string names = string.Join(", ", Daemons.Select(d => d.Name));
+            throw new AdminException(
+                ErrorCode.NotFound,
+                $"the dev cluster in {RootDirectory} has no daemon '{name}' (its daemons: {names})"
+            );
+        }
 
+        return daemon;
+    }
+
+    /// <summary>
+    /// Returns a copy in which the given daemons replace those with the same names. New daemons are added at the end.
+    /// </summary>
     public DevCluster WithDaemons(IEnumerable<DevDaemon> changed)
     {
-        Dictionary<string, DevDaemon> byName = changed.ToDictionary(d => d.Name);
+        Dictionary<string, DevDaemon> unplaced = changed.ToDictionary(d => d.Name);
+        List<DevDaemon> daemons = [];
+        foreach (DevDaemon existing in Daemons)
+        {
+            unplaced.Remove(existing.Name, out DevDaemon? replacement);
+            daemons.Add(replacement ?? existing);
+        }
+
         return this with
         {
-            Daemons = [.. Daemons.Select(d => byName.Remove(d.Name, out DevDaemon? now) ? now : d), .. byName.Values],
+            Daemons = [.. daemons, .. unplaced.Values],
         };
     }
 
+    /// <summary>Loads the cluster in a directory, or returns null if there is none.</summary>
     public static DevCluster? TryLoad(string directory)
     {
         string path = Path.Combine(directory, FileName);
@@ -67,21 +85,28 @@ internal sealed record DevCluster
             throw new AdminException(ErrorCode.FileCorrupt, $"{path} is corrupt: {e.Message}");
         }
 
-        return cluster is null || ResolvePath(cluster.RootDirectory) == ResolvePath(directory)
-            ? cluster
-            : throw new AdminException(
+        if (cluster is not null && ResolvePath(cluster.RootDirectory) != ResolvePath(directory))
+        {
+            throw new AdminException(
                 ErrorCode.InvalidArgument,
                 $"cannot use the dev cluster in {directory}: it was copied or moved from {cluster.RootDirectory}, "
                     + "and its files still refer to that directory"
             );
+        }
+
+        return cluster;
     }
 
     private static string ResolvePath(string directory)
     {
         string path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
-        return Directory.Exists(path)
-            ? Directory.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path
-            : path;
+        if (!Directory.Exists(path))
+        {
+            return path;
+        }
+
+        FileSystemInfo? linkTarget = Directory.ResolveLinkTarget(path, returnFinalTarget: true);
+        return linkTarget?.FullName ?? path;
     }
 
     /// <summary>
@@ -104,7 +129,8 @@ internal sealed record DevCluster
         {
             throw new AdminException(
                 ErrorCode.ConcurrentChange,
-                $"another command is adding a daemon to the dev cluster in {RootDirectory}; try again when it has finished"
+                $"another command is adding a daemon to the dev cluster in {RootDirectory}; "
+                    + "try again when it has finished"
             );
         }
 
@@ -115,8 +141,9 @@ internal sealed record DevCluster
     public void Save()
     {
         string path = Path.Combine(RootDirectory, FileName);
-        string next = $"{path}.{Environment.ProcessId}";
-        File.WriteAllText(next, JsonSerializer.Serialize(this, AdminJsonContext.Default.DevCluster) + "\n");
-        File.Move(next, path, overwrite: true);
+        string temporaryPath = $"{path}.{Environment.ProcessId}";
+        string json = JsonSerializer.Serialize(this, AdminJsonContext.Default.DevCluster);
+        File.WriteAllText(temporaryPath, json + "\n");
+        File.Move(temporaryPath, path, overwrite: true);
     }
 }

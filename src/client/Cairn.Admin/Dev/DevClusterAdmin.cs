@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Admin.Web;
 using Cairn.Client;
 using Cairn.Hosting;
 
@@ -26,16 +27,19 @@ public sealed class DevClusterAdmin
     /// <summary>Opens an existing cluster.</summary>
     /// <param name="directory">Its directory, or null for the default cluster.</param>
     /// <exception cref="AdminException">There is no such cluster.</exception>
-    public static DevClusterAdmin Open(string? directory = null) =>
-        new(
-            Find(directory)
-                ?? throw new AdminException(
-                    ErrorCode.DevClusterNotFound,
-                    directory is null
-                        ? "no dev cluster found; run 'cairn dev up' to start one"
-                        : $"no dev cluster found in {directory}"
-                )
-        );
+    public static DevClusterAdmin Open(string? directory = null)
+    {
+        DevCluster? cluster = Find(directory);
+        if (cluster is null)
+        {
+            string message = directory is null
+                ? "no dev cluster found; run 'cairn dev up' to start one"
+                : $"no dev cluster found in {directory}";
+            throw new AdminException(ErrorCode.DevClusterNotFound, message);
+        }
+
+        return new DevClusterAdmin(cluster);
+    }
 
     /// <summary>
     /// Creates a cluster, or restarts one that was stopped or killed, and returns when all its daemons are up. It
@@ -48,33 +52,34 @@ public sealed class DevClusterAdmin
         CancellationToken cancellationToken = default
     )
     {
-        string[] services =
-        [
-            .. new[] { options.S3 ? DevServices.S3 : null, options.Web ? DevServices.Web : null }.OfType<string>(),
-        ];
+        List<string> services = GetRequestedServices(options);
         DevLauncher launcher = new(notify, Time);
-        DevCluster cluster = Find(options.Directory) switch
+        DevCluster? cluster = Find(options.Directory);
+        if (cluster is null)
         {
-            null => await CreateAsync(launcher, options, cancellationToken),
-            { } old when old.Daemons.All(static d => d.IsAlive) && services.All(old.Has) => throw new AdminException(
-                ErrorCode.DevClusterRunning,
-                $"a dev cluster is already running in {old.RootDirectory}; stop it with 'cairn dev down', or use --dir to create another"
-            ),
-            { } old => await launcher.StartStoppedDaemonsAsync(old, old.Daemons, cancellationToken),
-        };
+            cluster = await CreateAsync(launcher, options, cancellationToken);
+        }
+        else
+        {
+            ThrowIfAlreadyRunning(cluster, services);
+            cluster = await launcher.StartStoppedDaemonsAsync(cluster, cluster.Daemons, cancellationToken);
+        }
+
         if (DevClusterPointerFile.FindRunning() is null)
         {
             DevClusterPointerFile.Write(cluster);
         }
 
-        foreach (string service in services.Where(name => !cluster.Has(name)))
+        foreach (string service in services)
         {
+            if (cluster.Has(service))
+            {
+                continue;
+            }
+
             await DevServices.SetUpAsync(cluster, service, cancellationToken);
-            cluster = await launcher.StartStoppedDaemonsAsync(
-                cluster,
-                [new DevDaemon { Name = service }],
-                cancellationToken
-            );
+            DevDaemon daemon = new() { Name = service };
+            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [daemon], cancellationToken);
         }
 
         return new DevClusterAdmin(cluster);
@@ -86,33 +91,18 @@ public sealed class DevClusterAdmin
     public async Task<string?> CreateLoginLinkAsync(CancellationToken cancellationToken = default)
     {
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(_cluster.ConfPath, "client.admin"));
-        return _cluster.Has(DevServices.Web)
-            ? (await admin.Web.CreateLoginLinkAsync(cancellationToken: cancellationToken)).Url
-            : null;
+        if (!_cluster.Has(DevServices.Web))
+        {
+            return null;
+        }
+
+        LoginLink link = await admin.Web.CreateLoginLinkAsync(cancellationToken: cancellationToken);
+        return link.Url;
     }
 
     /// <summary>Gets the state of each process.</summary>
     public DevClusterStatus GetStatus() =>
-        new(
-            _cluster.RootDirectory,
-            _cluster.ConfPath,
-            _cluster.Fsid,
-            [
-                .. from daemon in _cluster.Daemons
-                let process = daemon.IsAlive ? ProcessStat.Read(daemon.Pid) : null
-                let state = process is { } p ? (p.State == 'T' ? DevDaemonState.Frozen : DevDaemonState.Running)
-                : daemon.Pid == 0 ? DevDaemonState.NeverStarted
-                : DevDaemonState.Dead
-                select new DevDaemonStatus(
-                    daemon.Name,
-                    process is null ? 0 : daemon.Pid,
-                    state,
-                    process?.CpuSeconds ?? 0,
-                    process?.ResidentBytes ?? 0,
-                    _cluster.GetLogPath(daemon)
-                ),
-            ]
-        );
+        new(_cluster.RootDirectory, _cluster.ConfPath, _cluster.Fsid, [.. _cluster.Daemons.Select(GetDaemonStatus)]);
 
     /// <summary>Starts those of the daemons that are not running.</summary>
     /// <param name="wait">Whether to return only when they are ready.</param>
@@ -120,33 +110,56 @@ public sealed class DevClusterAdmin
         IEnumerable<string> names,
         bool wait = true,
         CancellationToken cancellationToken = default
-    ) =>
-        _cluster = wait
-            ? await new DevLauncher(null, Time).StartStoppedDaemonsAsync(_cluster, Select(names), cancellationToken)
-            : DevLauncher.StartIfStopped(_cluster, Select(names));
+    )
+    {
+        DevDaemon[] daemons = Select(names);
+        if (wait)
+        {
+            DevLauncher launcher = new(notify: null, Time);
+            _cluster = await launcher.StartStoppedDaemonsAsync(_cluster, daemons, cancellationToken);
+        }
+        else
+        {
+            _cluster = DevLauncher.StartIfStopped(_cluster, daemons);
+        }
+    }
 
     /// <summary>Stops daemons with SIGTERM.</summary>
     /// <returns>The daemons that did not stop in time and had to be killed.</returns>
     public async Task<IReadOnlyList<string>> StopAsync(
         IEnumerable<string> names,
         CancellationToken cancellationToken = default
-    ) => [.. (await DevDaemonStopper.StopAsync(Select(names), Time, cancellationToken)).Select(static d => d.Name)];
+    )
+    {
+        IReadOnlyList<DevDaemon> killed = await DevDaemonStopper.StopAsync(Select(names), Time, cancellationToken);
+        return [.. killed.Select(static d => d.Name)];
+    }
 
     /// <summary>Kills daemons with SIGKILL. This is deliberate, so it is not reported as a crash.</summary>
     public async Task KillAsync(IEnumerable<string> names, CancellationToken cancellationToken = default)
     {
         DevDaemon[] daemons = Select(names);
         await DevDaemonStopper.KillAsync(daemons, Time, cancellationToken);
-        Array.ForEach([.. daemons.Select(_cluster.GetDataDirectory).Where(Directory.Exists)], CrashMarker.Remove);
+
+        string[] dataDirectories = [.. daemons.Select(_cluster.GetDataDirectory).Where(Directory.Exists)];
+        foreach (string directory in dataDirectories)
+        {
+            CrashMarker.Remove(directory);
+        }
     }
 
     /// <summary>Suspends daemons with SIGSTOP, or resumes them with SIGCONT.</summary>
     /// <exception cref="AdminException">A daemon is not running.</exception>
     public void SetFrozen(IEnumerable<string> names, bool isFrozen)
     {
-        if (Select(names).FirstOrDefault(d => !Signal.Send(d, isFrozen ? Signal.Stop : Signal.Continue)) is { } stopped)
+        int signal = isFrozen ? Signal.Stop : Signal.Continue;
+        foreach (DevDaemon daemon in Select(names))
         {
-            throw new AdminException(ErrorCode.Unavailable, $"{stopped.Name} is not running");
+            bool wasSent = Signal.Send(daemon, signal);
+            if (!wasSent)
+            {
+                throw new AdminException(ErrorCode.Unavailable, $"{daemon.Name} is not running");
+            }
         }
     }
 
@@ -156,13 +169,15 @@ public sealed class DevClusterAdmin
         (DevCluster cluster, IDisposable clusterLock) = _cluster.LockAndReload();
         using (clusterLock)
         {
-            DevLauncher launcher = new(null, Time);
-            _cluster = await (
-                isMonitor
-                    ? launcher.AddMonitorAsync(cluster, cancellationToken)
-                    : launcher.AddOsdAsync(cluster, cancellationToken)
-            );
-            return (isMonitor ? _cluster.Monitors : _cluster.Osds).Last().Name;
+            DevLauncher launcher = new(notify: null, Time);
+            if (isMonitor)
+            {
+                _cluster = await launcher.AddMonitorAsync(cluster, cancellationToken);
+                return _cluster.Monitors.Last().Name;
+            }
+
+            _cluster = await launcher.AddOsdAsync(cluster, cancellationToken);
+            return _cluster.Osds.Last().Name;
         }
     }
 
@@ -177,27 +192,52 @@ public sealed class DevClusterAdmin
     )
     {
         // OSDs stop before the monitors, because they need the monitors to mark them down.
-        string[] killed =
-        [
-            .. await StopAsync(
-                _cluster.Daemons.Where(static d => d.IsService).Select(static d => d.Name),
-                cancellationToken
-            ),
-            .. await StopAsync(["osds"], cancellationToken),
-            .. await StopAsync(["mons"], cancellationToken),
-        ];
-        purge ??= _cluster.OwnsDirectory;
-        if (purge.Value)
+        IEnumerable<string> services = _cluster.Daemons.Where(static d => d.IsService).Select(static d => d.Name);
+        IReadOnlyList<string> killedServices = await StopAsync(services, cancellationToken);
+        IReadOnlyList<string> killedOsds = await StopAsync(["osds"], cancellationToken);
+        IReadOnlyList<string> killedMonitors = await StopAsync(["mons"], cancellationToken);
+        string[] killed = [.. killedServices, .. killedOsds, .. killedMonitors];
+
+        bool shouldRemove = purge ?? _cluster.OwnsDirectory;
+        if (shouldRemove)
         {
             DevClusterPointerFile.RemoveIfPointsTo(_cluster);
             Directory.Delete(_cluster.RootDirectory, recursive: true);
         }
 
-        return (purge.Value, killed);
+        return (shouldRemove, killed);
     }
 
     private static DevCluster? Find(string? directory) =>
         directory is null ? DevClusterPointerFile.Find() : DevCluster.TryLoad(Path.GetFullPath(directory));
+
+    private static List<string> GetRequestedServices(DevClusterOptions options)
+    {
+        List<string> services = [];
+        if (options.S3)
+        {
+            services.Add(DevServices.S3);
+        }
+
+        if (options.Web)
+        {
+            services.Add(DevServices.Web);
+        }
+
+        return services;
+    }
+
+    private static void ThrowIfAlreadyRunning(DevCluster cluster, List<string> services)
+    {
+        if (cluster.Daemons.All(static d => d.IsAlive) && services.All(cluster.Has))
+        {
+            throw new AdminException(
+                ErrorCode.DevClusterRunning,
+                $"a dev cluster is already running in {cluster.RootDirectory}; "
+                    + "stop it with 'cairn dev down', or use --dir to create another"
+            );
+        }
+    }
 
     private static async Task<DevCluster> CreateAsync(
         DevLauncher launcher,
@@ -205,19 +245,13 @@ public sealed class DevClusterAdmin
         CancellationToken cancellationToken
     )
     {
-        IPAddress address =
-            options.Address is null ? DevConfigWriter.PickRandomLoopbackAddress()
-            : IPAddress.TryParse(options.Address, out IPAddress? ip)
-            && ip.AddressFamily == AddressFamily.InterNetwork
-            && IPAddress.IsLoopback(ip)
-                ? ip
-            : throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"'{options.Address}' is not an IPv4 loopback address: use an address in 127.0.0.0/8"
-            );
+        IPAddress address = options.Address is null
+            ? DevConfigWriter.PickRandomLoopbackAddress()
+            : ParseLoopbackAddress(options.Address);
         Guid fsid = Guid.NewGuid();
+        string shortFsid = fsid.ToString()[..8];
         string directory = Path.GetFullPath(
-            options.Directory ?? Path.Combine(ConfigFileLocator.StateDirectory, $"dev-{$"{fsid}"[..8]}")
+            options.Directory ?? Path.Combine(ConfigFileLocator.StateDirectory, $"dev-{shortFsid}")
         );
         if (Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any())
         {
@@ -228,13 +262,11 @@ public sealed class DevClusterAdmin
         }
 
         Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        DevDaemon[] daemons =
-        [
-            .. Enumerable
-                .Range(0, options.Monitors)
-                .Select(static i => new DevDaemon { Name = $"mon.{(char)('a' + i)}" }),
-            .. Enumerable.Range(0, options.Osds).Select(static i => new DevDaemon { Name = $"osd.{i}" }),
-        ];
+        IEnumerable<string> monitorNames = Enumerable
+            .Range(0, options.Monitors)
+            .Select(static i => $"mon.{(char)('a' + i)}");
+        IEnumerable<string> osdNames = Enumerable.Range(0, options.Osds).Select(static i => $"osd.{i}");
+        DevDaemon[] daemons = [.. monitorNames.Concat(osdNames).Select(static name => new DevDaemon { Name = name })];
         DevCluster cluster = new()
         {
             RootDirectory = directory,
@@ -242,31 +274,59 @@ public sealed class DevClusterAdmin
             OwnsDirectory = options.Directory is null,
             Daemons = daemons,
         };
+
         try
         {
             return await launcher.CreateClusterAsync(cluster, address, [.. options.Settings ?? []], cancellationToken);
         }
         catch (Exception) when (DevCluster.TryLoad(directory) is { } started)
         {
-            // The logs are kept.
+            // Without dev.json, the directory no longer counts as a cluster. The daemons' logs stay in it.
             await DevDaemonStopper.KillAsync(started.Daemons, Time, CancellationToken.None);
             File.Delete(Path.Combine(directory, "dev.json"));
             throw;
         }
     }
 
-    private DevDaemon[] Select(IEnumerable<string> names) =>
-        [
-            .. names
-                .SelectMany(name =>
-                    name switch
-                    {
-                        "all" => _cluster.Daemons,
-                        "osds" => _cluster.Osds,
-                        "mons" => _cluster.Monitors,
-                        _ => [_cluster.GetDaemon(name)],
-                    }
-                )
-                .Distinct(),
-        ];
+    private static IPAddress ParseLoopbackAddress(string text)
+    {
+        if (!IPAddress.TryParse(text, out IPAddress? address) || !IsIPv4Loopback(address))
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"'{text}' is not an IPv4 loopback address: use an address in 127.0.0.0/8"
+            );
+        }
+
+        return address;
+    }
+
+    private static bool IsIPv4Loopback(IPAddress address) =>
+        address.AddressFamily == AddressFamily.InterNetwork && IPAddress.IsLoopback(address);
+
+    private DevDaemonStatus GetDaemonStatus(DevDaemon daemon)
+    {
+        string log = _cluster.GetLogPath(daemon);
+        ProcessStat? stat = daemon.IsAlive ? ProcessStat.Read(daemon.Pid) : null;
+        if (stat is null)
+        {
+            DevDaemonState stoppedState = daemon.Pid == 0 ? DevDaemonState.NeverStarted : DevDaemonState.Dead;
+            return new DevDaemonStatus(daemon.Name, Pid: 0, stoppedState, CpuSeconds: 0, ResidentBytes: 0, log);
+        }
+
+        ProcessStat process = stat.Value;
+        DevDaemonState state = process.IsFrozen ? DevDaemonState.Frozen : DevDaemonState.Running;
+        return new DevDaemonStatus(daemon.Name, daemon.Pid, state, process.CpuSeconds, process.ResidentBytes, log);
+    }
+
+    private DevDaemon[] Select(IEnumerable<string> names) => [.. names.SelectMany(GetMatchingDaemons).Distinct()];
+
+    private IEnumerable<DevDaemon> GetMatchingDaemons(string name) =>
+        name switch
+        {
+            "all" => _cluster.Daemons,
+            "osds" => _cluster.Osds,
+            "mons" => _cluster.Monitors,
+            _ => [_cluster.GetDaemon(name)],
+        };
 }

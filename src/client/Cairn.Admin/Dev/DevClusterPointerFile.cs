@@ -8,19 +8,26 @@ namespace Cairn.Admin.Dev;
 internal static class DevClusterPointerFile
 {
     /// <summary>Returns the cluster that the file points to, if any of its daemons is running.</summary>
-    public static DevCluster? FindRunning() =>
-        Find() is { } cluster && cluster.Daemons.Any(d => d.IsAlive) ? cluster : null;
+    public static DevCluster? FindRunning()
+    {
+        DevCluster? cluster = Find();
+        bool isRunning = cluster is not null && cluster.Daemons.Any(d => d.IsAlive);
+        return isRunning ? cluster : null;
+    }
 
+    /// <summary>Returns the cluster that the file points to, or null if either does not exist.</summary>
     public static DevCluster? Find()
     {
         try
         {
-            return DevCluster.TryLoad(File.ReadAllText(ConfigFileLocator.DevPointerPath).Trim());
+            string directory = File.ReadAllText(ConfigFileLocator.DevPointerPath).Trim();
+            return DevCluster.TryLoad(directory);
         }
         catch (Exception e)
             when (e is FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException)
         {
-            return null; // Access is denied if the environment variables still belong to another user.
+            // Access is denied if the environment variables that locate the file still belong to another user.
+            return null;
         }
     }
 

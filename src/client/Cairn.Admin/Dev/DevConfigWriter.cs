@@ -13,7 +13,8 @@ namespace Cairn.Admin.Dev;
 internal static class DevConfigWriter
 {
     /// <summary>
-    /// Below the ephemeral range (32768 and up), so that no outgoing connection can take a monitor's port.
+    /// The port of mon.a. It is below the ephemeral range (32768 and up), so that no outgoing connection can take a
+    /// monitor's port.
     /// </summary>
     private const int FirstMonitorPort = 23300;
 
@@ -21,8 +22,13 @@ internal static class DevConfigWriter
     /// Picks one of the 16 million addresses of 127.0.0.0/8. With an address of its own, a cluster can use fixed ports,
     /// and no other cluster can take the port of a daemon that is down.
     /// </summary>
-    public static IPAddress PickRandomLoopbackAddress() =>
-        new([127, (byte)Random.Shared.Next(1, 255), (byte)Random.Shared.Next(256), (byte)Random.Shared.Next(1, 255)]);
+    public static IPAddress PickRandomLoopbackAddress()
+    {
+        byte second = (byte)Random.Shared.Next(1, 255);
+        byte third = (byte)Random.Shared.Next(256);
+        byte fourth = (byte)Random.Shared.Next(1, 255);
+        return new IPAddress([127, second, third, fourth]);
+    }
 
     public static void Write(
         DevCluster cluster,
@@ -36,16 +42,20 @@ internal static class DevConfigWriter
             new("osd_addr", $"{address}:0"),
             new("osd_admin_addr", $"{address}:0"),
         ];
+        IEnumerable<KeyValuePair<string, string>> remainingDefaults = defaults.ExceptBy(
+            settings.Select(s => s.Key),
+            d => d.Key
+        );
+        IEnumerable<string> monitorAddresses = monitors.Select(m => $"{address}:{GetMonitorPort(m)}");
+
         StringBuilder conf = new();
         void AppendLine(string text) => conf.Append(CultureInfo.InvariantCulture, $"{text}\n");
 
         AppendLine("# Development cluster, created by `cairn dev up`.");
         AppendLine("[global]");
         AppendLine($"fsid = {cluster.Fsid}");
-        AppendLine($"mon_host = {string.Join(',', monitors.Select(m => $"{address}:{GetMonitorPort(m)}"))}");
-        foreach (
-            (string name, string value) in defaults.ExceptBy(settings.Select(s => s.Key), d => d.Key).Concat(settings)
-        )
+        AppendLine($"mon_host = {string.Join(',', monitorAddresses)}");
+        foreach ((string name, string value) in remainingDefaults.Concat(settings))
         {
             AppendLine($"{name} = {value}");
         }
@@ -54,7 +64,7 @@ internal static class DevConfigWriter
         {
             AppendLine($"\n[{monitor.Name}]");
             AppendLine($"mon_addr = {address}:{GetMonitorPort(monitor)}");
-            AppendLine($"mon_raft_addr = {address}:{GetMonitorPort(monitor) + 1}");
+            AppendLine($"mon_raft_addr = {address}:{GetRaftPort(monitor)}");
         }
 
         foreach (DevDaemon osd in cluster.Osds)
@@ -69,29 +79,34 @@ internal static class DevConfigWriter
     public static (string Address, string RaftAddress) AddMonitor(DevCluster cluster, DevDaemon monitor)
     {
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
-        if (config.InitialMembers.FirstOrDefault(m => m.Name == monitor.Id) is { } lost)
+
+        // The file may already have a section for a monitor with this name.
+        MonitorMember? existing = config.InitialMembers.FirstOrDefault(m => m.Name == monitor.Id);
+        if (existing is not null)
         {
-            return (lost.Address.ToString(), lost.RaftAddress.ToString());
+            return (existing.Address.ToString(), existing.RaftAddress.ToString());
         }
 
         string host = config.MonitorHosts[0].Host;
-        (string address, string raft) = ($"{host}:{GetMonitorPort(monitor)}", $"{host}:{GetMonitorPort(monitor) + 1}");
-        string conf = File.ReadAllText(cluster.ConfPath)
-            .Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
-        File.WriteAllText(
-            cluster.ConfPath,
-            $"{conf}\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raft}\n"
-        );
-        return (address, raft);
+        string address = $"{host}:{GetMonitorPort(monitor)}";
+        string raftAddress = $"{host}:{GetRaftPort(monitor)}";
+
+        string conf = File.ReadAllText(cluster.ConfPath);
+        conf = conf.Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
+        conf += $"\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raftAddress}\n";
+        File.WriteAllText(cluster.ConfPath, conf);
+        return (address, raftAddress);
     }
 
     /// <summary>
-    /// Formats the configuration section of an OSD. For an OSD that is added later, it is appended to the file.
+    /// Formats the configuration section of an OSD. For an OSD that is added later, it is appended to the file. Each
+    /// OSD claims to be on its own host, because the default rule places replicas on different hosts.
     /// </summary>
-    // Each OSD claims to be on its own host, because the default rule places replicas on different hosts.
     public static string FormatOsdSection(DevDaemon osd) =>
         $"\n[{osd.Name}]\ncrush_location = root=default host=host{osd.Id}\n";
 
     /// <summary>The monitor's gRPC port. Raft uses the next one.</summary>
     private static int GetMonitorPort(DevDaemon monitor) => FirstMonitorPort + (2 * (monitor.Id[0] - 'a'));
+
+    private static int GetRaftPort(DevDaemon monitor) => GetMonitorPort(monitor) + 1;
 }

@@ -22,6 +22,7 @@ internal sealed record DevDaemon
     [JsonIgnore]
     public bool IsService => Name is DevServices.S3 or DevServices.Web;
 
+    /// <summary>The part of the name after the dot, such as "a" or "3".</summary>
     [JsonIgnore]
     public string Id => Name[(Name.IndexOf('.', StringComparison.Ordinal) + 1)..];
 

@@ -20,6 +20,7 @@ internal static class DevDaemonStopper
         foreach (DevDaemon daemon in daemons)
         {
             Signal.Send(daemon, Signal.Terminate);
+
             // A frozen daemon does not receive SIGTERM until it is resumed.
             Signal.Send(daemon, Signal.Continue);
         }
@@ -44,15 +45,16 @@ internal static class DevDaemonStopper
         await WaitForExitAsync(daemons, KillTimeout, time, cancellationToken);
     }
 
+    /// <summary>Waits until all the daemons have exited, or until the timeout, which is not an error.</summary>
     private static async Task WaitForExitAsync(
         IReadOnlyList<DevDaemon> daemons,
-        TimeSpan max,
+        TimeSpan timeout,
         TimeProvider time,
         CancellationToken cancellationToken
     )
     {
-        DateTime end = time.GetDeadline(max);
-        while (daemons.Any(d => d.IsAlive) && time.GetUtcNow().UtcDateTime < end)
+        DateTime deadline = time.GetDeadline(timeout);
+        while (daemons.Any(d => d.IsAlive) && time.GetUtcNow().UtcDateTime < deadline)
         {
             await Task.Delay(PollInterval, time, cancellationToken);
         }

@@ -9,7 +9,6 @@ using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
@@ -34,7 +33,8 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     )
     {
         DevConfigWriter.Write(cluster, address, settings);
-        // Validate the settings before starting anything.
+
+        // Loading the file validates the settings before anything is started.
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         IssueCertificates(cluster, config.TlsDirectory);
         cluster.Save();
@@ -44,20 +44,18 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             $"creating {UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor")} "
                 + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}"
         );
+
         // The IDs are known in advance, so the OSDs' stores are created while the monitors elect a leader.
-        Task stores = Task.WhenAll(
-            uuids.Select(o =>
-                DaemonProcessRunner.MkfsAsync(cluster, o.Key, ["--uuid", o.Value.ToString()], cancellationToken)
-            )
+        Task stores = Task.WhenAll(uuids.Select(o => CreateOsdStoreAsync(cluster, o.Key, o.Value, cancellationToken)));
+
+        IEnumerable<Task> monitorStores = cluster.Monitors.Select(monitor =>
+            DaemonProcessRunner.MkfsAsync(cluster, monitor, ["--new-cluster"], cancellationToken)
         );
-        await Task.WhenAll(
-            cluster.Monitors.Select(m =>
-                DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)
-            )
-        );
+        await Task.WhenAll(monitorStores);
         cluster = StartDaemons(cluster, cluster.Monitors);
         await using MonitorConnection monitorConnection = Connect(config);
         await WaitForLeaderAsync(cluster, cluster.Monitors, monitorConnection, cancellationToken);
+
         await Task.WhenAll(uuids.Select(o => CreateOsdAsync(monitorConnection, o.Key, o.Value, cancellationToken)));
         await stores;
         cluster = StartDaemons(cluster, cluster.Osds);
@@ -68,17 +66,20 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     /// <summary>Adds one OSD to a running cluster.</summary>
     public async Task<DevCluster> AddOsdAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
-        int id = cluster.Osds.Select(o => int.Parse(o.Id, CultureInfo.InvariantCulture)).DefaultIfEmpty(-1).Max() + 1;
-        DevDaemon osd = new() { Name = $"osd.{id}" };
+        int highestId = cluster.Osds.Select(GetOsdNumber).DefaultIfEmpty(-1).Max();
+        DevDaemon osd = new() { Name = $"osd.{highestId + 1}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         Guid uuid = Guid.NewGuid();
+
         await using MonitorConnection monitorConnection = Connect(config);
         await IssueCertificateAsync(config, monitorConnection, osd, cancellationToken);
         await CreateOsdAsync(monitorConnection, osd, uuid, cancellationToken);
-        await DaemonProcessRunner.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
+        await CreateOsdStoreAsync(cluster, osd, uuid, cancellationToken);
+
         // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a
         // duplicate option is rejected.
         await File.AppendAllTextAsync(cluster.ConfPath, DevConfigWriter.FormatOsdSection(osd), cancellationToken);
+
         cluster = StartDaemons(cluster, [osd]);
         await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitorConnection, cancellationToken);
         return cluster;
@@ -87,37 +88,34 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     /// <summary>Adds one monitor to a running cluster, and returns when it is in the quorum.</summary>
     public async Task<DevCluster> AddMonitorAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
-        DevDaemon monitor = new() { Name = $"mon.{(char)(cluster.Monitors.Max(static m => m.Id[0]) + 1)}" };
+        char lastLetter = cluster.Monitors.Max(static m => m.Id[0]);
+        char letter = (char)(lastLetter + 1);
+        DevDaemon monitor = new() { Name = $"mon.{letter}" };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
+
         await using MonitorConnection monitorConnection = Connect(config);
         await IssueCertificateAsync(config, monitorConnection, monitor, cancellationToken);
         ArchiveOldDirectory(cluster.GetDataDirectory(monitor));
-        (string address, string raft) = DevConfigWriter.AddMonitor(cluster, monitor);
-        await monitorConnection.ExecuteCommandAsync(
-            new Command
-            {
-                MonAdd = new MonAdd
-                {
-                    Name = monitor.Id,
-                    Address = address,
-                    RaftAddress = raft,
-                },
-            },
-            cancellationToken
-        );
-        await DaemonProcessRunner.MkfsAsync(cluster, monitor, [], cancellationToken);
+
+        (string address, string raftAddress) = DevConfigWriter.AddMonitor(cluster, monitor);
+        MonAdd add = new()
+        {
+            Name = monitor.Id,
+            Address = address,
+            RaftAddress = raftAddress,
+        };
+        await monitorConnection.ExecuteCommandAsync(new Command { MonAdd = add }, cancellationToken);
+        await DaemonProcessRunner.MkfsAsync(cluster, monitor, arguments: [], cancellationToken);
+
         cluster = StartDaemons(cluster, [monitor]);
-        await WaitUntilAsync(
-            cluster,
-            [monitor],
-            $"{monitor.Name} to join",
-            async _ =>
-                (await monitorConnection.GetMonStatAsync(cancellationToken)).Monitors.Any(m =>
-                    m.Name == monitor.Id && m.InQuorum
-                ),
-            cancellationToken
-        );
+        await WaitUntilAsync(cluster, [monitor], $"{monitor.Name} to join", _ => IsInQuorumAsync(), cancellationToken);
         return cluster;
+
+        async Task<bool> IsInQuorumAsync()
+        {
+            MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
+            return stat.Monitors.Any(m => m.Name == monitor.Id && m.InQuorum);
+        }
     }
 
     /// <summary>
@@ -130,9 +128,13 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        ILookup<bool, DevDaemon> dead = daemons.Where(d => !d.IsAlive).ToLookup(d => d.IsService);
-        cluster = StartDaemons(await StartStorageAsync(cluster, [.. dead[false]], cancellationToken), dead[true]);
-        foreach (DevDaemon service in dead[true])
+        DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
+        DevDaemon[] deadStorage = [.. dead.Where(d => !d.IsService)];
+        DevDaemon[] deadServices = [.. dead.Where(d => d.IsService)];
+
+        cluster = await StartStorageAsync(cluster, deadStorage, cancellationToken);
+        cluster = StartDaemons(cluster, deadServices);
+        foreach (DevDaemon service in deadServices)
         {
             await WaitUntilAsync(
                 cluster,
@@ -146,18 +148,20 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         return cluster;
     }
 
+    /// <summary>Starts monitors and waits for a leader, and then starts OSDs and waits until they are up.</summary>
     private async Task<DevCluster> StartStorageAsync(
         DevCluster cluster,
         DevDaemon[] dead,
         CancellationToken cancellationToken
     )
     {
+        DevDaemon[] deadMonitors = [.. dead.Where(d => d.IsMonitor)];
         DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
-        cluster = StartDaemons(cluster, dead.Where(d => d.IsMonitor));
-        await using MonitorConnection monitorConnection = Connect(
-            KnownOptions.LoadConfig(cluster.ConfPath, "client.admin")
-        );
-        await WaitForLeaderAsync(cluster, dead.Where(d => d.IsMonitor), monitorConnection, cancellationToken);
+
+        cluster = StartDaemons(cluster, deadMonitors);
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
+        await using MonitorConnection monitorConnection = Connect(config);
+        await WaitForLeaderAsync(cluster, deadMonitors, monitorConnection, cancellationToken);
         cluster = await PruneRemovedMonitorsAsync(cluster, monitorConnection, cancellationToken);
         if (deadOsds.Length == 0)
         {
@@ -181,6 +185,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         return cluster;
     }
 
+    /// <summary>Removes the monitors from dev.json that have exited and are no longer members of the cluster.</summary>
     private static async Task<DevCluster> PruneRemovedMonitorsAsync(
         DevCluster cluster,
         MonitorConnection monitorConnection,
@@ -188,26 +193,31 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     )
     {
         MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
-        DevCluster left = cluster with
-        {
-            Daemons =
-            [
-                .. cluster.Daemons.Where(d => !d.IsMonitor || d.IsAlive || stat.Monitors.Any(m => m.Name == d.Id)),
-            ],
-        };
-        left.Save();
-        return left;
+        bool IsMember(DevDaemon monitor) => stat.Monitors.Any(m => m.Name == monitor.Id);
+        bool IsRemovedMonitor(DevDaemon daemon) => daemon.IsMonitor && !daemon.IsAlive && !IsMember(daemon);
+
+        DevCluster pruned = cluster with { Daemons = [.. cluster.Daemons.Where(d => !IsRemovedMonitor(d))] };
+        pruned.Save();
+        return pruned;
     }
 
     /// <summary>Starts those of the given daemons that are not running.</summary>
     public static DevCluster StartIfStopped(DevCluster cluster, IEnumerable<DevDaemon> daemons) =>
         StartDaemons(cluster, daemons.Where(d => !d.IsAlive));
 
+    /// <summary>Starts the daemons without waiting for them, and records their processes in dev.json.</summary>
     private static DevCluster StartDaemons(DevCluster cluster, IEnumerable<DevDaemon> daemons)
     {
-        DevCluster started = cluster.WithDaemons([.. daemons.Select(d => DaemonProcessRunner.Start(cluster, d))]);
-        started.Save();
-        return started;
+        List<DevDaemon> started = [];
+        foreach (DevDaemon daemon in daemons)
+        {
+            DevDaemon running = DaemonProcessRunner.Start(cluster, daemon);
+            started.Add(running);
+        }
+
+        DevCluster updated = cluster.WithDaemons(started);
+        updated.Save();
+        return updated;
     }
 
     /// <summary>
@@ -241,32 +251,42 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        uint generation = (await monitorConnection.GetMapAsync(cancellationToken)).GetNextCertGeneration(daemon.Name);
+        OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
+        uint generation = map.GetNextCertGeneration(daemon.Name);
+
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
-        ca.Issue(config.TlsDirectory, new Credential(EntityName.Parse(daemon.Name), generation), time);
+        Credential holder = new(EntityName.Parse(daemon.Name), generation);
+        ca.Issue(config.TlsDirectory, holder, time);
     }
 
+    private static Task CreateOsdStoreAsync(
+        DevCluster cluster,
+        DevDaemon osd,
+        Guid uuid,
+        CancellationToken cancellationToken
+    ) => DaemonProcessRunner.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
+
+    /// <summary>Adds an OSD to the OSD map.</summary>
     private static Task CreateOsdAsync(
         MonitorConnection monitorConnection,
         DevDaemon osd,
         Guid uuid,
         CancellationToken cancellationToken
-    ) =>
-        monitorConnection.ExecuteCommandAsync(
-            new Command
-            {
-                OsdCreate = new OsdCreate
-                {
-                    Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)),
-                    Id = int.Parse(osd.Id, CultureInfo.InvariantCulture),
-                },
-            },
-            cancellationToken
-        );
+    )
+    {
+        OsdCreate create = new()
+        {
+            Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)),
+            Id = GetOsdNumber(osd),
+        };
+        return monitorConnection.ExecuteCommandAsync(new Command { OsdCreate = create }, cancellationToken);
+    }
 
     private MonitorConnection Connect(CairnConfig config) => new(new CairnClientOptions(config) { Time = time });
 
-    private static OsdId GetOsdId(DevDaemon osd) => new(int.Parse(osd.Id, CultureInfo.InvariantCulture));
+    private static int GetOsdNumber(DevDaemon osd) => int.Parse(osd.Id, CultureInfo.InvariantCulture);
+
+    private static OsdId GetOsdId(DevDaemon osd) => new(GetOsdNumber(osd));
 
     private async Task WaitForLeaderAsync(
         DevCluster cluster,
@@ -275,46 +295,64 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        int alive = cluster.Monitors.Count(m => m.IsAlive);
+        int runningMonitors = cluster.Monitors.Count(m => m.IsAlive);
         await WaitUntilAsync(
             cluster,
             started,
             "the monitors to elect a leader",
-            async deadline =>
-            {
-                if (
-                    monitorConnection.Identity.IsExpired
-                    && !await TryRenewCertificateAsync(monitorConnection, cancellationToken)
-                )
-                {
-                    return false;
-                }
-
-                foreach (MonitorService.MonitorServiceClient monitor in monitorConnection.Clients)
-                {
-                    ProbeReply? reply = await TryProbeAsync(monitor, deadline, cancellationToken);
-                    // Epoch 1 creates the cluster. Commands are rejected until then.
-                    if (reply is { HasLeader: true, Epoch: > 0 })
-                    {
-                        return true;
-                    }
-
-                    // Count the members that the monitor knows of, not those in the cluster's directory: a promoted
-                    // monitor needs no others.
-                    if (reply?.Monitors is { Members.Count: > 0 } monMap && alive * 2 <= monMap.Members.Count)
-                    {
-                        throw new AdminException(
-                            ErrorCode.MonitorUnreachable,
-                            $"only {alive} of {monMap.Members.Count} monitors are running; a majority is required to elect a leader"
-                        );
-                    }
-                }
-
-                return false;
-            },
+            deadline => HasLeaderAsync(monitorConnection, runningMonitors, deadline, cancellationToken),
             cancellationToken
         );
         notify?.Invoke("the monitors have elected a leader");
+    }
+
+    /// <summary>Whether the monitors have a leader that accepts commands.</summary>
+    /// <exception cref="AdminException">Too few monitors are running to elect one.</exception>
+    private static async Task<bool> HasLeaderAsync(
+        MonitorConnection monitorConnection,
+        int runningMonitors,
+        DateTime deadline,
+        CancellationToken cancellationToken
+    )
+    {
+        if (monitorConnection.Identity.IsExpired)
+        {
+            bool isRenewed = await TryRenewCertificateAsync(monitorConnection, cancellationToken);
+            if (!isRenewed)
+            {
+                return false;
+            }
+        }
+
+        foreach (MonitorService.MonitorServiceClient monitor in monitorConnection.Clients)
+        {
+            ProbeReply? reply = await TryProbeAsync(monitor, deadline, cancellationToken);
+            if (reply is null)
+            {
+                continue;
+            }
+
+            // Epoch 1 creates the cluster. Commands are rejected until then.
+            if (reply.HasLeader && reply.Epoch > 0)
+            {
+                return true;
+            }
+
+            // Count the members that the monitor knows of, not those in the cluster's directory: a promoted monitor
+            // needs no others.
+            int members = reply.Monitors?.Members.Count ?? 0;
+            bool hasMajority = runningMonitors * 2 > members;
+            if (members > 0 && !hasMajority)
+            {
+                throw new AdminException(
+                    ErrorCode.MonitorUnreachable,
+                    $"only {runningMonitors} of {members} monitors are running; "
+                        + "a majority is required to elect a leader"
+                );
+            }
+        }
+
+        return false;
     }
 
     /// <returns>Null if the monitor is not running or not ready yet.</returns>
@@ -340,6 +378,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         }
     }
 
+    /// <returns>False if no monitor is reachable yet.</returns>
     private static async Task<bool> TryRenewCertificateAsync(
         MonitorConnection monitorConnection,
         CancellationToken cancellationToken
@@ -356,6 +395,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         }
     }
 
+    /// <summary>Waits until the OSDs that were started are up in the OSD map.</summary>
     /// <param name="before">
     /// The latest epoch when the OSDs were started. An OSD that was just killed may still be up in that map.
     /// </param>
@@ -367,21 +407,21 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        await WaitUntilAsync(
-            cluster,
-            started,
-            $"{UnitFormatter.Pluralize(started.Count, "OSD")} to come up",
-            async _ =>
-            {
-                OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-                return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > before);
-            },
-            cancellationToken
-        );
+        string what = $"{UnitFormatter.Pluralize(started.Count, "OSD")} to come up";
+        await WaitUntilAsync(cluster, started, what, _ => AreAllUpAsync(), cancellationToken);
         notify?.Invoke(started.Count == 1 ? "1 OSD is up" : $"{started.Count} OSDs are up");
+
+        async Task<bool> AreAllUpAsync()
+        {
+            OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
+            return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > before);
+        }
     }
 
+    /// <summary>Polls a condition until it holds, for at most <see cref="StartTimeout"/>.</summary>
     /// <param name="started">The wait fails if one of these daemons exits.</param>
+    /// <param name="what">Completes "waiting for" in error messages.</param>
+    /// <param name="isDone">Checks the condition, given the deadline of the wait.</param>
     private async Task WaitUntilAsync(
         DevCluster cluster,
         IEnumerable<DevDaemon> started,
@@ -391,30 +431,33 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     )
     {
         DevDaemon[] awaited = [.. started.Select(d => cluster.GetDaemon(d.Name))];
-        DateTime end = time.GetDeadline(StartTimeout);
+        DateTime deadline = time.GetDeadline(StartTimeout);
         while (true)
         {
             try
             {
-                if (await isDone(end))
+                bool done = await isDone(deadline);
+                if (done)
                 {
                     return;
                 }
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {
-                // Not listening yet.
+                // The daemon is not listening yet.
             }
 
-            if (awaited.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d)) is { } dead)
+            DevDaemon? dead = awaited.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d));
+            if (dead is not null)
             {
+                string lastLine = DevLogReader.ReadLastLine(cluster, dead);
                 throw new AdminException(
                     ErrorCode.ProgramFailed,
-                    $"{dead.Name} exited while this command was waiting for {what}: {DevLogReader.ReadLastLine(cluster, dead)}"
+                    $"{dead.Name} exited while this command was waiting for {what}: {lastLine}"
                 );
             }
 
-            if (time.GetUtcNow().UtcDateTime > end)
+            if (time.GetUtcNow().UtcDateTime > deadline)
             {
                 throw new AdminException(
                     ErrorCode.TimedOut,

@@ -3,18 +3,28 @@ namespace Cairn.Admin.Dev;
 /// <summary>Reads the end of a daemon's log.</summary>
 internal static class DevLogReader
 {
-    /// <summary>Whether the log shows that the monitor exited because it was removed from the cluster.</summary>
-    public static bool WasMonitorRemoved(DevCluster cluster, DevDaemon daemon) =>
-        daemon.IsMonitor
-        && File.Exists(cluster.GetLogPath(daemon))
-        && File.ReadLines(cluster.GetLogPath(daemon))
-            .TakeLast(5)
-            .Any(static l => l.Contains(ErrorCode.MonitorRemoved.GetName(), StringComparison.Ordinal));
+    private const int TailLines = 5;
 
+    /// <summary>Whether the log shows that the monitor exited because it was removed from the cluster.</summary>
+    public static bool WasMonitorRemoved(DevCluster cluster, DevDaemon daemon)
+    {
+        string path = cluster.GetLogPath(daemon);
+        if (!daemon.IsMonitor || !File.Exists(path))
+        {
+            return false;
+        }
+
+        string errorName = ErrorCode.MonitorRemoved.GetName();
+        IEnumerable<string> tail = File.ReadLines(path).TakeLast(TailLines);
+        return tail.Any(line => line.Contains(errorName, StringComparison.Ordinal));
+    }
+
+    /// <summary>Returns the last nonblank line of the log together with its path, for an error message.</summary>
     public static string ReadLastLine(DevCluster cluster, DevDaemon daemon)
     {
         string path = cluster.GetLogPath(daemon);
-        string? last = File.Exists(path) ? File.ReadLines(path).LastOrDefault(l => l.Trim().Length > 0) : null;
+        IEnumerable<string> lines = File.Exists(path) ? File.ReadLines(path) : [];
+        string? last = lines.LastOrDefault(static line => line.Trim().Length > 0);
         return last is null ? $"its log {path} is empty" : $"{last.Trim()} ({path})";
     }
 }

@@ -14,26 +14,41 @@ internal static class DevServices
     public const string Web = "web";
 
     private const string User = "dev";
+    private const int S3Port = 7480;
+    private const int WebPort = 7080;
 
-    public static IPEndPoint GetAddress(DevCluster cluster, string service) =>
-        new(
-            IPAddress.Parse(KnownOptions.LoadConfig(cluster.ConfPath, "client.admin").MonitorHosts[0].Host),
-            service == S3 ? 7480 : 7080
-        );
+    /// <summary>Returns the address on which a service listens. Its IP address is that of the monitors.</summary>
+    public static IPEndPoint GetAddress(DevCluster cluster, string service)
+    {
+        CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
+        IPAddress address = IPAddress.Parse(config.MonitorHosts[0].Host);
+        return new IPEndPoint(address, service == S3 ? S3Port : WebPort);
+    }
 
     /// <summary>
     /// Returns the console's address if the configuration is that of a dev cluster which has one, and otherwise null.
     /// </summary>
-    public static string? FindWebUrl(CairnConfig config) =>
-        Path.GetDirectoryName(config.TlsDirectory) is { } directory
-        && DevCluster.TryLoad(directory) is { } cluster
-        && cluster.Has(Web)
-            ? $"http://{GetAddress(cluster, Web)}"
-            : null;
+    public static string? FindWebUrl(CairnConfig config)
+    {
+        string? directory = Path.GetDirectoryName(config.TlsDirectory);
+        if (directory is null)
+        {
+            return null;
+        }
+
+        DevCluster? cluster = DevCluster.TryLoad(directory);
+        if (cluster is null || !cluster.Has(Web))
+        {
+            return null;
+        }
+
+        return $"http://{GetAddress(cluster, Web)}";
+    }
 
     /// <summary>Returns the file with the environment variables for S3 clients.</summary>
     public static string GetEnvironmentPath(DevCluster cluster) => Path.Combine(cluster.RootDirectory, "s3.env");
 
+    /// <summary>Prepares the cluster for a service, and gives the developer access to that service.</summary>
     public static async Task SetUpAsync(DevCluster cluster, string service, CancellationToken cancellationToken)
     {
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
@@ -45,20 +60,16 @@ internal static class DevServices
         }
 
         await admin.S3.SetUpAsync(cancellationToken: cancellationToken);
-        S3Credentials key = (await admin.S3.ListUsersAsync(cancellationToken)).Any(static user => user.Name == User)
-            ? await admin.S3.AddKeyAsync(User, null, cancellationToken)
-            : await admin.S3.CreateUserAsync(User, cancellationToken: cancellationToken);
-        await File.WriteAllLinesAsync(
-            GetEnvironmentPath(cluster),
-            [
-                $"export AWS_ACCESS_KEY_ID={key.AccessKey}",
-                $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}",
-                $"export AWS_ENDPOINT_URL=http://{GetAddress(cluster, S3)}",
-                "export AWS_DEFAULT_REGION=us-east-1",
-                "export AWS_REGION=us-east-1",
-            ],
-            cancellationToken
-        );
+        S3Credentials key = await CreateS3KeyAsync(admin.S3, cancellationToken);
+        string[] environment =
+        [
+            $"export AWS_ACCESS_KEY_ID={key.AccessKey}",
+            $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}",
+            $"export AWS_ENDPOINT_URL=http://{GetAddress(cluster, S3)}",
+            "export AWS_DEFAULT_REGION=us-east-1",
+            "export AWS_REGION=us-east-1",
+        ];
+        await File.WriteAllLinesAsync(GetEnvironmentPath(cluster), environment, cancellationToken);
     }
 
     public static async Task<bool> IsListeningAsync(
@@ -77,5 +88,17 @@ internal static class DevServices
         {
             return false;
         }
+    }
+
+    /// <summary>Creates a key for the S3 user, and also the user if it does not exist.</summary>
+    private static async Task<S3Credentials> CreateS3KeyAsync(S3Admin s3, CancellationToken cancellationToken)
+    {
+        IReadOnlyList<S3User> users = await s3.ListUsersAsync(cancellationToken);
+        if (users.Any(static user => user.Name == User))
+        {
+            return await s3.AddKeyAsync(User, existing: null, cancellationToken);
+        }
+
+        return await s3.CreateUserAsync(User, cancellationToken: cancellationToken);
     }
 }

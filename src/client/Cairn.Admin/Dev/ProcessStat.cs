@@ -11,8 +11,16 @@ internal readonly record struct ProcessStat(
     long ResidentBytes
 )
 {
-    // USER_HZ and the page size: the same on every Linux that .NET runs on (x64, and arm64 with 4 KiB pages).
+    /// <summary>USER_HZ, which is the same on every Linux that .NET runs on.</summary>
     private const double TicksPerSecond = 100;
+
+    // The fields are numbered as in proc(5), starting at 1.
+    private const int StateField = 3;
+    private const int UserTicksField = 14;
+    private const int SystemTicksField = 15;
+    private const int ThreadsField = 20;
+    private const int StartTicksField = 22;
+    private const int ResidentPagesField = 24;
 
     /// <summary>
     /// Whether the process is running. A zombie is not, but the state is that of the main thread only: while other
@@ -20,6 +28,10 @@ internal readonly record struct ProcessStat(
     /// </summary>
     public bool IsRunning => State is not ('Z' or 'X') || Threads > 1;
 
+    /// <summary>Whether a signal has stopped the process.</summary>
+    public bool IsFrozen => State == 'T';
+
+    /// <summary>Reads the status of a process, or returns null if it does not exist or cannot be read.</summary>
     public static ProcessStat? Read(int pid)
     {
         if (pid <= 0)
@@ -30,20 +42,27 @@ internal readonly record struct ProcessStat(
         try
         {
             string stat = File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/proc/{pid}/stat"));
-            // The second field, the name in parentheses, may itself contain spaces and parentheses.
-            string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
-            ulong Field(int number) => ulong.Parse(fields[number - 3], CultureInfo.InvariantCulture);
-            return new ProcessStat(
-                fields[0][0],
-                Field(20),
-                Field(22),
-                (Field(14) + Field(15)) / TicksPerSecond,
-                (long)Field(24) * Environment.SystemPageSize
-            );
+            return Parse(stat);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return null;
         }
+    }
+
+    private static ProcessStat Parse(string stat)
+    {
+        // The second field, the name in parentheses, may itself contain spaces and parentheses. The state follows it.
+        int stateOffset = stat.LastIndexOf(')') + ") ".Length;
+        string[] fields = stat[stateOffset..].Split(' ');
+        ulong Field(int number) => ulong.Parse(fields[number - StateField], CultureInfo.InvariantCulture);
+
+        return new ProcessStat(
+            State: fields[0][0],
+            Threads: Field(ThreadsField),
+            StartTicks: Field(StartTicksField),
+            CpuSeconds: (Field(UserTicksField) + Field(SystemTicksField)) / TicksPerSecond,
+            ResidentBytes: (long)Field(ResidentPagesField) * Environment.SystemPageSize
+        );
     }
 }

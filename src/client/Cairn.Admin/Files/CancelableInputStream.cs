@@ -21,10 +21,11 @@ internal sealed class CancelableInputStream(Stream input) : Stream
         set => throw new NotSupportedException();
     }
 
-    public override async ValueTask<int> ReadAsync(
-        Memory<byte> buffer,
-        CancellationToken cancellationToken = default
-    ) => await input.ReadAsync(buffer, CancellationToken.None).AsTask().WaitAsync(cancellationToken);
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        Task<int> read = input.ReadAsync(buffer, CancellationToken.None).AsTask();
+        return await read.WaitAsync(cancellationToken);
+    }
 
     public override int Read(byte[] buffer, int offset, int count) => input.Read(buffer, offset, count);
 

@@ -10,8 +10,12 @@ internal sealed record DeferredFileEntry(string Path, FileModeInfo Kind, string 
         {
             File.Delete(Path);
             File.CreateSymbolicLink(Path, Target);
+            return;
         }
-        else if (Directory.CreateDirectory(Path).LinkTarget is null)
+
+        // If the path is a symbolic link, setting the mode would change the directory that the link points to.
+        DirectoryInfo directory = Directory.CreateDirectory(Path);
+        if (directory.LinkTarget is null)
         {
             File.SetUnixFileMode(Path, Kind.Permissions | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         }

@@ -18,6 +18,7 @@ internal sealed class DownloadDirectoryCreator(string root)
     /// <summary>The prepared directories, and whether each is new.</summary>
     private readonly ConcurrentDictionary<string, bool> _prepared = new();
 
+    /// <summary>Creates a directory below the root, and its parents, unless they exist.</summary>
     /// <exception cref="AdminException">A directory in the path is a symbolic link.</exception>
     public void EnsureDirectory(string directory)
     {
@@ -27,15 +28,16 @@ internal sealed class DownloadDirectoryCreator(string root)
         }
 
         EnsureDirectory(Path.GetDirectoryName(directory)!);
-        bool isNew =
-            !Directory.Exists(directory)
-            || (File.GetUnixFileMode(directory) & ~UnixFileMode.SetGroup) == IncompleteMode;
-        if (Directory.CreateDirectory(directory, IncompleteMode).LinkTarget is not null)
+
+        bool isNew = !Directory.Exists(directory) || IsIncomplete(directory);
+        DirectoryInfo created = Directory.CreateDirectory(directory, IncompleteMode);
+        if (created.LinkTarget is not null)
         {
             throw new AdminException(ErrorCode.UnsafePath, $"refusing to write through symbolic link {directory}");
         }
 
-        // Register it only after the check, because other tasks write into it as soon as they find it here.
+        // The directory is registered only after the check for a link, because other tasks write into it as soon as
+        // they find it registered.
         _prepared.AddOrUpdate(directory, isNew, (_, wasNew) => wasNew || isNew);
     }
 
@@ -50,11 +52,15 @@ internal sealed class DownloadDirectoryCreator(string root)
         {
             if (isNew && !excluded.Contains(directory))
             {
-                File.SetUnixFileMode(
-                    directory,
-                    (File.GetUnixFileMode(directory) & UnixFileMode.SetGroup) | FileModeInfo.DefaultDirectoryPermissions
-                );
+                UnixFileMode setGroupBit = File.GetUnixFileMode(directory) & UnixFileMode.SetGroup;
+                File.SetUnixFileMode(directory, setGroupBit | FileModeInfo.DefaultDirectoryPermissions);
             }
         }
     }
+
+    /// <summary>
+    /// Whether a directory has <see cref="IncompleteMode"/>, apart from the setgid bit, which it may have inherited.
+    /// </summary>
+    private static bool IsIncomplete(string directory) =>
+        (File.GetUnixFileMode(directory) & ~UnixFileMode.SetGroup) == IncompleteMode;
 }

@@ -12,7 +12,7 @@ internal sealed class ExportFileStream : Stream
 {
     private const nuint GetDiskBytes = 0x80081272; // BLKGETSIZE64
     private const int ZeroRange = 0x10; // FALLOC_FL_ZERO_RANGE
-    private const int KeepSize = 0x01;
+    private const int KeepSize = 0x01; // FALLOC_FL_KEEP_SIZE
     private const int MinZeroRangeBytes = 64 << 10;
 
     private readonly FileStream _file;
@@ -21,8 +21,12 @@ internal sealed class ExportFileStream : Stream
     /// <summary>The final path, or null if the file is written directly.</summary>
     private readonly string? _target;
 
-    private ExportFileStream(FileStream file, string? target, bool isDisk) =>
-        (_file, _target, _isDisk) = (file, target, isDisk);
+    private ExportFileStream(FileStream file, string? target, bool isDisk)
+    {
+        _file = file;
+        _target = target;
+        _isDisk = isDisk;
+    }
 
     public override bool CanRead => false;
 
@@ -51,30 +55,22 @@ internal sealed class ExportFileStream : Stream
         }
 
         FileModeInfo? existing = FileModeInfo.FromPath(path);
-        if (existing is null or { IsRegularFile: true } && KernelPath.FollowLinks(path) is { } target)
+        bool isRegularFile = existing is { IsRegularFile: true };
+        if (existing is null || isRegularFile)
         {
-            // A symbolic link is kept, and so are the owner and the permissions of the file that is replaced.
-            FileStreamOptions options = new()
+            // The target of a symbolic link is replaced, so the link itself is kept.
+            string? target = KernelPath.FollowLinks(path);
+            if (target is not null)
             {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                BufferSize = 0,
-                UnixCreateMode = existing is null ? null : UnixFileMode.UserRead | UnixFileMode.UserWrite,
-            };
-            FileStream partial = new(
-                Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial"),
-                options
-            );
-            FileOwnership.Inherit(target, partial.SafeFileHandle);
-            return new ExportFileStream(partial, target, isDisk: false);
+                return OpenPartialFile(target, targetExists: existing is not null);
+            }
         }
 
-        (FileMode mode, FileShare share) = existing is { IsRegularFile: true }
-            ? (FileMode.Truncate, FileShare.ReadWrite)
-            : (FileMode.Open, FileShare.None);
+        FileMode mode = isRegularFile ? FileMode.Truncate : FileMode.Open;
+        FileShare share = isRegularFile ? FileShare.ReadWrite : FileShare.None;
         FileStream file = new(path, mode, FileAccess.Write, share, bufferSize: 0);
         long? capacity = GetDiskSize(file);
-        if (capacity < size)
+        if (capacity is not null && capacity < size)
         {
             file.Dispose();
             throw new AdminException(
@@ -83,12 +79,15 @@ internal sealed class ExportFileStream : Stream
             );
         }
 
-        return new ExportFileStream(file, target: null, capacity is not null);
+        return new ExportFileStream(file, target: null, isDisk: capacity is not null);
     }
 
     /// <returns>The size of a block device, or null for any other file.</returns>
-    public static long? GetDiskSize(FileStream file) =>
-        Libc.ioctl(file.SafeFileHandle, GetDiskBytes, out long size) == 0 ? size : null;
+    public static long? GetDiskSize(FileStream file)
+    {
+        int result = Libc.ioctl(file.SafeFileHandle, GetDiskBytes, out long size);
+        return result == 0 ? size : null;
+    }
 
     /// <summary>Moves the complete file into place, and returns when that is durable.</summary>
     /// <returns>Whether it replaced an existing file.</returns>
@@ -100,25 +99,15 @@ internal sealed class ExportFileStream : Stream
             return false;
         }
 
-        bool exists = File.Exists(_target);
+        bool existed = File.Exists(_target);
         File.Move(_file.Name, _target, overwrite: true);
-        using SafeFileHandle directory = new(
-            Libc.open(Path.GetDirectoryName(_file.Name)!, flags: 0, mode: 0),
-            ownsHandle: true
-        );
-        _ = directory.IsInvalid ? 0 : Libc.fsync(directory); // Not every file system can sync a directory.
-        return exists;
+        SyncDirectory(Path.GetDirectoryName(_file.Name)!);
+        return existed;
     }
 
     public override void Write(ReadOnlySpan<byte> buffer)
     {
-        // A block device may have a faster way to zero a range than writing it.
-        if (
-            _isDisk
-            && buffer.Length >= MinZeroRangeBytes
-            && !buffer.ContainsAnyExcept((byte)0)
-            && Libc.fallocate(_file.SafeFileHandle, ZeroRange | KeepSize, _file.Position, buffer.Length) == 0
-        )
+        if (TryZeroRange(buffer))
         {
             _file.Position += buffer.Length;
             return;
@@ -165,10 +154,54 @@ internal sealed class ExportFileStream : Stream
         base.Dispose(disposing);
     }
 
+    /// <summary>
+    /// Creates the file that <see cref="Commit"/> renames to the target. It gets the owner and the permissions of the
+    /// file that it will replace.
+    /// </summary>
+    private static ExportFileStream OpenPartialFile(string target, bool targetExists)
+    {
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            BufferSize = 0,
+            UnixCreateMode = targetExists ? UnixFileMode.UserRead | UnixFileMode.UserWrite : null,
+        };
+        string partialPath = Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial");
+        FileStream partial = new(partialPath, options);
+        FileOwnership.Inherit(target, partial.SafeFileHandle);
+        return new ExportFileStream(partial, target, isDisk: false);
+    }
+
+    /// <summary>Syncs a directory. Errors are ignored, because not every file system can do that.</summary>
+    private static void SyncDirectory(string path)
+    {
+        using SafeFileHandle directory = new(Libc.open(path, flags: 0, mode: 0), ownsHandle: true);
+        if (!directory.IsInvalid)
+        {
+            _ = Libc.fsync(directory);
+        }
+    }
+
+    /// <summary>
+    /// Asks a block device to zero the range at the current position, which may be faster than writing zeros.
+    /// </summary>
+    /// <returns>False if the buffer still has to be written.</returns>
+    private bool TryZeroRange(ReadOnlySpan<byte> buffer)
+    {
+        if (!_isDisk || buffer.Length < MinZeroRangeBytes || buffer.ContainsAnyExcept((byte)0))
+        {
+            return false;
+        }
+
+        return Libc.fallocate(_file.SafeFileHandle, ZeroRange | KeepSize, _file.Position, buffer.Length) == 0;
+    }
+
     /// <param name="error">The exception with which .NET reports EFBIG.</param>
     private static IOException CreateTooLargeException(ArgumentOutOfRangeException error) =>
         new(
-            "the volume is larger than the largest file that the target file system supports; use 'cairn volume export-diff'",
+            "the volume is larger than the largest file that the target file system supports; "
+                + "use 'cairn volume export-diff'",
             error
         );
 }

@@ -22,33 +22,38 @@ internal static class FileDownload
     )
     {
         FileModeInfo? kind = FileModeInfo.FromPath(path);
-        if (
-            kind is not null
-            && (new FileInfo(path).LinkTarget is null ? !kind.Value.IsRegularFile : IsDevOrProcPath(path))
-        )
+        if (kind is not null && ShouldWriteInPlace(path, kind.Value))
         {
-            await using FileStream existing = new(
-                path,
-                kind.Value.IsRegularFile ? FileMode.Truncate : FileMode.Open,
-                FileAccess.Write,
-                FileShare.ReadWrite,
-                bufferSize: 0
-            );
+            FileMode mode = kind.Value.IsRegularFile ? FileMode.Truncate : FileMode.Open;
+            await using FileStream existing = new(path, mode, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
             await source.DownloadToAsync(existing, progress, cancellationToken);
+            return;
         }
-        else if (await DownloadAtomicallyAsync(source, path, progress, cancellationToken) is { } special)
-        {
-            special.Create();
-        }
+
+        DeferredFileEntry? special = await DownloadAtomicallyAsync(source, path, progress, cancellationToken);
+        special?.Create();
+    }
+
+    /// <summary>Whether an existing file is written to instead of replaced.</summary>
+    /// <param name="kind">The type of the file, after following links.</param>
+    private static bool ShouldWriteInPlace(string path, FileModeInfo kind)
+    {
+        bool isLink = new FileInfo(path).LinkTarget is not null;
+        return isLink ? IsDevOrProcPath(path) : !kind.IsRegularFile;
     }
 
     /// <summary>
     /// Whether a link is one that a shell passes for a descriptor, or names a device. Only those links are followed:
     /// others may have come from an object and could point to any file.
     /// </summary>
-    private static bool IsDevOrProcPath(string path) =>
-        Path.GetFullPath(path).Split('/') is [_, "dev" or "proc", not "shm", ..];
+    private static bool IsDevOrProcPath(string path)
+    {
+        // The path starts with a slash, so the first part is empty.
+        string[] parts = Path.GetFullPath(path).Split('/');
+        return parts.Length >= 3 && (parts[1] is "dev" or "proc") && parts[2] != "shm";
+    }
 
+    /// <summary>Downloads an object, and replaces the path with it if it is a regular file.</summary>
     /// <returns>
     /// The link or directory that the caller still has to create, or null if the object was a regular file.
     /// </returns>
@@ -72,10 +77,8 @@ internal static class FileDownload
             }
 
             // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
-            File.SetUnixFileMode(
-                part,
-                kind?.Permissions ?? FileModeInfo.FromPath(path)?.Permissions ?? FileModeInfo.DefaultPermissions
-            );
+            FileModeInfo? modeToApply = kind ?? FileModeInfo.FromPath(path);
+            File.SetUnixFileMode(part, modeToApply?.Permissions ?? FileModeInfo.DefaultPermissions);
             File.Move(part, path, overwrite: true);
             return null;
         }
@@ -86,6 +89,7 @@ internal static class FileDownload
         }
     }
 
+    /// <returns>The mode that is stored with the object, or null if it has none.</returns>
     private static async Task<FileModeInfo?> DownloadToTempFileAsync(
         StripedObject source,
         string part,
@@ -93,16 +97,14 @@ internal static class FileDownload
         CancellationToken cancellationToken
     )
     {
-        await using FileStream file = new(
-            part,
-            new FileStreamOptions
-            {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                BufferSize = 0,
-                UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
-            }
-        );
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            BufferSize = 0,
+            UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
+        };
+        await using FileStream file = new(part, options);
         StripedInfo info = await source.DownloadToAsync(file, progress, cancellationToken);
         return FileModeInfo.FromXattrs(info.Xattrs);
     }

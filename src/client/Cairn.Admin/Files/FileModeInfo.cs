@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Cairn.Linux;
 
@@ -17,6 +16,15 @@ internal readonly record struct FileModeInfo(uint Mode)
     private const uint LinkType = 0xA000;
     private const uint DirectoryType = 0x4000;
 
+    /// <summary>Read, write and execute for all users (octal 777).</summary>
+    private const int AllPermissions = 0b111_111_111;
+
+    /// <summary>Read and write for all users (octal 666).</summary>
+    private const int ReadWritePermissions = 0b110_110_110;
+
+    private const int Octal = 8;
+    private const int MaxModeDigits = 8;
+
     public static FileModeInfo ForRegularFile(UnixFileMode permissions) => new(RegularType | (uint)permissions);
 
     /// <summary>
@@ -25,7 +33,7 @@ internal readonly record struct FileModeInfo(uint Mode)
     public static IReadOnlyDictionary<string, byte[]> NoXattrs { get; } =
         new Dictionary<string, byte[]> { [Xattr] = [] };
 
-    public static FileModeInfo SymbolicLink => new(LinkType | 0x1FF);
+    public static FileModeInfo SymbolicLink => new(LinkType | AllPermissions);
 
     public static FileModeInfo ForDirectory(UnixFileMode permissions) => new(DirectoryType | (uint)permissions);
 
@@ -36,27 +44,19 @@ internal readonly record struct FileModeInfo(uint Mode)
 
     public bool IsDirectory => (Mode & TypeMask) == DirectoryType;
 
-    // Setuid and similar bits are not restored. Otherwise anyone with write access to the pool could create executables
-    // that run as root.
-    public UnixFileMode Permissions => (UnixFileMode)(Mode & 0x1FF);
+    /// <summary>
+    /// The permissions to restore. They exclude setuid and similar bits, because anyone with write access to the pool
+    /// could otherwise create executables that run as root.
+    /// </summary>
+    public UnixFileMode Permissions => (UnixFileMode)(Mode & AllPermissions);
 
-    public Dictionary<string, byte[]> ToXattrs() =>
-        new() { [Xattr] = Encoding.ASCII.GetBytes(Convert.ToString((int)Mode, 8)) };
+    public Dictionary<string, byte[]> ToXattrs() => new() { [Xattr] = Encoding.ASCII.GetBytes(FormatOctal()) };
 
     /// <summary>The default permissions of a new file: read and write for all users, minus the umask.</summary>
-    public static UnixFileMode DefaultPermissions => DefaultDirectoryPermissions & (UnixFileMode)0x1B6;
+    public static UnixFileMode DefaultPermissions => DefaultDirectoryPermissions & (UnixFileMode)ReadWritePermissions;
 
     /// <summary>The default permissions of a new directory.</summary>
-    public static UnixFileMode DefaultDirectoryPermissions { get; } =
-        (UnixFileMode)(
-            0x1FF
-            & ~Convert.ToInt32(
-                File.ReadLines("/proc/self/status")
-                    .First(static l => l.StartsWith("Umask:", StringComparison.Ordinal))["Umask:".Length..]
-                    .Trim(),
-                8
-            )
-        );
+    public static UnixFileMode DefaultDirectoryPermissions { get; } = (UnixFileMode)(AllPermissions & ~ReadUmask());
 
     /// <summary>
     /// Returns the type and mode of the file at a path, following links. Null if the file does not exist or cannot be
@@ -65,11 +65,11 @@ internal readonly record struct FileModeInfo(uint Mode)
     /// <remarks>.NET does not distinguish pipes, sockets and devices from regular files.</remarks>
     public static FileModeInfo? FromPath(string path)
     {
-        const int WorkingDirectory = -100;
-        const uint TypeAndMode = 3;
-        return Libc.statx(WorkingDirectory, path, 0, TypeAndMode, out FileStatus status) == 0
-            ? new FileModeInfo(status.Mode)
-            : null;
+        const int WorkingDirectory = -100; // AT_FDCWD
+        const int FollowLinks = 0;
+        const uint TypeAndMode = 3; // STATX_TYPE | STATX_MODE
+        int result = Libc.statx(WorkingDirectory, path, FollowLinks, TypeAndMode, out FileStatus status);
+        return result == 0 ? new FileModeInfo(status.Mode) : null;
     }
 
     /// <summary>
@@ -78,18 +78,35 @@ internal readonly record struct FileModeInfo(uint Mode)
     /// </summary>
     public static FileModeInfo? FromXattrs(IReadOnlyDictionary<string, byte[]> xattrs)
     {
-        if (
-            !xattrs.TryGetValue(Xattr, out byte[]? text)
-            || text.Length is 0 or > 8
-            || text.Any(b => b is < (byte)'0' or > (byte)'7')
-        )
+        if (!xattrs.TryGetValue(Xattr, out byte[]? digits) || digits.Length is 0 or > MaxModeDigits)
         {
             return null;
         }
 
-        return new FileModeInfo((uint)text.Aggregate(0, (mode, digit) => (mode * 8) + (digit - '0')));
+        int mode = 0;
+        foreach (byte digit in digits)
+        {
+            if (digit < '0' || digit > '7')
+            {
+                return null;
+            }
+
+            mode = (mode * Octal) + (digit - '0');
+        }
+
+        return new FileModeInfo((uint)mode);
     }
 
-    public override string ToString() =>
-        Convert.ToString((int)Mode, 8).PadLeft(6, '0').ToString(CultureInfo.InvariantCulture);
+    public override string ToString() => FormatOctal().PadLeft(6, '0');
+
+    private string FormatOctal() => Convert.ToString((int)Mode, Octal);
+
+    private static int ReadUmask()
+    {
+        const string Label = "Umask:";
+        string line = File.ReadLines("/proc/self/status")
+            .First(static l => l.StartsWith(Label, StringComparison.Ordinal));
+        string digits = line[Label.Length..].Trim();
+        return Convert.ToInt32(digits, Octal);
+    }
 }

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Cairn.Client;
-using Cairn.Maps;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Admin.Files;
@@ -29,15 +28,21 @@ public sealed record FileTransfer(PoolContext Pool)
     /// Opens a file or device for reading, or standard input for "-". Reads from a pipe can be canceled.
     /// </summary>
     /// <exception cref="AdminException">The path is a directory.</exception>
-    public static Stream OpenSource(string path) =>
-        Directory.Exists(path)
-            ? throw new AdminException(ErrorCode.WrongFileType, $"{path} is a directory; use -r to upload it")
-        : path != "-"
-            ? TreeUpload.OpenSourceFile(path) is var file && file.CanSeek ? file
-                : new CancelableInputStream(file)
-        : FileModeInfo.FromPath("/dev/stdin") is { IsRegularFile: true }
-            ? new FileStream(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0)
-        : new CancelableInputStream(Console.OpenStandardInput());
+    public static Stream OpenSource(string path)
+    {
+        if (Directory.Exists(path))
+        {
+            throw new AdminException(ErrorCode.WrongFileType, $"{path} is a directory; use -r to upload it");
+        }
+
+        if (path == "-")
+        {
+            return OpenStandardInput();
+        }
+
+        FileStream file = TreeUpload.OpenSourceFile(path);
+        return file.CanSeek ? file : new CancelableInputStream(file);
+    }
 
     /// <summary>Uploads a stream.</summary>
     /// <param name="keepMode">Whether to store the permissions of a <see cref="FileStream"/> with the object.</param>
@@ -50,10 +55,14 @@ public sealed record FileTransfer(PoolContext Pool)
     )
     {
         count.TotalBytes = source.CanSeek ? source.Length : null;
-        IReadOnlyDictionary<string, byte[]> xattrs =
-            keepMode && source is FileStream file
-                ? FileModeInfo.ForRegularFile(File.GetUnixFileMode(file.SafeFileHandle)).ToXattrs()
-                : FileModeInfo.NoXattrs;
+
+        IReadOnlyDictionary<string, byte[]> xattrs = FileModeInfo.NoXattrs;
+        if (keepMode && source is FileStream file)
+        {
+            UnixFileMode permissions = File.GetUnixFileMode(file.SafeFileHandle);
+            xattrs = FileModeInfo.ForRegularFile(permissions).ToXattrs();
+        }
+
         await CreateTarget(Prefix + name).UploadAsync(source, xattrs, count, cancellationToken);
         count.RecordFileCompleted();
     }
@@ -72,12 +81,15 @@ public sealed record FileTransfer(PoolContext Pool)
     {
         if (!Directory.Exists(directory))
         {
-            throw File.Exists(directory)
-                ? new AdminException(
+            if (File.Exists(directory))
+            {
+                throw new AdminException(
                     ErrorCode.WrongFileType,
                     $"{directory} is not a directory; omit -r to upload a single file"
-                )
-                : new AdminException(ErrorCode.FileNotFound, $"directory {directory} does not exist");
+                );
+            }
+
+            throw new AdminException(ErrorCode.FileNotFound, $"directory {directory} does not exist");
         }
 
         using TreeUpload upload = new(CreateTarget, directory, Prefix, InFlight);
@@ -87,7 +99,7 @@ public sealed record FileTransfer(PoolContext Pool)
 
     /// <summary>Downloads an object to a stream.</summary>
     public Task DownloadAsync(string name, Stream destination, CancellationToken cancellationToken = default) =>
-        new StripedObject(Pool, Prefix + name).DownloadToAsync(destination, null, cancellationToken);
+        new StripedObject(Pool, Prefix + name).DownloadToAsync(destination, progress: null, cancellationToken);
 
     /// <summary>
     /// Downloads an object to a file, which is replaced only when it is complete. A pipe or device is written to.
@@ -105,7 +117,8 @@ public sealed record FileTransfer(PoolContext Pool)
         }
 
         StripedObject source = new(Pool, Prefix + name);
-        count.TotalBytes = (await source.StatAsync(cancellationToken)).Size;
+        StripedInfo info = await source.StatAsync(cancellationToken);
+        count.TotalBytes = info.Size;
         await FileDownload.DownloadToPathAsync(source, path, count, cancellationToken);
         count.RecordFileCompleted();
     }
@@ -125,27 +138,43 @@ public sealed record FileTransfer(PoolContext Pool)
         bool detail = false,
         bool all = false,
         CancellationToken cancellationToken = default
-    ) =>
-        (all ? Pool.ListAllObjectsAsync(cancellationToken) : Pool.ListObjectsAsync(cancellationToken))
+    )
+    {
+        IAsyncEnumerable<ListedObject> objects = all
+            ? Pool.ListAllObjectsAsync(cancellationToken)
+            : Pool.ListObjectsAsync(cancellationToken);
+
+        // OfType skips the null results of objects that were removed after they were listed.
+        return objects
             .Where(o => o.Name.StartsWith(Prefix, StringComparison.Ordinal))
-            .SelectPipelinedAsync(StatsInFlight, async o =>
-                detail ? await TryStatAsync(o, cancellationToken) : new(o.Name, o.Namespace)
-            )
+            .SelectPipelinedAsync(StatsInFlight, DescribeAsync)
             .OfType<StoredFile>();
+
+        async Task<StoredFile?> DescribeAsync(ListedObject found)
+        {
+            if (!detail)
+            {
+                return new StoredFile(found.Name, found.Namespace);
+            }
+
+            return await TryStatAsync(found, cancellationToken);
+        }
+    }
 
     /// <summary>Gets an object's size, modification time and attributes.</summary>
     public async Task<StoredFile> StatAsync(string name, CancellationToken cancellationToken = default)
     {
-        StripedInfo info = await new StripedObject(Pool, Prefix + name).StatAsync(cancellationToken);
+        StripedObject stored = new(Pool, Prefix + name);
+        StripedInfo info = await stored.StatAsync(cancellationToken);
         return new StoredFile(
-            Prefix + name,
-            Pool.Namespace,
-            info.Size,
-            info.Modified.ToUnixTimeMilliseconds(),
-            $"{info.Version}",
-            info.ObjectCount,
-            FileModeInfo.FromXattrs(info.Xattrs)?.ToString(),
-            [.. info.Xattrs.Keys.Order(StringComparer.Ordinal)]
+            Name: Prefix + name,
+            Namespace: Pool.Namespace,
+            Size: info.Size,
+            ModifiedUnixMs: info.Modified.ToUnixTimeMilliseconds(),
+            Version: $"{info.Version}",
+            Objects: info.ObjectCount,
+            Mode: FileModeInfo.FromXattrs(info.Xattrs)?.ToString(),
+            Xattrs: [.. info.Xattrs.Keys.Order(StringComparer.Ordinal)]
         );
     }
 
@@ -157,26 +186,41 @@ public sealed record FileTransfer(PoolContext Pool)
         CancellationToken cancellationToken = default
     )
     {
+        IAsyncEnumerable<string> objectNames = names is null
+            ? ListAsync(cancellationToken: cancellationToken).Select(o => o.Name)
+            : names.Select(name => Prefix + name).ToAsyncEnumerable();
+
         int removed = 0;
         ConcurrentQueue<string> missing = [];
-        await Parallel.ForEachAsync(
-            names?.Select(name => Prefix + name).ToAsyncEnumerable()
-                ?? ListAsync(cancellationToken: cancellationToken).Select(o => o.Name),
-            new ParallelOptions { MaxDegreeOfParallelism = InFlight, CancellationToken = cancellationToken },
-            async (name, token) =>
-            {
-                try
-                {
-                    await new StripedObject(Pool, name).RemoveAsync(token);
-                    Interlocked.Increment(ref removed);
-                }
-                catch (ObjectNotFoundException e)
-                {
-                    missing.Enqueue(e.Message);
-                }
-            }
-        );
+        ParallelOptions parallel = new() { MaxDegreeOfParallelism = InFlight, CancellationToken = cancellationToken };
+        await Parallel.ForEachAsync(objectNames, parallel, RemoveObjectAsync);
         return (removed, names is null ? [] : missing);
+
+        async ValueTask RemoveObjectAsync(string name, CancellationToken token)
+        {
+            try
+            {
+                await new StripedObject(Pool, name).RemoveAsync(token);
+                Interlocked.Increment(ref removed);
+            }
+            catch (ObjectNotFoundException e)
+            {
+                missing.Enqueue(e.Message);
+            }
+        }
+    }
+
+    /// <summary>Opens standard input. The stream is seekable if it was redirected from a regular file.</summary>
+    private static Stream OpenStandardInput()
+    {
+        if (FileModeInfo.FromPath("/dev/stdin") is { IsRegularFile: true })
+        {
+            const int StandardInputDescriptor = 0;
+            SafeFileHandle handle = new(StandardInputDescriptor, ownsHandle: false);
+            return new FileStream(handle, FileAccess.Read, bufferSize: 0);
+        }
+
+        return new CancelableInputStream(Console.OpenStandardInput());
     }
 
     private StripedObject CreateTarget(string name) =>
@@ -187,7 +231,9 @@ public sealed record FileTransfer(PoolContext Pool)
     {
         try
         {
-            return await new FileTransfer(Pool.WithNamespace(found.Namespace)).StatAsync(found.Name, cancellationToken);
+            // The listed name already includes the prefix, so this transfer has none.
+            FileTransfer inNamespace = new(Pool.WithNamespace(found.Namespace));
+            return await inNamespace.StatAsync(found.Name, cancellationToken);
         }
         catch (ObjectNotFoundException)
         {

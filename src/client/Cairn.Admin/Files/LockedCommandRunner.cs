@@ -10,7 +10,11 @@ namespace Cairn.Admin.Files;
 /// <summary>Runs a program only for as long as a lock is held.</summary>
 public static class LockedCommandRunner
 {
-    /// <summary>The command line exits five seconds after an interrupt.</summary>
+    private const string LockLostMessage = "the lock has expired or was broken";
+
+    /// <summary>
+    /// How long the program has to exit after SIGTERM. The command line exits five seconds after an interrupt.
+    /// </summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>Runs a program, and kills it with its descendants if the lock is lost.</summary>
@@ -30,75 +34,84 @@ public static class LockedCommandRunner
             held.Lost,
             cancellationToken
         );
-        TaskCompletionSource finished = new();
-        using Process? process =
-            command.Count == 0
-                ? null
-                : await StartAsync(command, held.FencingToken, finished.Task).ConfigureAwait(false);
+        if (command.Count == 0)
+        {
+            Task forever = new TaskCompletionSource().Task;
+            await forever.WaitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!cancellationToken.IsCancellationRequested)
+            {
+                throw new LockLostException(LockLostMessage);
+            }
+
+            return 0;
+        }
+
+        TaskCompletionSource exited = new();
+        using Process process = await StartAsync(command, held.FencingToken, exited.Task).ConfigureAwait(false);
         _ = process
-            ?.WaitForExitAsync(CancellationToken.None)
-            .ContinueWith(_ => finished.SetResult(), TaskScheduler.Default);
-        await (
-            process?.WaitForExitAsync(stop.Token) ?? new TaskCompletionSource().Task.WaitAsync(stop.Token)
-        ).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            .WaitForExitAsync(CancellationToken.None)
+            .ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
+
+        await process.WaitForExitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!stop.IsCancellationRequested)
         {
-            return process!.ExitCode;
+            return process.ExitCode;
         }
 
-        if (
-            process is { HasExited: false }
-            && !held.Lost.IsCancellationRequested
-            && Libc.kill(process.Id, Signal.Terminate) == 0
-        )
+        await StopAsync(process, held.Lost).ConfigureAwait(false);
+        if (!cancellationToken.IsCancellationRequested)
         {
-            using TimeoutSource grace = new(StopTimeout, TimeProvider.System, held.Lost);
-            await process.WaitForExitAsync(grace.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw new LockLostException($"{LockLostMessage}, so {command[0]} was killed");
         }
 
-        process?.Kill(entireProcessTree: true);
-        await (process?.WaitForExitAsync(CancellationToken.None) ?? Task.CompletedTask).ConfigureAwait(false);
-        return !cancellationToken.IsCancellationRequested
-                ? throw new LockLostException(
-                    $"the lock has expired or was broken{(process is null ? "" : $", so {command[0]} was killed")}"
-                )
-            : process is null ? 0
-            : throw new OperationCanceledException(cancellationToken);
+        throw new OperationCanceledException(cancellationToken);
     }
 
     /// <summary>
-    /// The kernel kills the program when the thread that has started it ends, and so when this process dies.
+    /// Kills the program with its descendants. It first gets SIGTERM and time to exit, but only while the lock is held.
     /// </summary>
-    private static Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion token, Task finished)
+    private static async Task StopAsync(Process process, CancellationToken lockLost)
+    {
+        if (!process.HasExited && !lockLost.IsCancellationRequested)
+        {
+            bool wasSignaled = Libc.kill(process.Id, Signal.Terminate) == 0;
+            if (wasSignaled)
+            {
+                using TimeoutSource grace = new(StopTimeout, TimeProvider.System, lockLost);
+                await process.WaitForExitAsync(grace.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        process.Kill(entireProcessTree: true);
+        await process.WaitForExitAsync(CancellationToken.None).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Starts the program so that it dies with this process. The kernel kills the program when the thread that has
+    /// started it ends, so a dedicated thread starts it and then waits for <paramref name="exited"/>.
+    /// </summary>
+    private static Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion fencingToken, Task exited)
     {
         TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        new Thread(() =>
+        Thread parent = new(StartAndWait) { IsBackground = true };
+        parent.Start();
+        return started.Task;
+
+        void StartAndWait()
         {
             try
             {
-                started.SetResult(
-                    Process.Start(
-                        new ProcessStartInfo("setpriv", ["--pdeathsig", "KILL", "--", .. command])
-                        {
-                            Environment = { ["CAIRN_FENCING_TOKEN"] = token.ToString() },
-                        }
-                    )!
-                );
-                finished.WaitForResult();
+                ProcessStartInfo start = new("setpriv", ["--pdeathsig", "KILL", "--", .. command]);
+                start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
+                Process process = Process.Start(start)!;
+                started.SetResult(process);
+                exited.WaitForResult();
             }
             catch (Win32Exception e)
             {
-                started.SetException(
-                    new AdminException(
-                        ErrorCode.ProgramFailed,
-                        $"cannot run setpriv, which is in util-linux: {e.Message}"
-                    )
-                );
+                string message = $"cannot run setpriv, which is in util-linux: {e.Message}";
+                started.SetException(new AdminException(ErrorCode.ProgramFailed, message));
             }
-        })
-        {
-            IsBackground = true,
-        }.Start();
-        return started.Task;
+        }
     }
 }

@@ -15,7 +15,8 @@ internal static class PipelineExtensions
         {
             if (inFlight.Count == maxInFlight)
             {
-                yield return await inFlight.Dequeue();
+                Task<TResult> oldest = inFlight.Dequeue();
+                yield return await oldest;
             }
 
             inFlight.Enqueue(selector(item));

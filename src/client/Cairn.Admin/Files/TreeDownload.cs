@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using Cairn.Client;
 
 namespace Cairn.Admin.Files;
@@ -21,23 +22,25 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         await Parallel.ForEachAsync(
             ListByPrefixAsync(cancellationToken),
             new ParallelOptions { MaxDegreeOfParallelism = inFlight, CancellationToken = cancellationToken },
-            async (name, token) =>
-            {
-                try
-                {
-                    await DownloadObjectAsync(name, count, token);
-                }
-                catch (ObjectNotFoundException)
-                {
-                    // The object was removed after it was listed.
-                }
-                catch (AdminException e)
-                {
-                    _failures.Add(e); // One bad name should not stop the others.
-                }
-            }
+            (name, token) => DownloadObjectAsync(name, count, token)
         );
-        _directories.ApplyDefaultPermissions(_specialFiles.Select(static s => s.Path).ToHashSet());
+
+        HashSet<string> specialPaths = [.. _specialFiles.Select(static s => s.Path)];
+        _directories.ApplyDefaultPermissions(excluded: specialPaths);
+        CreateSpecialFiles();
+
+        if (_failures.TryPeek(out AdminException? failure))
+        {
+            throw new AdminException(
+                failure.Reason,
+                $"{failure.Message} ({_failures.Count} failed in total; all other objects were downloaded)"
+            );
+        }
+    }
+
+    /// <summary>Creates the symbolic links, and the directories that have objects of their own.</summary>
+    private void CreateSpecialFiles()
+    {
         foreach (DeferredFileEntry special in _specialFiles)
         {
             try
@@ -50,29 +53,38 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
                 _failures.Add(new AdminException(ErrorCode.IoError, $"cannot create {special.Path}: {e.Message}"));
             }
         }
-
-        if (_failures.TryPeek(out AdminException? failure))
-        {
-            throw new AdminException(
-                failure.Reason,
-                $"{failure.Message} ({_failures.Count} failed in total; all other objects were downloaded)"
-            );
-        }
     }
 
-    private async Task DownloadObjectAsync(string name, TransferCounter count, CancellationToken cancellationToken)
+    private async ValueTask DownloadObjectAsync(string name, TransferCounter count, CancellationToken cancellationToken)
     {
-        string path = GetSafePath(_root, name[prefix.Length..]);
-        _directories.EnsureDirectory(Path.GetDirectoryName(path)!);
-        if (
-            await FileDownload.DownloadAtomicallyAsync(new StripedObject(pool, name), path, count, cancellationToken) is
-            { } special
-        )
+        try
         {
-            _specialFiles.Add(special);
-        }
+            string path = GetSafePath(_root, name[prefix.Length..]);
+            _directories.EnsureDirectory(Path.GetDirectoryName(path)!);
 
-        count.RecordFileCompleted();
+            StripedObject source = new(pool, name);
+            DeferredFileEntry? special = await FileDownload.DownloadAtomicallyAsync(
+                source,
+                path,
+                count,
+                cancellationToken
+            );
+            if (special is not null)
+            {
+                _specialFiles.Add(special);
+            }
+
+            count.RecordFileCompleted();
+        }
+        catch (ObjectNotFoundException)
+        {
+            // The object was removed after it was listed.
+        }
+        catch (AdminException e)
+        {
+            // One bad name should not stop the download of the other objects, so the error is reported at the end.
+            _failures.Add(e);
+        }
     }
 
     /// <exception cref="AdminException">The name is not a valid path below the root.</exception>
@@ -82,16 +94,19 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
             name.Length > 0
             && !name.Contains('\0', StringComparison.Ordinal)
             && name.Split('/').All(part => part is not ("" or "." or ".."));
-        return isSafe
-            ? Path.Combine(root, name)
-            : throw new AdminException(
+        if (!isSafe)
+        {
+            throw new AdminException(
                 ErrorCode.UnsafePath,
                 $"object name '{name}' is not a valid path under {root}; download the object individually"
             );
+        }
+
+        return Path.Combine(root, name);
     }
 
     private async IAsyncEnumerable<string> ListByPrefixAsync(
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken
+        [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
         await foreach (ListedObject found in pool.ListObjectsAsync(cancellationToken))

@@ -23,43 +23,47 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         | UnixFileMode.OtherRead
         | UnixFileMode.OtherExecute;
 
-    private readonly SemaphoreSlim _large = new(LargeInFlight);
+    private readonly SemaphoreSlim _largeFileSlots = new(LargeInFlight);
 
-    public static FileStream OpenSourceFile(string path) =>
-        new(
-            path,
-            new FileStreamOptions
-            {
-                Mode = FileMode.Open,
-                Access = FileAccess.Read,
-                Share = FileShare.ReadWrite | FileShare.Delete,
-                BufferSize = 0,
-                Options = FileOptions.SequentialScan,
-            }
-        );
+    public static FileStream OpenSourceFile(string path)
+    {
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.Open,
+            Access = FileAccess.Read,
+            Share = FileShare.ReadWrite | FileShare.Delete,
+            BufferSize = 0,
+            Options = FileOptions.SequentialScan,
+        };
+        return new FileStream(path, options);
+    }
 
     public long GetTotalBytes() =>
         EnumerateEntries().Sum(static e => e is FileInfo { LinkTarget: null, Exists: true } file ? file.Length : 0);
 
-    public Task RunAsync(TransferCounter count, CancellationToken cancellationToken) =>
-        Parallel.ForEachAsync(
+    public Task RunAsync(TransferCounter count, CancellationToken cancellationToken)
+    {
+        return Parallel.ForEachAsync(
             EnumerateEntries(),
             new ParallelOptions { MaxDegreeOfParallelism = inFlight, CancellationToken = cancellationToken },
-            async (entry, token) =>
-            {
-                try
-                {
-                    await UploadEntryAsync(entry, count, token);
-                    count.RecordFileCompleted();
-                }
-                catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
-                {
-                    // The file was deleted after it was listed, which can happen to the files of running applications.
-                }
-            }
+            UploadUnlessDeletedAsync
         );
 
-    public void Dispose() => _large.Dispose();
+        async ValueTask UploadUnlessDeletedAsync(FileSystemInfo entry, CancellationToken token)
+        {
+            try
+            {
+                await UploadEntryAsync(entry, count, token);
+                count.RecordFileCompleted();
+            }
+            catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+            {
+                // The file was deleted after it was listed, which can happen to the files of running applications.
+            }
+        }
+    }
+
+    public void Dispose() => _largeFileSlots.Dispose();
 
     /// <summary>
     /// Enumerates everything except nonempty directories with the default mode, which are recreated along with their
@@ -67,35 +71,36 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
     /// </summary>
     private IEnumerable<FileSystemInfo> EnumerateEntries()
     {
-        // Do not follow links: they could point outside the tree or form a cycle. An enumeration follows them unless it
-        // has its own predicate.
         EnumerationOptions everything = new()
         {
             RecurseSubdirectories = true,
             AttributesToSkip = FileAttributes.None,
             IgnoreInaccessible = false,
         };
-        return new FileSystemEnumerable<FileSystemInfo>(
+        FileSystemEnumerable<FileSystemInfo> entries = new(
             root,
             static (ref FileSystemEntry e) => e.ToFileSystemInfo(),
             everything
-        )
-        {
-            ShouldRecursePredicate = static (ref FileSystemEntry e) =>
-                (e.Attributes & FileAttributes.ReparsePoint) == 0,
-        }
-            .Where(NeedsOwnObject)
-            .Select(ValidateFileType);
+        );
+
+        // Do not follow links: they could point outside the tree or form a cycle. An enumeration follows them unless it
+        // has its own predicate.
+        entries.ShouldRecursePredicate = static (ref FileSystemEntry e) =>
+            (e.Attributes & FileAttributes.ReparsePoint) == 0;
+        return entries.Where(NeedsOwnObject).Select(ValidateFileType);
     }
 
     private static bool NeedsOwnObject(FileSystemInfo entry)
     {
         try
         {
-            return entry is FileInfo
-                || entry.LinkTarget is not null
-                || !Directory.EnumerateFileSystemEntries(entry.FullName).Any()
-                || entry.UnixFileMode != DefaultDirectoryMode;
+            if (entry is FileInfo || entry.LinkTarget is not null)
+            {
+                return true;
+            }
+
+            bool isEmpty = !Directory.EnumerateFileSystemEntries(entry.FullName).Any();
+            return isEmpty || entry.UnixFileMode != DefaultDirectoryMode;
         }
         catch (DirectoryNotFoundException)
         {
@@ -103,17 +108,27 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         }
     }
 
-    // Rejects pipes, sockets and devices. Opening a pipe would block until another process writes to it.
-    private static FileSystemInfo ValidateFileType(FileSystemInfo entry) =>
-        entry is DirectoryInfo
-        || entry.LinkTarget is not null
-        || FileModeInfo.FromPath(entry.FullName) is not { IsRegularFile: false }
-            ? entry
-            : throw new AdminException(
+    /// <summary>
+    /// Rejects pipes, sockets and devices. Opening a pipe would block until another process writes to it.
+    /// </summary>
+    private static FileSystemInfo ValidateFileType(FileSystemInfo entry)
+    {
+        if (entry is DirectoryInfo || entry.LinkTarget is not null)
+        {
+            return entry;
+        }
+
+        if (FileModeInfo.FromPath(entry.FullName) is { IsRegularFile: false })
+        {
+            throw new AdminException(
                 ErrorCode.WrongFileType,
                 $"cannot upload {entry.FullName}: it is a pipe, socket or device; only regular files, "
                     + "symbolic links and directories are supported"
             );
+        }
+
+        return entry;
+    }
 
     private async Task UploadEntryAsync(
         FileSystemInfo entry,
@@ -122,19 +137,16 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
     )
     {
         StripedObject stored = createTarget(prefix + Path.GetRelativePath(root, entry.FullName));
-        if (entry.LinkTarget is { } target)
+        string? linkTarget = entry.LinkTarget;
+        if (linkTarget is not null)
         {
-            using MemoryStream text = new(Encoding.UTF8.GetBytes(target));
+            using MemoryStream text = new(Encoding.UTF8.GetBytes(linkTarget));
             await stored.UploadAsync(text, FileModeInfo.SymbolicLink.ToXattrs(), count, cancellationToken);
         }
         else if (entry is DirectoryInfo)
         {
-            await stored.UploadAsync(
-                Stream.Null,
-                FileModeInfo.ForDirectory(entry.UnixFileMode).ToXattrs(),
-                count,
-                cancellationToken
-            );
+            FileModeInfo mode = FileModeInfo.ForDirectory(entry.UnixFileMode);
+            await stored.UploadAsync(Stream.Null, mode.ToXattrs(), count, cancellationToken);
         }
         else
         {
@@ -153,23 +165,19 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         bool isLarge = file.Length > StripedObject.ObjectSize;
         if (isLarge)
         {
-            await _large.WaitAsync(cancellationToken);
+            await _largeFileSlots.WaitAsync(cancellationToken);
         }
 
         try
         {
-            await stored.UploadAsync(
-                file,
-                FileModeInfo.ForRegularFile(entry.UnixFileMode).ToXattrs(),
-                count,
-                cancellationToken
-            );
+            FileModeInfo mode = FileModeInfo.ForRegularFile(entry.UnixFileMode);
+            await stored.UploadAsync(file, mode.ToXattrs(), count, cancellationToken);
         }
         finally
         {
             if (isLarge)
             {
-                _large.Release();
+                _largeFileSlots.Release();
             }
         }
     }

@@ -1,13 +1,16 @@
+using System.Net;
 using System.Security.Cryptography;
 using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Pools;
 using Cairn.Buckets;
+using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
-using Cairn.Common;
+using Cairn.Maps;
 using Cairn.Messaging;
+using Cairn.Messaging.Wire;
 using Grpc.Core;
 
 namespace Cairn.Admin.S3;
@@ -25,6 +28,14 @@ public sealed class S3Admin
 
     private const string DefaultDataPool = "s3-data";
     private const int DefaultMaxBuckets = 1000;
+    private const int PageSize = 1000;
+
+    private const string AccessKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+    private const int AccessKeyLength = 20;
+    private const string SecretKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    private const int SecretKeyLength = 40;
+
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     private readonly MonitorConnection _monitors;
 
@@ -45,58 +56,42 @@ public sealed class S3Admin
     {
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext? data = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
+
         AuthAdmin auth = new(_monitors);
-        ClientInfo? existing = (await auth.ListClientsAsync(cancellationToken)).FirstOrDefault(static info =>
-            info.Entity == Client
-        );
-        if (
-            existing is not null
-            && !(await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Any(static pool =>
-                pool.Name == BucketStore.Name
-            )
-        )
+        IReadOnlyList<ClientInfo> clients = await auth.ListClientsAsync(cancellationToken);
+        bool clientExists = clients.Any(static info => info.Entity == Client);
+        if (clientExists)
         {
-            throw new AdminException(
-                ErrorCode.PoolNotFound,
-                $"{Client} exists, but the pool s3 with its users and buckets does not; if it was renamed, run "
-                    + "'cairn pool rename NAME s3', and to start without any buckets, run 'cairn pool create s3'"
-            );
+            await ThrowIfIndexPoolIsMissingAsync(cancellationToken);
         }
 
-        BucketStore store = new(
-            client,
-            await new PoolAdmin(_monitors).OpenOrCreateAsync(BucketStore.Name, cancellationToken),
-            new()
-        );
-        long current = await store.Catalog.InitializeAsync(cancellationToken);
-        data ??=
-            current == 0 ? await new PoolAdmin(_monitors).OpenOrCreateAsync(DefaultDataPool, cancellationToken)
-            : (await _monitors.GetMapAsync(cancellationToken)).Pools.ContainsKey(current) ? client.OpenPool(current)
-            : throw new AdminException(
-                ErrorCode.PoolNotFound,
-                "the data pool has been removed; choose another with --data-pool"
-            );
+        PoolContext indexPool = await new PoolAdmin(_monitors).OpenOrCreateAsync(BucketStore.Name, cancellationToken);
+        BucketStore store = new(client, indexPool, new BucketOptions());
+        long configuredDataPool = await store.Catalog.InitializeAsync(cancellationToken);
+        data ??= await OpenDataPoolAsync(client, configuredDataPool, cancellationToken);
 
-        // Older buckets may be in other pools.
-        HashSet<long> used = await store
-            .Catalog.ListBucketsAsync(cancellationToken)
-            .Select(static bucket => bucket.DataPool)
-            .Append(data.PoolId)
-            .ToHashSetAsync(null, cancellationToken);
-        IEnumerable<string> grants = (await _monitors.GetMapAsync(cancellationToken))
-            .Pools.Values.Where(pool => used.Contains(pool.Id))
-            .Select(static pool => $"allow rw pool={pool.Name} namespace={BucketStore.Name}")
-            .Prepend($"allow rw pool={BucketStore.Name}");
-        await auth.EditGrantsAsync(Client, static _ => ["allow rx"], grants.Union, cancellationToken);
-
-        // The key for SSE-S3 is a secret of the client, so a new client has none.
-        await store.Catalog.ConfigureAsync(
-            settings =>
-                (settings.DataPool, settings.MasterKey) = (data.PoolId, existing is null ? "" : settings.MasterKey),
+        List<string> grants = await GetOsdGrantsAsync(store, data.PoolId, cancellationToken);
+        await auth.EditGrantsAsync(
+            Client,
+            editMon: static _ => ["allow rx"],
+            editOsd: existing => grants.Union(existing),
             cancellationToken
         );
+
+        await store.Catalog.ConfigureAsync(Configure, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
-        return new(BucketStore.Name, data.PoolName, Client, issued.TlsDirectory);
+        return new S3Setup(BucketStore.Name, data.PoolName, Client, issued.TlsDirectory);
+
+        void Configure(SettingsRecord settings)
+        {
+            settings.DataPool = data.PoolId;
+
+            // The key for SSE-S3 is a secret of the client, so a new client has none.
+            if (!clientExists)
+            {
+                settings.MasterKey = "";
+            }
+        }
     }
 
     /// <summary>Creates a user with one access key.</summary>
@@ -115,7 +110,8 @@ public sealed class S3Admin
     {
         S3Credentials key = CreateCredentials(name);
         UserRecord user = new() { Name = name, MaxBuckets = DefaultMaxBuckets };
-        Apply(settings ?? new(), user);
+        Apply(settings ?? new S3UserSettings(), user);
+
         await RunAsync(
             store => store.Users.CreateAsync(user, key.AccessKey, key.SecretKey, reuseName, cancellationToken),
             cancellationToken
@@ -128,25 +124,33 @@ public sealed class S3Admin
         string name,
         S3UserSettings settings,
         CancellationToken cancellationToken = default
-    ) =>
-        Describe(
-            await RunAsync(
-                store => store.Users.UpdateAsync(name, user => Apply(settings, user), cancellationToken),
-                cancellationToken
-            )
-        );
-
-    /// <summary>Removes a user who owns no buckets, and the user's keys.</summary>
-    public async Task<S3User> RemoveUserAsync(string name, CancellationToken cancellationToken = default) =>
-        Describe(await RunAsync(store => store.Users.RemoveAsync(name, cancellationToken), cancellationToken));
-
-    /// <summary>Lists the users by name.</summary>
-    public async Task<IReadOnlyList<S3User>> ListUsersAsync(CancellationToken cancellationToken = default) =>
-        await RunAsync(
-            async store =>
-                await store.Catalog.ListUsersAsync(cancellationToken).Select(Describe).ToListAsync(cancellationToken),
+    )
+    {
+        UserRecord updated = await RunAsync(
+            store => store.Users.UpdateAsync(name, user => Apply(settings, user), cancellationToken),
             cancellationToken
         );
+        return Describe(updated);
+    }
+
+    /// <summary>Removes a user who owns no buckets, and the user's keys.</summary>
+    public async Task<S3User> RemoveUserAsync(string name, CancellationToken cancellationToken = default)
+    {
+        UserRecord removed = await RunAsync(
+            store => store.Users.RemoveAsync(name, cancellationToken),
+            cancellationToken
+        );
+        return Describe(removed);
+    }
+
+    /// <summary>Lists the users by name.</summary>
+    public async Task<IReadOnlyList<S3User>> ListUsersAsync(CancellationToken cancellationToken = default)
+    {
+        return await RunAsync(ListAsync, cancellationToken);
+
+        async Task<List<S3User>> ListAsync(BucketStore store) =>
+            await store.Catalog.ListUsersAsync(cancellationToken).Select(Describe).ToListAsync(cancellationToken);
+    }
 
     /// <summary>Adds an access key to a user, who can have 100.</summary>
     /// <param name="existing">An access key and its secret from another system, or null to generate them.</param>
@@ -156,7 +160,9 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     )
     {
-        S3Credentials key = existing is var (id, secret) ? new(user, id, secret) : CreateCredentials(user);
+        S3Credentials key = existing is null
+            ? CreateCredentials(user)
+            : new S3Credentials(user, existing.Value.AccessKey, existing.Value.SecretKey);
         await RunAsync(
             store => store.Users.AddKeyAsync(user, key.AccessKey, key.SecretKey, cancellationToken),
             cancellationToken
@@ -169,42 +175,51 @@ public sealed class S3Admin
         string user,
         string accessKey,
         CancellationToken cancellationToken = default
-    ) =>
-        Describe(
-            await RunAsync(store => store.Users.RemoveKeyAsync(user, accessKey, cancellationToken), cancellationToken)
-        );
-
-    /// <summary>Replaces the quota for all buckets of a user together.</summary>
-    public Task<S3Quota> SetUserQuotaAsync(string user, S3Quota quota, CancellationToken cancellationToken = default) =>
-        RunAsync(
-            async store =>
-            {
-                await store.Users.UpdateAsync(user, record => record.Quota = ToRecord(quota), cancellationToken);
-                await DescribeBucketsAsync(store, user, publish: true, cancellationToken);
-                return quota;
-            },
+    )
+    {
+        UserRecord updated = await RunAsync(
+            store => store.Users.RemoveKeyAsync(user, accessKey, cancellationToken),
             cancellationToken
         );
+        return Describe(updated);
+    }
+
+    /// <summary>Replaces the quota for all buckets of a user together.</summary>
+    public Task<S3Quota> SetUserQuotaAsync(string user, S3Quota quota, CancellationToken cancellationToken = default)
+    {
+        return RunAsync(SetQuotaAsync, cancellationToken);
+
+        async Task<S3Quota> SetQuotaAsync(BucketStore store)
+        {
+            await store.Users.UpdateAsync(user, record => record.Quota = ToRecord(quota), cancellationToken);
+
+            // This call is needed only for its effect of publishing the usage of each of the user's buckets.
+            await DescribeBucketsAsync(store, user, publish: true, cancellationToken);
+            return quota;
+        }
+    }
 
     /// <summary>Replaces the quota of a bucket.</summary>
     public Task<S3Quota> SetBucketQuotaAsync(
         string bucket,
         S3Quota quota,
         CancellationToken cancellationToken = default
-    ) =>
-        RunAsync(
-            async store =>
-            {
-                BucketRecord record = await store.Catalog.UpdateBucketAsync(
-                    await GetBucketAsync(store, bucket, cancellationToken),
-                    b => b.Quota = ToRecord(quota),
-                    cancellationToken
-                );
-                await store.Open(record).GetUsageAsync(publish: true, cancellationToken);
-                return quota;
-            },
-            cancellationToken
-        );
+    )
+    {
+        return RunAsync(SetQuotaAsync, cancellationToken);
+
+        async Task<S3Quota> SetQuotaAsync(BucketStore store)
+        {
+            BucketRecord current = await GetBucketAsync(store, bucket, cancellationToken);
+            BucketRecord updated = await store.Catalog.UpdateBucketAsync(
+                current,
+                record => record.Quota = ToRecord(quota),
+                cancellationToken
+            );
+            await store.Open(updated).GetUsageAsync(publish: true, cancellationToken);
+            return quota;
+        }
+    }
 
     /// <summary>Lists the buckets with their exact usage. That takes one read for every few thousand objects.</summary>
     /// <param name="user">The owner, or null for all buckets.</param>
@@ -220,21 +235,20 @@ public sealed class S3Admin
     /// <summary>Sums up the usage of each user's buckets.</summary>
     public async Task<IReadOnlyList<S3UserUsage>> GetUsageAsync(CancellationToken cancellationToken = default)
     {
-        ILookup<string, S3BucketInfo> owned = (await ListBucketsAsync(null, cancellationToken)).ToLookup(
-            static bucket => bucket.Owner
-        );
-        return
-        [
-            .. from user in await ListUsersAsync(cancellationToken)
-            let buckets = owned[user.Name]
-            select new S3UserUsage(
-                user.Name,
-                buckets.Count(),
-                buckets.Sum(static b => b.Objects),
-                buckets.Sum(static b => b.Bytes),
-                user.Quota
-            ),
-        ];
+        IReadOnlyList<S3BucketInfo> buckets = await ListBucketsAsync(user: null, cancellationToken);
+        ILookup<string, S3BucketInfo> bucketsByOwner = buckets.ToLookup(static bucket => bucket.Owner);
+        IReadOnlyList<S3User> users = await ListUsersAsync(cancellationToken);
+
+        List<S3UserUsage> usage = [];
+        foreach (S3User user in users)
+        {
+            IEnumerable<S3BucketInfo> owned = bucketsByOwner[user.Name];
+            long objects = owned.Sum(static b => b.Objects);
+            long bytes = owned.Sum(static b => b.Bytes);
+            usage.Add(new S3UserUsage(user.Name, owned.Count(), objects, bytes, user.Quota));
+        }
+
+        return usage;
     }
 
     /// <summary>Lists up to 1000 objects and common prefixes of a bucket, with "/" as the delimiter.</summary>
@@ -244,118 +258,125 @@ public sealed class S3Admin
         string prefix = "",
         string after = "",
         CancellationToken cancellationToken = default
-    ) =>
-        RunAsync(
-            async store =>
-            {
-                BucketListing page = await store
-                    .Open(await GetBucketAsync(store, bucket, cancellationToken))
-                    .ListAsync(new(ListingKind.Objects, 1000, prefix, "/", after), cancellationToken);
-                IEnumerable<S3ObjectInfo> objects = page.Items.Select(static item =>
-                    item.Object is { } found
-                        ? new S3ObjectInfo(
-                            item.Key,
-                            found.Size,
-                            DateTimeOffset.FromUnixTimeMilliseconds(found.ModifiedMs),
-                            found.Etag
-                        )
-                        : new S3ObjectInfo(item.Key, null, null, null)
-                );
-                return new S3ObjectPage([.. objects], page.IsTruncated);
-            },
-            cancellationToken
-        );
+    )
+    {
+        return RunAsync(ListPageAsync, cancellationToken);
+
+        async Task<S3ObjectPage> ListPageAsync(BucketStore store)
+        {
+            BucketRecord record = await GetBucketAsync(store, bucket, cancellationToken);
+            ListingQuery query = new(ListingKind.Objects, PageSize, prefix, Delimiter: "/", AfterKey: after);
+            BucketListing page = await store.Open(record).ListAsync(query, cancellationToken);
+            return new S3ObjectPage([.. page.Items.Select(DescribeObject)], page.IsTruncated);
+        }
+    }
 
     /// <summary>Lists the open multipart uploads of a bucket. Their parts take space until they are aborted.</summary>
     public Task<IReadOnlyList<S3UploadInfo>> ListUploadsAsync(
         string bucket,
         CancellationToken cancellationToken = default
-    ) =>
-        RunAsync<IReadOnlyList<S3UploadInfo>>(
-            async store =>
-            {
-                Bucket opened = store.Open(await GetBucketAsync(store, bucket, cancellationToken));
-                List<S3UploadInfo> uploads = [];
-                for (ListingQuery? query = new(ListingKind.Uploads, 1000); query is not null; )
-                {
-                    BucketListing page = await opened.ListAsync(query, cancellationToken);
-                    foreach ((string key, ObjectRecord? upload, _, string initiator) in page.Items)
-                    {
-                        List<PartRecord> parts = await opened.Uploads.ListPartsAsync(
-                            key,
-                            upload!.Id,
-                            0,
-                            MultipartUploads.MaxParts,
-                            cancellationToken
-                        );
-                        uploads.Add(
-                            new(
-                                key,
-                                upload.Id,
-                                initiator,
-                                DateTimeOffset.FromUnixTimeMilliseconds(upload.ModifiedMs),
-                                parts.Count,
-                                parts.Sum(static p => p.Blob.Size)
-                            )
-                        );
-                    }
-
-                    query = page.IsTruncated
-                        ? query with
-                        {
-                            AfterKey = uploads[^1].Key,
-                            AfterId = uploads[^1].Id,
-                        }
-                        : null;
-                }
-
-                return uploads;
-            },
-            cancellationToken
-        );
+    ) => RunAsync(store => DescribeUploadsAsync(store, bucket, cancellationToken), cancellationToken);
 
     /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>
     /// <returns>Nothing unless a majority has answered.</returns>
     public async Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default)
     {
         TimeProvider time = _monitors.Time;
-        CallOptions call = new(
-            deadline: time.GetDeadline(TimeSpan.FromSeconds(3)),
-            cancellationToken: cancellationToken
-        );
-        Task<(long Ms, long At)>[] probes =
-        [
-            .. _monitors.Clients.Select(async monitor =>
-                ((await monitor.ProbeAsync(new(), call)).UnixMs, time.GetTimestamp())
-            ),
-        ];
-        await Task.WhenAll((Task[])probes).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        CallOptions call = new(deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
+        Task<ClockReading>[] probes = [.. _monitors.Clients.Select(ReadClockAsync)];
+
+        // SuppressThrowing is allowed only for a Task without a result.
+        Task allProbes = Task.WhenAll(probes);
+        await allProbes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
-        (long Ms, long At)[] replies = await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully));
-        return 2 * replies.Length <= probes.Length
-            ? []
-            :
-            [
-                .. replies.Select(reply =>
-                    DateTimeOffset.FromUnixTimeMilliseconds(reply.Ms) + time.GetElapsedTime(reply.At)
-                ),
-            ];
+
+        ClockReading[] readings = await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully));
+        bool hasMajority = 2 * readings.Length > probes.Length;
+        if (!hasMajority)
+        {
+            return [];
+        }
+
+        return [.. readings.Select(reading => reading.GetPresentTime(time))];
+
+        async Task<ClockReading> ReadClockAsync(MonitorService.MonitorServiceClient monitor)
+        {
+            ProbeReply reply = await monitor.ProbeAsync(new ProbeRequest(), call);
+            return new ClockReading(reply.UnixMs, ReceivedAt: time.GetTimestamp());
+        }
     }
 
-    private static S3Credentials CreateCredentials(string user) =>
-        new(
-            user,
-            RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 20),
-            RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789", 40)
-        );
+    private async Task ThrowIfIndexPoolIsMissingAsync(CancellationToken token)
+    {
+        OsdMap map = await _monitors.GetMapAsync(token);
+        if (!map.Pools.Values.Any(static pool => pool.Name == BucketStore.Name))
+        {
+            throw new AdminException(
+                ErrorCode.PoolNotFound,
+                $"{Client} exists, but the pool s3 with its users and buckets does not; if it was renamed, run "
+                    + "'cairn pool rename NAME s3', and to start without any buckets, run 'cairn pool create s3'"
+            );
+        }
+    }
 
-    private static void Apply(S3UserSettings settings, UserRecord user) =>
-        (user.DisplayName, user.Email, user.MaxBuckets, user.IsSuspended) = (
-            settings.DisplayName ?? user.DisplayName,
-            settings.Email ?? user.Email,
-            settings.MaxBuckets ?? user.MaxBuckets,
-            settings.IsSuspended ?? user.IsSuspended
-        );
+    /// <summary>Opens the data pool that the catalog names, or the default data pool if it names none.</summary>
+    /// <param name="poolId">The ID in the catalog's settings, or 0 if there is none.</param>
+    private async Task<PoolContext> OpenDataPoolAsync(CairnClient client, long poolId, CancellationToken token)
+    {
+        if (poolId == 0)
+        {
+            return await new PoolAdmin(_monitors).OpenOrCreateAsync(DefaultDataPool, token);
+        }
+
+        OsdMap map = await _monitors.GetMapAsync(token);
+        if (!map.Pools.ContainsKey(poolId))
+        {
+            throw new AdminException(
+                ErrorCode.PoolNotFound,
+                "the data pool has been removed; choose another with --data-pool"
+            );
+        }
+
+        return client.OpenPool(poolId);
+    }
+
+    /// <summary>Returns the grants that the gateways need for the index pool and for all data pools.</summary>
+    private async Task<List<string>> GetOsdGrantsAsync(BucketStore store, long dataPoolId, CancellationToken token)
+    {
+        // Older buckets may be in other pools than the current data pool.
+        HashSet<long> dataPoolIds = [dataPoolId];
+        await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token).WithCancellation(token))
+        {
+            dataPoolIds.Add(bucket.DataPool);
+        }
+
+        OsdMap map = await _monitors.GetMapAsync(token);
+        List<string> grants = [$"allow rw pool={BucketStore.Name}"];
+        foreach (Pool pool in map.Pools.Values)
+        {
+            if (dataPoolIds.Contains(pool.Id))
+            {
+                grants.Add($"allow rw pool={pool.Name} namespace={BucketStore.Name}");
+            }
+        }
+
+        return grants;
+    }
+
+    private static S3Credentials CreateCredentials(string user)
+    {
+        string accessKey = RandomNumberGenerator.GetString(AccessKeyAlphabet, AccessKeyLength);
+        string secretKey = RandomNumberGenerator.GetString(SecretKeyAlphabet, SecretKeyLength);
+        return new S3Credentials(user, accessKey, secretKey);
+    }
+
+    private static void Apply(S3UserSettings settings, UserRecord user)
+    {
+        user.DisplayName = settings.DisplayName ?? user.DisplayName;
+        user.Email = settings.Email ?? user.Email;
+        user.MaxBuckets = settings.MaxBuckets ?? user.MaxBuckets;
+        user.IsSuspended = settings.IsSuspended ?? user.IsSuspended;
+    }
 
     private static S3User Describe(UserRecord user) =>
         new(
@@ -369,29 +390,51 @@ public sealed class S3Admin
             user.AccessKeys
         );
 
-    private static S3Quota FromRecord(QuotaRecord? quota) =>
-        new(
-            quota is { HasMaxBytes: true } ? quota.MaxBytes : null,
-            quota is { HasMaxObjects: true } ? quota.MaxObjects : null
-        );
+    private static S3Quota FromRecord(QuotaRecord? quota)
+    {
+        long? maxBytes = quota is { HasMaxBytes: true } ? quota.MaxBytes : null;
+        long? maxObjects = quota is { HasMaxObjects: true } ? quota.MaxObjects : null;
+        return new S3Quota(maxBytes, maxObjects);
+    }
 
-    private static QuotaRecord? ToRecord(S3Quota quota) =>
-        quota switch
+    /// <returns>Null if the quota has no limits.</returns>
+    private static QuotaRecord? ToRecord(S3Quota? quota)
+    {
+        long? maxBytes = quota?.MaxBytes;
+        long? maxObjects = quota?.MaxObjects;
+        if (maxBytes is null && maxObjects is null)
         {
-            { MaxBytes: < 0 } or { MaxObjects: < 0 } => throw new AdminException(
-                ErrorCode.InvalidArgument,
-                "a quota cannot be negative"
-            ),
-            ({ } bytes, { } objects) => new() { MaxBytes = bytes, MaxObjects = objects },
-            ({ } bytes, null) => new() { MaxBytes = bytes },
-            (null, { } objects) => new() { MaxObjects = objects },
-            _ => null,
-        };
+            return null;
+        }
 
-    private static async Task<BucketRecord> GetBucketAsync(BucketStore store, string name, CancellationToken token) =>
-        await (await store.Catalog.GetViewAsync()).FindBucketAsync(name, token)
-        ?? throw Buckets.Catalog.S3Catalog.CreateNoSuchBucket(name);
+        if (maxBytes < 0 || maxObjects < 0)
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, "a quota cannot be negative");
+        }
 
+        QuotaRecord record = new();
+        if (maxBytes is not null)
+        {
+            record.MaxBytes = maxBytes.Value;
+        }
+
+        if (maxObjects is not null)
+        {
+            record.MaxObjects = maxObjects.Value;
+        }
+
+        return record;
+    }
+
+    private static async Task<BucketRecord> GetBucketAsync(BucketStore store, string name, CancellationToken token)
+    {
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        BucketRecord? bucket = await view.FindBucketAsync(name, token);
+        return bucket ?? throw S3Catalog.CreateNoSuchBucket(name);
+    }
+
+    /// <param name="user">The owner, or null for all buckets.</param>
+    /// <param name="publish">Whether to also publish the usage of each bucket.</param>
     private static async Task<List<S3BucketInfo>> DescribeBucketsAsync(
         BucketStore store,
         string? user,
@@ -400,47 +443,123 @@ public sealed class S3Admin
     )
     {
         List<S3BucketInfo> buckets = [];
-        await foreach (
-            BucketRecord bucket in store
-                .Catalog.ListBucketsAsync(token)
-                .Where(bucket => (user ?? bucket.Owner) == bucket.Owner)
-        )
+        await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token))
         {
+            if (user is not null && bucket.Owner != user)
+            {
+                continue;
+            }
+
             BucketUsage usage = await store.Open(bucket).GetUsageAsync(publish, token);
-            buckets.Add(
-                new(
-                    bucket.Name,
-                    bucket.Owner,
-                    DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedMs),
-                    $"{bucket.Versioning}".ToLowerInvariant(),
-                    usage.Objects,
-                    usage.Bytes,
-                    FromRecord(bucket.Quota)
-                )
+            S3BucketInfo info = new(
+                bucket.Name,
+                bucket.Owner,
+                Created: DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedMs),
+                Versioning: $"{bucket.Versioning}".ToLowerInvariant(),
+                usage.Objects,
+                usage.Bytes,
+                FromRecord(bucket.Quota)
             );
+            buckets.Add(info);
         }
 
         return buckets;
     }
 
+    private static S3ObjectInfo DescribeObject(ListedItem item)
+    {
+        ObjectRecord? record = item.Object;
+        if (record is null)
+        {
+            // The item is a common prefix.
+            return new S3ObjectInfo(item.Key, Bytes: null, Modified: null, Etag: null);
+        }
+
+        DateTimeOffset modified = DateTimeOffset.FromUnixTimeMilliseconds(record.ModifiedMs);
+        return new S3ObjectInfo(item.Key, record.Size, modified, record.Etag);
+    }
+
+    private static async Task<IReadOnlyList<S3UploadInfo>> DescribeUploadsAsync(
+        BucketStore store,
+        string bucketName,
+        CancellationToken token
+    )
+    {
+        BucketRecord record = await GetBucketAsync(store, bucketName, token);
+        Bucket bucket = store.Open(record);
+
+        List<S3UploadInfo> uploads = [];
+        ListingQuery query = new(ListingKind.Uploads, PageSize);
+        while (true)
+        {
+            BucketListing page = await bucket.ListAsync(query, token);
+            foreach (ListedItem item in page.Items)
+            {
+                S3UploadInfo upload = await DescribeUploadAsync(bucket, item, token);
+                uploads.Add(upload);
+            }
+
+            if (!page.IsTruncated)
+            {
+                return uploads;
+            }
+
+            S3UploadInfo last = uploads[^1];
+            query = query with { AfterKey = last.Key, AfterId = last.Id };
+        }
+    }
+
+    private static async Task<S3UploadInfo> DescribeUploadAsync(Bucket bucket, ListedItem item, CancellationToken token)
+    {
+        ObjectRecord upload = item.Object!;
+        List<PartRecord> parts = await bucket.Uploads.ListPartsAsync(
+            item.Key,
+            upload.Id,
+            after: 0,
+            MultipartUploads.MaxParts,
+            token
+        );
+        DateTimeOffset started = DateTimeOffset.FromUnixTimeMilliseconds(upload.ModifiedMs);
+        long bytes = parts.Sum(static part => part.Blob.Size);
+        return new S3UploadInfo(item.Key, upload.Id, item.Initiator, started, parts.Count, bytes);
+    }
+
+    /// <summary>Opens the bucket store, runs an action on it, and converts S3 errors to admin errors.</summary>
     private async Task<T> RunAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
     {
         try
         {
-            return await work(await BucketStore.OpenAsync(await _monitors.GetClientAsync(token), new(), token));
+            CairnClient client = await _monitors.GetClientAsync(token);
+            BucketStore store = await BucketStore.OpenAsync(client, new BucketOptions(), token);
+            return await work(store);
         }
         catch (S3Exception e)
         {
-            ErrorCode code =
-                e.Error == S3Error.EntityAlreadyExists
-                    ? ErrorCode.AlreadyExists
-                    : e.HttpStatus switch
-                    {
-                        404 => ErrorCode.NotFound,
-                        409 => ErrorCode.NotEmpty,
-                        _ => ErrorCode.InvalidArgument,
-                    };
-            throw new AdminException(code, char.ToLowerInvariant(e.Message[0]) + e.Message[1..^1], e);
+            // S3 messages are sentences, but this library's messages start in lowercase and have no final period.
+            string message = char.ToLowerInvariant(e.Message[0]) + e.Message[1..^1];
+            throw new AdminException(GetErrorCode(e), message, e);
         }
+    }
+
+    private static ErrorCode GetErrorCode(S3Exception error)
+    {
+        if (error.Error == S3Error.EntityAlreadyExists)
+        {
+            return ErrorCode.AlreadyExists;
+        }
+
+        return (HttpStatusCode)error.HttpStatus switch
+        {
+            HttpStatusCode.NotFound => ErrorCode.NotFound,
+            HttpStatusCode.Conflict => ErrorCode.NotEmpty,
+            _ => ErrorCode.InvalidArgument,
+        };
+    }
+
+    /// <summary>The time that a monitor has reported, and the local timestamp at which its reply arrived.</summary>
+    private readonly record struct ClockReading(long UnixMs, long ReceivedAt)
+    {
+        public DateTimeOffset GetPresentTime(TimeProvider time) =>
+            DateTimeOffset.FromUnixTimeMilliseconds(UnixMs) + time.GetElapsedTime(ReceivedAt);
     }
 }

@@ -4,6 +4,7 @@ using Cairn.Admin.Files;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
 using Cairn.Client;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Volumes;
 
@@ -18,6 +19,8 @@ public sealed class BackupAdmin
     /// The client that the backup service authenticates as. While it exists, the monitors expect the service to run.
     /// </summary>
     public const string Client = ClientCaps.BackupService;
+
+    private const int ZeroBufferBytes = 1 << 20;
 
     private readonly MonitorConnection _monitors;
 
@@ -41,23 +44,26 @@ public sealed class BackupAdmin
             cancellationToken
         );
         await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, backup.Size) : null;
-        (Stream output, byte[] zeros, long position) = (stream ?? file!, new byte[1 << 20], 0);
+        Stream output = stream ?? file!;
+        byte[] zeros = new byte[ZeroBufferBytes];
+        long position = 0;
         count.TotalBytes = backup.Size;
-        await foreach ((long offset, ReadOnlyMemory<byte> data) in extents.Append((backup.Size, default)))
+
+        // An empty extent at the end makes the loop also write the hole after the last data.
+        extents = extents.Append((backup.Size, ReadOnlyMemory<byte>.Empty));
+        await foreach ((long offset, ReadOnlyMemory<byte> data) in extents)
         {
-            count.Report(offset - position + data.Length);
+            long holeBytes = offset - position;
+            count.Report(holeBytes + data.Length);
             if (file is { CanSeek: true })
             {
-                file.SetLength(position = offset);
+                // Extending the file leaves the hole sparse.
+                file.SetLength(offset);
                 file.Position = offset;
             }
-
-            for (; position < offset; position += zeros.Length)
+            else
             {
-                await output.WriteAsync(
-                    zeros.AsMemory(0, (int)Math.Min(zeros.Length, offset - position)),
-                    cancellationToken
-                );
+                await WriteZerosAsync(output, holeBytes, zeros, cancellationToken);
             }
 
             await output.WriteAsync(data, cancellationToken);
@@ -72,12 +78,12 @@ public sealed class BackupAdmin
     /// Opens the targets and policies. The result is valid until the <see cref="CairnAdmin"/> is disposed.
     /// </summary>
     /// <param name="create">Whether to create their pool if it does not exist.</param>
-    public async Task<BackupCatalog> OpenAsync(bool create = false, CancellationToken cancellationToken = default) =>
-        new(
-            await _monitors.GetClientAsync(cancellationToken),
-            await OpenPoolAsync(create, cancellationToken),
-            _monitors.Time
-        );
+    public async Task<BackupCatalog> OpenAsync(bool create = false, CancellationToken cancellationToken = default)
+    {
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        PoolContext pool = await OpenPoolAsync(create, cancellationToken);
+        return new BackupCatalog(client, pool, _monitors.Time);
+    }
 
     /// <summary>
     /// Creates the service's client, gives it access to the policies' pools, and issues its certificate for this host.
@@ -89,44 +95,46 @@ public sealed class BackupAdmin
     )
     {
         BackupCatalog catalog = await OpenAsync(create: true, cancellationToken);
-        await GrantAsync([.. await catalog.ListPoolsAsync(cancellationToken)], cancellationToken);
+        IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(cancellationToken);
+        await GrantAsync([.. pools], cancellationToken);
         return await new AuthAdmin(_monitors).IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
     }
 
     /// <summary>
-    /// Adds a policy, and gives the service the profile volumes-backup for its pools, and volumes if they are mirrored.
+    /// Adds a policy, and gives the service the profile <c>volumes-backup</c> for the policy's pools. If they are
+    /// mirrored, the service also gets the profile <c>volumes</c>.
     /// </summary>
     public async Task AddPolicyAsync(
         BackupPolicy policy,
         bool replace = false,
         CancellationToken cancellationToken = default
-    ) =>
-        await (await OpenAsync(create: false, cancellationToken)).AddPolicyAsync(
-            policy,
-            replace,
-            (pools, writes) => GrantAsync([.. pools.Select(p => (p, writes))], cancellationToken),
-            cancellationToken
-        );
+    )
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+        await catalog.AddPolicyAsync(policy, replace, GrantPoolsAsync, cancellationToken);
+
+        Task GrantPoolsAsync(IEnumerable<string> pools, bool isMirrored) =>
+            GrantAsync([.. pools.Select(pool => (pool, isMirrored))], cancellationToken);
+    }
 
     /// <summary>
     /// Forgets a target that no policy uses, and removes the snapshots that were kept for it. Its backups stay.
     /// </summary>
-    public async Task RemoveTargetAsync(string name, CancellationToken cancellationToken = default) =>
-        await (await OpenAsync(create: false, cancellationToken)).RemoveTargetAsync(
-            name,
-            (await _monitors.GetMapAsync(cancellationToken)).Pools.Values.Select(static pool => pool.Name),
-            cancellationToken
-        );
+    public async Task RemoveTargetAsync(string name, CancellationToken cancellationToken = default)
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        IEnumerable<string> allPools = map.Pools.Values.Select(static pool => pool.Name);
+        await catalog.RemoveTargetAsync(name, allPools, cancellationToken);
+    }
 
     /// <inheritdoc cref="BackupScheduler.GetStatusAsync"/>
     public async Task<IReadOnlyList<BackupStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         PoolContext pool = await OpenPoolAsync(create: false, cancellationToken);
-        return await new BackupScheduler(
-            await _monitors.GetClientAsync(cancellationToken),
-            pool,
-            _monitors.Time
-        ).GetStatusAsync(cancellationToken);
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        BackupScheduler scheduler = new(client, pool, _monitors.Time);
+        return await scheduler.GetStatusAsync(cancellationToken);
     }
 
     /// <summary>
@@ -137,33 +145,51 @@ public sealed class BackupAdmin
         try
         {
             BackupCatalog catalog = await OpenAsync(create: false, token);
-            foreach (
-                BackupPolicy policy in (await catalog.ListPoliciesAsync(token)).Where(p =>
-                    p.Sources.Contains(before.Pool)
-                    && !p.Sources.Contains(after.Pool)
-                    && p.Labels.All(after.Labels.Contains)
-                )
-            )
+            IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
+            foreach (BackupPolicy policy in policies)
             {
-                _monitors.Notify(
-                    $"backup policy '{policy.Name}' selects pool '{before.Pool}', so add --from {after} to keep it backed up"
-                );
+                if (HasLeftPolicy(policy, before, after))
+                {
+                    _monitors.Notify(
+                        $"backup policy '{policy.Name}' selects pool '{before.Pool}', "
+                            + $"so add --from {after} to keep it backed up"
+                    );
+                }
             }
 
-            await (
-                (await catalog.ListPoolsAsync(token)).Where(p => p.Pool == after.Pool).ToArray() is [_, ..] needed
-                    ? GrantAsync(needed, token)
-                    : Task.CompletedTask
+            IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(token);
+            (string Pool, bool IsMirrored)[] needed = [.. pools.Where(p => p.Pool == after.Pool)];
+            if (needed.Length > 0)
+            {
+                await GrantAsync(needed, token);
+            }
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.NotFound)
+        {
+            // The cluster has no backup targets, and therefore no policies.
+        }
+        catch (CairnException e)
+        {
+            _monitors.Notify(
+                $"cannot check the backup policies; if one names the volume, run 'cairn backup setup': {e.Message}"
             );
         }
-        catch (Exception e) when (e is AdminException or CairnException)
+    }
+
+    /// <summary>Whether a policy selected a volume by its old pool, and does not select its new pool.</summary>
+    private static bool HasLeftPolicy(BackupPolicy policy, VolumeInfo before, VolumeInfo after) =>
+        policy.Sources.Contains(before.Pool)
+        && !policy.Sources.Contains(after.Pool)
+        && policy.Labels.All(after.Labels.Contains);
+
+    private static async Task WriteZerosAsync(Stream output, long count, byte[] zeros, CancellationToken token)
+    {
+        long remaining = count;
+        while (remaining > 0)
         {
-            if (e is not AdminException { Reason: ErrorCode.NotFound })
-            {
-                _monitors.Notify(
-                    $"cannot check the backup policies; if one names the volume, run 'cairn backup setup': {e.Message}"
-                );
-            }
+            int length = (int)Math.Min(zeros.Length, remaining);
+            await output.WriteAsync(zeros.AsMemory(0, length), token);
+            remaining -= length;
         }
     }
 
@@ -171,31 +197,37 @@ public sealed class BackupAdmin
     {
         try
         {
-            return await (await _monitors.GetClientAsync(token)).OpenPoolAsync(BackupCatalog.PoolName, token);
+            CairnClient client = await _monitors.GetClientAsync(token);
+            return await client.OpenPoolAsync(BackupCatalog.PoolName, token);
         }
         catch (PoolNotFoundException)
         {
-            return create
-                ? await new PoolAdmin(_monitors).OpenOrCreateAsync(BackupCatalog.PoolName, token)
-                : throw new AdminException(
+            if (!create)
+            {
+                throw new AdminException(
                     ErrorCode.NotFound,
                     "the cluster has no backup targets; see 'cairn backup target add --help'"
                 );
+            }
+
+            return await new PoolAdmin(_monitors).OpenOrCreateAsync(BackupCatalog.PoolName, token);
         }
     }
 
-    private Task GrantAsync((string Name, bool Writes)[] pools, CancellationToken token)
+    /// <summary>
+    /// Adds grants that let the service back up the volumes of the pools, and write to those of the mirrored ones.
+    /// </summary>
+    private Task GrantAsync((string Pool, bool IsMirrored)[] pools, CancellationToken token)
     {
         string[] GetGrants(string profile) =>
             [
-                .. pools.Select(p => $"profile {profile} pool={p.Name}"),
-                .. pools.Where(static p => p.Writes).Select(static p => $"profile volumes pool={p.Name}"),
+                .. pools.Select(p => $"profile {profile} pool={p.Pool}"),
+                .. pools.Where(static p => p.IsMirrored).Select(static p => $"profile volumes pool={p.Pool}"),
             ];
-        return new AuthAdmin(_monitors).EditGrantsAsync(
-            Client,
-            mon => mon.Union(["allow rx", .. GetGrants("volumes-backup")]),
-            osd => osd.Union([$"allow rw pool={BackupCatalog.PoolName}", .. GetGrants("volumes-read-only")]),
-            token
-        );
+
+        string[] monGrants = ["allow rx", .. GetGrants("volumes-backup")];
+        string[] osdGrants = [$"allow rw pool={BackupCatalog.PoolName}", .. GetGrants("volumes-read-only")];
+        AuthAdmin auth = new(_monitors);
+        return auth.EditGrantsAsync(Client, mon => mon.Union(monGrants), osd => osd.Union(osdGrants), token);
     }
 }

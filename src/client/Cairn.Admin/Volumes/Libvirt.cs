@@ -18,6 +18,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
 
     private const string DevicePrefix = "/dev/cairn/";
     private const int NbdPort = 10809;
+    private const string ReconnectDelaySeconds = "86400";
 
     /// <summary>
     /// The length of a virtio disk's serial number. It also ties the disk to its volume, whose name may be reused.
@@ -42,85 +43,71 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         string? server = null
     )
     {
-        string bus =
-            target is ['v' or 's', 'd', _, ..] && target.All(char.IsAsciiLetterLower)
-                ? target[0] == 'v'
-                    ? "virtio"
-                    : "scsi"
-                : throw new AdminException(
-                    ErrorCode.InvalidArgument,
-                    $"invalid target '{target}': expected a name such as vda or sdb"
-                );
-        HostPort? address =
-            server is null ? null
-            : HostPort.TryParse(server, out HostPort given) || HostPort.TryParse($"{server}:{NbdPort}", out given)
-                ? given
-            : throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"invalid server '{server}': expected HOST or HOST:PORT"
-            );
-        return Element(
-                "disk",
-                [("type", address is null ? "block" : "network"), ("device", "disk")],
-                Element(
-                    "driver",
-                    [
-                        ("name", "qemu"),
-                        ("type", "raw"),
-                        ("cache", "none"),
-                        ("io", address is null ? "native" : null),
-                        ("discard", "unmap"),
-                    ]
-                ),
-                address is not { } remote
-                    ? Element("source", [("dev", DevicePrefix + volume)])
-                    : Element(
-                        "source",
-                        [("protocol", "nbd"), ("name", $"{volume}{(isShared ? ":shared" : "")}"), ("tls", "yes")],
-                        Element("host", [("name", remote.Host), ("port", $"{remote.Port}")]),
-                        Element("reconnect", [("delay", "86400")])
-                    ),
-                Element("target", [("dev", target), ("bus", bus)]),
-                new XElement("serial", volume.OriginalId[..SerialLength]),
-                isReadOnly || volume.SnapshotId != 0 ? new XElement("readonly")
-                    : isShared ? new XElement("shareable")
-                    : null
-            )
-            .ToString();
+        string bus = GetBus(target);
+        HostPort? address = server is null ? null : ParseServer(server);
+        bool isBlockDevice = address is null;
+
+        XElement driver = Element(
+            "driver",
+            [
+                ("name", "qemu"),
+                ("type", "raw"),
+                ("cache", "none"),
+                ("io", isBlockDevice ? "native" : null),
+                ("discard", "unmap"),
+            ]
+        );
+        XElement source = address is null
+            ? Element("source", [("dev", DevicePrefix + volume)])
+            : CreateNbdSource(volume, address.Value, isShared);
+
+        XElement disk = Element("disk", [("type", isBlockDevice ? "block" : "network"), ("device", "disk")]);
+        disk.Add(driver);
+        disk.Add(source);
+        disk.Add(Element("target", [("dev", target), ("bus", bus)]));
+        disk.Add(new XElement("serial", volume.OriginalId[..SerialLength]));
+
+        bool isSnapshot = volume.SnapshotId != 0;
+        if (isReadOnly || isSnapshot)
+        {
+            disk.Add(new XElement("readonly"));
+        }
+        else if (isShared)
+        {
+            disk.Add(new XElement("shareable"));
+        }
+
+        return disk.ToString();
     }
 
     /// <summary>Returns the volumes among a domain's disks.</summary>
     /// <exception cref="AdminException">The XML is invalid, or a disk's settings would endanger its data.</exception>
     public static IReadOnlyList<(string Volume, VolumeAttachOptions Options)> ParseDisks(string domain)
     {
-        try
+        List<(string Volume, VolumeAttachOptions Options)> volumes = [];
+        foreach (XElement disk in ParseDomain(domain).Elements("devices").Elements("disk"))
         {
-            return
-            [
-                .. from disk in XElement.Parse(domain).Elements("devices").Elements("disk")
-                let path = (string?)disk.Element("source")?.Attribute("dev")
-                where path?.StartsWith(DevicePrefix, StringComparison.Ordinal) == true
-                let serial = (string?)disk.Element("serial")
-                let options = new VolumeAttachOptions
-                {
-                    IsReadOnly = disk.Element("readonly") is not null,
-                    IsShared = disk.Element("shareable") is not null,
-                    ExpectedId =
-                        serial?.Length == SerialLength && serial.All(char.IsAsciiHexDigitLower) ? serial : null,
-                }
-                select options.IsReadOnly
-                || (string?)disk.Element("driver")?.Attribute("cache") is "none" or "directsync"
-                    ? (path![DevicePrefix.Length..], options)
-                    : throw new AdminException(
-                        ErrorCode.InvalidArgument,
-                        $"the disk {path} needs cache='none', or a migration would find stale data in the host's cache"
-                    ),
-            ];
+            string? path = (string?)disk.Element("source")?.Attribute("dev");
+            if (path is null || !path.StartsWith(DevicePrefix, StringComparison.Ordinal))
+            {
+                continue;
+            }
+
+            VolumeAttachOptions options = GetAttachOptions(disk);
+            string? cacheMode = (string?)disk.Element("driver")?.Attribute("cache");
+            bool bypassesHostCache = cacheMode is "none" or "directsync";
+            if (!options.IsReadOnly && !bypassesHostCache)
+            {
+                throw new AdminException(
+                    ErrorCode.InvalidArgument,
+                    $"the disk {path} needs cache='none', or a migration would find stale data in the host's cache"
+                );
+            }
+
+            volumes.Add((path[DevicePrefix.Length..], options));
         }
-        catch (XmlException e)
-        {
-            throw new AdminException(ErrorCode.InvalidArgument, $"the input is not a libvirt domain: {e.Message}", e);
-        }
+
+        return volumes;
     }
 
     /// <summary>Handles one call of libvirt's QEMU hook. An error keeps the virtual machine from starting.</summary>
@@ -134,57 +121,141 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     )
     {
         string announcement = Path.Combine(stateDirectory, Uri.EscapeDataString(name) + ".incoming");
-        if (operation == "release")
+        switch (operation)
         {
-            await ReleaseAsync(
-                name,
-                isExpected: domain.Contains(DevicePrefix, StringComparison.Ordinal),
-                cancellationToken
-            );
+            case "migrate":
+                await AnnounceMigrationAsync(domain, announcement, cancellationToken);
+                break;
+            case "prepare":
+                await AttachDisksAsync(name, domain, announcement, cancellationToken);
+                break;
+            case "release":
+                bool hasVolumes = domain.Contains(DevicePrefix, StringComparison.Ordinal);
+                await ReleaseAsync(name, isExpected: hasVolumes, cancellationToken);
+                break;
         }
-        else if (operation == "migrate" && ParseDisks(domain).Count > 0)
+    }
+
+    private static string GetBus(string target)
+    {
+        bool isValid = target.Length >= "vda".Length && target.All(char.IsAsciiLetterLower);
+        if (isValid && target.StartsWith("vd", StringComparison.Ordinal))
+        {
+            return "virtio";
+        }
+
+        if (isValid && target.StartsWith("sd", StringComparison.Ordinal))
+        {
+            return "scsi";
+        }
+
+        throw new AdminException(
+            ErrorCode.InvalidArgument,
+            $"invalid target '{target}': expected a name such as vda or sdb"
+        );
+    }
+
+    private static HostPort ParseServer(string server)
+    {
+        if (HostPort.TryParse(server, out HostPort address) || HostPort.TryParse($"{server}:{NbdPort}", out address))
+        {
+            return address;
+        }
+
+        throw new AdminException(ErrorCode.InvalidArgument, $"invalid server '{server}': expected HOST or HOST:PORT");
+    }
+
+    private static XElement CreateNbdSource(VolumeInfo volume, HostPort server, bool isShared)
+    {
+        string exportName = isShared ? $"{volume}:shared" : $"{volume}";
+        XElement source = Element("source", [("protocol", "nbd"), ("name", exportName), ("tls", "yes")]);
+        source.Add(Element("host", [("name", server.Host), ("port", $"{server.Port}")]));
+        source.Add(Element("reconnect", [("delay", ReconnectDelaySeconds)]));
+        return source;
+    }
+
+    /// <summary>Creates an element with attributes. Those whose value is null are omitted.</summary>
+    private static XElement Element(string name, (string Name, string? Value)[] attributes)
+    {
+        XElement element = new(name);
+        foreach ((string attribute, string? value) in attributes)
+        {
+            element.SetAttributeValue(attribute, value);
+        }
+
+        return element;
+    }
+
+    private static XElement ParseDomain(string domain)
+    {
+        try
+        {
+            return XElement.Parse(domain);
+        }
+        catch (XmlException e)
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, $"the input is not a libvirt domain: {e.Message}", e);
+        }
+    }
+
+    private static VolumeAttachOptions GetAttachOptions(XElement disk)
+    {
+        string? serial = (string?)disk.Element("serial");
+        bool isVolumeId = serial?.Length == SerialLength && serial.All(char.IsAsciiHexDigitLower);
+        return new VolumeAttachOptions
+        {
+            IsReadOnly = disk.Element("readonly") is not null,
+            IsShared = disk.Element("shareable") is not null,
+            ExpectedId = isVolumeId ? serial : null,
+        };
+    }
+
+    /// <summary>
+    /// Notes in an empty file that a machine with volumes is about to migrate to this host, so that the following
+    /// "prepare" call can distinguish the migration from a start.
+    /// </summary>
+    private async Task AnnounceMigrationAsync(string domain, string announcement, CancellationToken cancellationToken)
+    {
+        if (ParseDisks(domain).Count > 0)
         {
             Directory.CreateDirectory(stateDirectory);
             await File.WriteAllTextAsync(announcement, "", cancellationToken);
         }
-        else if (operation == "prepare" && ParseDisks(domain) is [_, ..] disks)
-        {
-            bool isIncoming =
-                (time.GetUtcNow() - File.GetLastWriteTimeUtc(announcement)).Duration() < AnnouncementLifetime;
-            if (File.Exists(announcement))
-            {
-                File.Delete(announcement);
-            }
+    }
 
-            // The machine is not running, so these are left from a release that failed. If this call fails, libvirt
-            // releases the rest.
-            await ReleaseAsync(name, isExpected: true, cancellationToken);
-            foreach ((string volume, VolumeAttachOptions options) in disks)
-            {
-                await attacher.AttachAsync(
-                    volume,
-                    options with
-                    {
-                        VirtualMachine = name,
-                        IsIncoming = isIncoming,
-                    },
-                    cancellationToken
-                );
-            }
+    private async Task AttachDisksAsync(
+        string name,
+        string domain,
+        string announcement,
+        CancellationToken cancellationToken
+    )
+    {
+        IReadOnlyList<(string Volume, VolumeAttachOptions Options)> disks = ParseDisks(domain);
+        if (disks.Count == 0)
+        {
+            return;
+        }
+
+        // If there is no announcement, its modification time is reported as the year 1601.
+        TimeSpan announcementAge = time.GetUtcNow() - File.GetLastWriteTimeUtc(announcement);
+        bool isIncoming = announcementAge.Duration() < AnnouncementLifetime;
+        if (File.Exists(announcement))
+        {
+            File.Delete(announcement);
+        }
+
+        // The machine is not running, so any volumes that are attached for it are left from a release that failed.
+        await ReleaseAsync(name, isExpected: true, cancellationToken);
+
+        // If this hook call fails, libvirt releases the volumes that have been attached so far.
+        foreach ((string volume, VolumeAttachOptions options) in disks)
+        {
+            VolumeAttachOptions forMachine = options with { VirtualMachine = name, IsIncoming = isIncoming };
+            await attacher.AttachAsync(volume, forMachine, cancellationToken);
         }
     }
 
-    private static XElement Element(
-        string name,
-        (string Name, string? Value)[] attributes,
-        params XElement?[] children
-    ) =>
-        new(
-            name,
-            attributes.Where(static a => a.Value is not null).Select(static a => new XAttribute(a.Name, a.Value!)),
-            children
-        );
-
+    /// <summary>Detaches all volumes of a virtual machine.</summary>
     /// <param name="isExpected">
     /// Whether the machine has volumes. One that has none now may have had them unplugged.
     /// </param>

@@ -18,7 +18,10 @@ public sealed class VolumeAdmin
     private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>Longer than the largest osd_mon_report_interval.</summary>
+    /// <summary>
+    /// The <see cref="VolumeMoveOptions.QuotaDelay"/> for a pool with a quota. It is longer than the largest
+    /// osd_mon_report_interval.
+    /// </summary>
     private static readonly TimeSpan QuotaDelay = TimeSpan.FromSeconds(12);
 
     private readonly MonitorConnection _monitors;
@@ -26,16 +29,24 @@ public sealed class VolumeAdmin
     internal VolumeAdmin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>Opens a pool's volumes. The result is valid until the <see cref="CairnAdmin"/> is disposed.</summary>
-    public async Task<VolumePool> OpenPoolAsync(string pool, CancellationToken cancellationToken = default) =>
-        await VolumePool.OpenAsync(await _monitors.GetClientAsync(cancellationToken), pool, cancellationToken);
+    public async Task<VolumePool> OpenPoolAsync(string pool, CancellationToken cancellationToken = default)
+    {
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        return await VolumePool.OpenAsync(client, pool, cancellationToken);
+    }
 
     /// <summary>Opens a pool's volumes by <see cref="VolumeInfo.PoolId"/>, which a rename does not change.</summary>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
     public async Task<VolumePool> OpenPoolAsync(long pool, CancellationToken cancellationToken = default)
     {
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
-        await (client.Map.Pools.ContainsKey(pool) ? Task.CompletedTask : client.RefreshMapAsync(cancellationToken));
-        return await VolumePool.OpenAsync(client, client.OpenPool(pool).PoolName, cancellationToken);
+        if (!client.Map.Pools.ContainsKey(pool))
+        {
+            await client.RefreshMapAsync(cancellationToken);
+        }
+
+        string name = client.OpenPool(pool).PoolName;
+        return await VolumePool.OpenAsync(client, name, cancellationToken);
     }
 
     /// <summary>
@@ -49,19 +60,18 @@ public sealed class VolumeAdmin
     )
     {
         VolumeAttacher attacher = new();
+        bool isWritable = !options.IsReadOnly && path.Snapshot is null;
         try
         {
             return await attacher.AttachAsync($"{path}", options, cancellationToken);
         }
-        catch (VolumeException e)
-            when (e.Code == ErrorCode.NotEncrypted.GetName() && !options.IsReadOnly && path.Snapshot is null)
+        catch (VolumeException e) when (e.Code == ErrorCode.NotEncrypted.GetName() && isWritable)
         {
             VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
-            await using Volume volume = await pool.OpenAsync(
-                path.Name.Replace(":shared", ""),
-                cancellationToken: cancellationToken
-            );
-            if (await volume.FormatLuksAsync(options.Passphrase, cancellationToken))
+            string name = path.Name.Replace(":shared", "");
+            await using Volume volume = await pool.OpenAsync(name, cancellationToken: cancellationToken);
+            bool wasFormatted = await volume.FormatLuksAsync(options.Passphrase, cancellationToken);
+            if (wasFormatted)
             {
                 _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
             }
@@ -77,31 +87,29 @@ public sealed class VolumeAdmin
         CancellationToken cancellationToken = default
     )
     {
-        OsdMap map = (await _monitors.GetClientAsync(cancellationToken)).Map;
+        OsdMap map = await GetClientMapAsync(cancellationToken);
+        IEnumerable<string> poolNames = pool is null
+            ? map.Pools.Values.Select(static p => p.Name).Order(StringComparer.Ordinal)
+            : [pool];
+
         List<VolumeReport> all = [];
-        foreach (
-            string name in pool is null
-                ? map.Pools.Values.Select(static p => p.Name).Order(StringComparer.Ordinal)
-                : (IEnumerable<string>)[pool]
-        )
+        foreach (string name in poolNames)
         {
             VolumePool volumes = await OpenPoolAsync(name, cancellationToken);
 
-            // It maps every PG, and many pools have no volumes.
+            // Finding a pool's problem maps every PG, so it is done only on demand: many pools have no volumes.
             Lazy<string?> problem = new(() => GetPoolProblem(map, name));
             try
             {
-                List<VolumeInfo> found = await LimitDuringOutageAsync(
-                    name,
-                    problem,
-                    volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask(),
-                    cancellationToken
-                );
-                all.AddRange(
-                    found
-                        .OrderBy(static v => v.Name, StringComparer.Ordinal)
-                        .Select(v => new VolumeReport(v, problem.Value))
-                );
+                Task<List<VolumeInfo>> listing = volumes
+                    .ListAsync(cancellationToken)
+                    .ToListAsync(cancellationToken)
+                    .AsTask();
+                List<VolumeInfo> found = await LimitDuringOutageAsync(name, problem, listing, cancellationToken);
+                foreach (VolumeInfo volume in found.OrderBy(static v => v.Name, StringComparer.Ordinal))
+                {
+                    all.Add(new VolumeReport(volume, problem.Value));
+                }
             }
             catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
             {
@@ -123,44 +131,51 @@ public sealed class VolumeAdmin
     )
     {
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
-        string? problem = GetPoolProblem((await _monitors.GetClientAsync(cancellationToken)).Map, path.Pool);
+        OsdMap map = await GetClientMapAsync(cancellationToken);
+        string? problem = GetPoolProblem(map, path.Pool);
         VolumeInfo volume = await LimitDuringOutageAsync(
             path.Pool,
-            new(problem),
+            new Lazy<string?>(problem),
             volumes.GetAsync(path.Name, cancellationToken),
             cancellationToken
         );
         VolumeReport report = new(volume, problem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
+
         TimeSpan timeout = problem is null ? UsageTimeout : OutageTimeout;
-        IReadOnlyList<SnapshotUsage>? usage = !countSpace
-            ? null
-            : await TryCountAsync(
+        IReadOnlyList<SnapshotUsage>? snapshotUsage = null;
+        if (countSpace)
+        {
+            snapshotUsage = await TryCountAsync(
                 "snapshots",
                 timeout,
                 token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token),
                 cancellationToken
             );
-        return report with
+        }
+
+        long? allocatedBytes = null;
+        if (countSpace && report.IsReadable)
         {
-            AllocatedBytes =
-                countSpace && report.IsReadable
-                    ? await TryCountAsync(
-                        "volume",
-                        timeout,
-                        token => GetAllocatedBytesAsync(volumes, volume, token),
-                        cancellationToken
-                    )
-                    : null,
-            Schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken),
-            Snapshots = usage is not null
-                ? [.. usage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))]
-                :
-                [
-                    .. (await volumes.Snapshots.ListAsync(volume, cancellationToken)).Select(static s =>
-                        (s, (long?)null)
-                    ),
-                ],
-        };
+            allocatedBytes = await TryCountAsync(
+                "volume",
+                timeout,
+                token => GetAllocatedBytesAsync(volumes, volume, token),
+                cancellationToken
+            );
+        }
+
+        IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
+        report = report with { AllocatedBytes = allocatedBytes, Schedule = schedule };
+        if (snapshotUsage is not null)
+        {
+            return report with
+            {
+                Snapshots = [.. snapshotUsage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))],
+            };
+        }
+
+        IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(volume, cancellationToken);
+        return report with { Snapshots = [.. snapshots.Select(static snapshot => (snapshot, (long?)null))] };
     }
 
     /// <summary>Creates a snapshot of volumes atomically, even across pools.</summary>
@@ -181,27 +196,22 @@ public sealed class VolumeAdmin
         Dictionary<string, VolumePool> pools = [];
         foreach (string pool in volumes.Select(static v => v.Pool).Distinct())
         {
-            pools.Add(pool, await OpenPoolAsync(pool, cancellationToken));
+            pools[pool] = await OpenPoolAsync(pool, cancellationToken);
         }
 
         IReadOnlyList<VolumeSnapshot> created = [];
-        async Task CreateAsync() =>
-            created = await VolumeSnapshots.CreateGroupAsync(
-                [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))],
-                name,
-                cancellationToken
-            );
         if (!freeze)
         {
             await CreateAsync();
+            return created;
         }
-        else if (
-            !await new VolumeAttacher().RunWhileFrozenAsync(
-                volumes.Select(static v => $"{v.Volume}"),
-                () => Task.Run(CreateAsync, cancellationToken),
-                cancellationToken
-            )
-        )
+
+        bool stayedFrozen = await new VolumeAttacher().RunWhileFrozenAsync(
+            volumes.Select(static v => $"{v.Volume}"),
+            () => Task.Run(CreateAsync, cancellationToken),
+            cancellationToken
+        );
+        if (!stayedFrozen)
         {
             throw new AdminException(
                 ErrorCode.TimedOut,
@@ -211,6 +221,15 @@ public sealed class VolumeAdmin
         }
 
         return created;
+
+        async Task CreateAsync()
+        {
+            (VolumePool, VolumeReference)[] group =
+            [
+                .. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name))),
+            ];
+            created = await VolumeSnapshots.CreateGroupAsync(group, name, cancellationToken);
+        }
     }
 
     /// <summary>Lists the extents that changed between a snapshot and a later one.</summary>
@@ -226,15 +245,16 @@ public sealed class VolumeAdmin
         VolumeSnapshot? until = to is null
             ? null
             : await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
-        if (since.Id > until?.Id)
+        if (until is not null && since.Id > until.Id)
         {
             throw new AdminException(
                 ErrorCode.Usage,
-                $"snapshot {since} is newer than {until}; specify the earlier one first: 'cairn volume diff {until} {since}'"
+                $"snapshot {since} is newer than {until}; "
+                    + $"specify the earlier one first: 'cairn volume diff {until} {since}'"
             );
         }
 
-        if (since.Id == until?.Id)
+        if (until is not null && since.Id == until.Id)
         {
             return [];
         }
@@ -263,18 +283,23 @@ public sealed class VolumeAdmin
     )
     {
         VolumePool volumes = await OpenPoolAsync(source.Pool, cancellationToken);
-        VolumeInfo volume = source.Snapshot is null
-            ? await volumes.GetAsync(source.Name, cancellationToken)
-            : (await volumes.Snapshots.GetAsync(source.Name, source.Snapshot, cancellationToken)).Volume;
+        VolumeInfo volume = await GetVolumeOrSnapshotAsync(volumes, source, cancellationToken);
         string? snapshot = source.Snapshot is null ? null : $"{volume.SnapshotId}";
         count.TotalBytes = isDiff ? null : volume.Size;
+
         await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, count.TotalBytes ?? 0) : null;
-        await (
-            isDiff
-                ? volumes.Transfer.ExportDiffAsync(volume, stream ?? file!, since, snapshot, count, cancellationToken)
-                : (Task)volumes.Transfer.ExportAsync(volume, stream ?? file!, snapshot, count, cancellationToken)
-        );
-        return (volume, file?.Commit() == true);
+        Stream output = stream ?? file!;
+        if (isDiff)
+        {
+            await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshot, count, cancellationToken);
+        }
+        else
+        {
+            await volumes.Transfer.ExportAsync(volume, output, snapshot, count, cancellationToken);
+        }
+
+        bool replaced = file?.Commit() ?? false;
+        return (volume, replaced);
     }
 
     /// <summary>Creates a volume from a raw image. The size of a block device is detected.</summary>
@@ -286,18 +311,16 @@ public sealed class VolumeAdmin
         CancellationToken cancellationToken = default
     )
     {
-        options = options with
+        if (options.Size is null && input is FileStream disk)
         {
-            Size = options.Size ?? (input is FileStream disk ? ExportFileStream.GetDiskSize(disk) : null),
-        };
-        count.TotalBytes = input is { CanSeek: true, Length: > 0 } ? input.Length : options.Size;
-        return await (await OpenPoolAsync(path.Pool, cancellationToken)).Transfer.ImportAsync(
-            path.Name,
-            input,
-            options,
-            count,
-            cancellationToken
-        );
+            options = options with { Size = ExportFileStream.GetDiskSize(disk) };
+        }
+
+        bool hasLength = input is { CanSeek: true, Length: > 0 };
+        count.TotalBytes = hasLength ? input.Length : options.Size;
+
+        VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
+        return await volumes.Transfer.ImportAsync(path.Name, input, options, count, cancellationToken);
     }
 
     /// <summary>
@@ -315,11 +338,9 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
-        await using Volume source = await (
-            from.Snapshot is null
-                ? volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
-                : volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken)
-        );
+        await using Volume source = from.Snapshot is null
+            ? await volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
+            : await volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken);
         return await destination.Transfer.CopyAsync(to.Name, source, count, cancellationToken);
     }
 
@@ -337,21 +358,31 @@ public sealed class VolumeAdmin
     {
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
         VolumeReport source = await GetAsync(from, countSpace: true, cancellationToken);
-        long needed = (source.AllocatedBytes ?? 0) + source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
-        ulong quota = (await _monitors.GetClientAsync(cancellationToken)).Map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
+        long snapshotBytes = source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
+        long needed = (source.AllocatedBytes ?? 0) + snapshotBytes;
+
+        OsdMap map = await GetClientMapAsync(cancellationToken);
+        ulong quota = map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
         long available = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
-        if (source.Volume.Labels.ContainsKey("csi/request") || (needed > available && from.Pool != to.Pool))
+
+        bool isManagedByKubernetes = source.Volume.Labels.ContainsKey("csi/request");
+        bool changesPool = from.Pool != to.Pool;
+        if (needed > available && (changesPool || isManagedByKubernetes))
         {
-            throw needed > available
-                ? new AdminException(
-                    ErrorCode.QuotaExceeded,
-                    $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(needed)}, but pool '{to.Pool}' has room for "
-                        + $"{UnitFormatter.FormatBytes(available)}; raise its quota, add disks, or remove what an interrupted move has left"
-                )
-                : new AdminException(
-                    ErrorCode.VolumeInUse,
-                    $"cannot move volume {from}: Kubernetes manages it; clone its claim instead"
-                );
+            throw new AdminException(
+                ErrorCode.QuotaExceeded,
+                $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(needed)}, "
+                    + $"but pool '{to.Pool}' has room for {UnitFormatter.FormatBytes(available)}; "
+                    + "raise its quota, add disks, or remove what an interrupted move has left"
+            );
+        }
+
+        if (isManagedByKubernetes)
+        {
+            throw new AdminException(
+                ErrorCode.VolumeInUse,
+                $"cannot move volume {from}: Kubernetes manages it; clone its claim instead"
+            );
         }
 
         VolumeMoveOptions options = new()
@@ -362,32 +393,70 @@ public sealed class VolumeAdmin
             Notices = new NoticeForwarder(_monitors),
             QuotaDelay = quota > 0 ? QuotaDelay : TimeSpan.Zero,
         };
-        VolumeInfo moved = await (await OpenPoolAsync(from.Pool, cancellationToken)).MoveAsync(
-            source.Volume,
-            destination,
-            options,
-            cancellationToken
-        );
+        VolumePool origin = await OpenPoolAsync(from.Pool, cancellationToken);
+        VolumeInfo moved = await origin.MoveAsync(source.Volume, destination, options, cancellationToken);
         await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
         return moved;
     }
 
+    /// <summary>Returns the map that the shared client has now, without asking the monitors for a newer one.</summary>
+    private async Task<OsdMap> GetClientMapAsync(CancellationToken cancellationToken)
+    {
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        return client.Map;
+    }
+
+    private static async Task<VolumeInfo> GetVolumeOrSnapshotAsync(
+        VolumePool volumes,
+        VolumePath path,
+        CancellationToken cancellationToken
+    )
+    {
+        if (path.Snapshot is null)
+        {
+            return await volumes.GetAsync(path.Name, cancellationToken);
+        }
+
+        VolumeSnapshot snapshot = await volumes.Snapshots.GetAsync(path.Name, path.Snapshot, cancellationToken);
+        return snapshot.Volume;
+    }
+
+    /// <summary>Returns the reason why I/O to a pool is blocked, or null if it is not.</summary>
     private static string? GetPoolProblem(OsdMap map, string name)
     {
+        if (map.Flags.HasFlag(OsdMapFlags.Pause))
+        {
+            return "I/O blocked: the cluster is paused";
+        }
+
         Pool? pool = map.FindPool(name);
-        int unavailablePgs = pool is null
-            ? 0
-            : TakeoverProtocol
+        if (pool is not null)
+        {
+            int unavailablePgs = TakeoverProtocol
                 .GetBarrierPgs(map, pool.Id)
-                .Select(pg => map.MapPg(pg))
-                .Count(m => !m.ActingPrimary.IsValid || m.Acting.Count(static o => o.IsValid) < pool.MinSize);
-        return map.Flags.HasFlag(OsdMapFlags.Pause) ? "I/O blocked: the cluster is paused"
-            : unavailablePgs > 0
-                ? $"I/O blocked: {unavailablePgs} of {pool!.PgNum} PGs are below min_size (see 'cairn health detail')"
-            : pool?.Flags.HasFlag(PoolFlags.Full) == true ? "writes blocked: the pool is full"
-            : map.Flags.HasFlag(OsdMapFlags.Full) ? "writes blocked: the cluster is full"
-            : null;
+                .Count(pg => IsUnavailable(map.MapPg(pg), pool));
+            if (unavailablePgs > 0)
+            {
+                return $"I/O blocked: {unavailablePgs} of {pool.PgNum} PGs are below min_size "
+                    + "(see 'cairn health detail')";
+            }
+
+            if (pool.Flags.HasFlag(PoolFlags.Full))
+            {
+                return "writes blocked: the pool is full";
+            }
+        }
+
+        if (map.Flags.HasFlag(OsdMapFlags.Full))
+        {
+            return "writes blocked: the cluster is full";
+        }
+
+        return null;
     }
+
+    private static bool IsUnavailable(PgMapping mapping, Pool pool) =>
+        !mapping.ActingPrimary.IsValid || mapping.Acting.Count(static osd => osd.IsValid) < pool.MinSize;
 
     private static async Task<long?> GetAllocatedBytesAsync(
         VolumePool volumes,
@@ -396,35 +465,49 @@ public sealed class VolumeAdmin
     )
     {
         await using Volume volume = await volumes.OpenAsync(info, readOnly: true, cancellationToken);
-        return await volume
+        ValueTask<long> dataBytes = volume
             .MapAsync(0, volume.Size, cancellationToken)
-            .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken)
-            .AsTask()
-            .WaitAsync(cancellationToken);
+            .AggregateAsync(0L, static (sum, extent) => sum + (extent.IsData ? extent.Length : 0), cancellationToken);
+        return await dataBytes.AsTask().WaitAsync(cancellationToken);
     }
 
     /// <summary>
-    /// The free space is reported as 0 while it is unknown. A pool that is really full makes the move wait.
+    /// Returns the room in a pool, limited by its free space and by its quota. The cluster reports the free space as 0
+    /// while it is unknown, so 0 counts as no limit. A pool that is really full makes the move wait.
     /// </summary>
+    /// <param name="quota">The pool's quota in bytes, or 0 if it has none.</param>
     private async Task<long> GetAvailableBytesAsync(string pool, ulong quota, CancellationToken cancellationToken)
     {
-        (ulong used, ulong available) = (0, long.MaxValue);
+        ulong used = 0;
+        ulong available = long.MaxValue;
         try
         {
             SpaceUsage space = await new ClusterAdmin(_monitors).GetSpaceUsageAsync(cancellationToken);
-            (used, available) = space.Pools.FirstOrDefault(p => p.Name == pool) is { AvailableBytes: > 0 } usage
-                ? (usage.Bytes, usage.AvailableBytes)
-                : (used, available);
+            Status.PoolUsage? usage = space.Pools.FirstOrDefault(p => p.Name == pool);
+            if (usage is not null && usage.AvailableBytes > 0)
+            {
+                used = usage.Bytes;
+                available = usage.AvailableBytes;
+            }
         }
         catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
         {
             _monitors.Notify($"cannot check the free space of pool '{pool}': {e.Message}");
         }
 
-        return (long)(quota == 0 ? available : Math.Min(available, quota - Math.Min(quota, used)));
+        if (quota == 0)
+        {
+            return (long)available;
+        }
+
+        ulong remainingQuota = used < quota ? quota - used : 0;
+        return (long)Math.Min(available, remainingQuota);
     }
 
-    /// <returns>Null if counting failed or timed out. Everything else is worth reporting without it.</returns>
+    /// <summary>
+    /// Counts used space. A failure only sends a notice, because the rest of the report is useful without the count.
+    /// </summary>
+    /// <returns>Null if counting failed or timed out.</returns>
     private async Task<T?> TryCountAsync<T>(
         string subject,
         TimeSpan timeout,
@@ -438,7 +521,7 @@ public sealed class VolumeAdmin
             return await count(limit.Token);
         }
         catch (Exception e)
-            when (e is CairnException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
+            when ((e is CairnException or OperationCanceledException) && !cancellationToken.IsCancellationRequested)
         {
             string reason =
                 e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
@@ -463,12 +546,15 @@ public sealed class VolumeAdmin
         }
         catch (TimeoutException)
         {
-            return problem.Value is null
-                ? await reading.WaitAsync(token)
-                : throw new AdminException(
+            if (problem.Value is not null)
+            {
+                throw new AdminException(
                     ErrorCode.PgUnavailable,
                     $"cannot list the volumes in pool '{pool}': {problem.Value}"
                 );
+            }
+
+            return await reading.WaitAsync(token);
         }
     }
 

@@ -25,41 +25,73 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
 
     /// <summary>Whether the volume is intact, and no operation has left its content incomplete.</summary>
     public bool IsReadable =>
-        Volume
-            is {
-                Damage.Length: 0,
-                Operation: VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten
-            };
+        Volume.Damage.Length == 0
+        && Volume.Operation is VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten;
 
-    /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored Volume.</summary>
+    /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored volume.</summary>
     public string GetState(DateTimeOffset now)
     {
-        (string? running, string? noun) = Volume.Operation switch
+        string?[] parts = [DescribeContent(), DescribeMirrorRole(now), DescribeBlockage()];
+        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
+    }
+
+    /// <returns>Null if the volume is intact and has no unfinished operation.</returns>
+    private string? DescribeContent()
+    {
+        if (Volume.Damage.Length > 0)
         {
-            VolumeOperation.None => (null, null),
+            return $"damaged: {Volume.Damage}";
+        }
+
+        if (Volume.Operation == VolumeOperation.None)
+        {
+            return null;
+        }
+
+        string operation = DescribeOperation();
+        return IsReadable ? operation : $"unavailable: {operation}";
+    }
+
+    private string DescribeOperation()
+    {
+        (string inProgress, string noun) = Volume.Operation switch
+        {
             VolumeOperation.Import => ("being imported", "import"),
             VolumeOperation.ImportDiff => ("importing a diff", "diff import"),
             VolumeOperation.Restore => ("being restored", "restore"),
             VolumeOperation.Shrink => ("being shrunk", "shrink"),
             _ => ("being flattened", "flatten"),
         };
-        string? operation =
-            noun is null || Volume.Users.Any(static u => u.RunsOperation) ? running : $"{noun} interrupted";
-        string?[] parts =
-        [
-            Volume.Damage.Length > 0 ? $"damaged: {Volume.Damage}"
-            : IsReadable ? operation
-            : $"unavailable: {operation}",
-            Volume.MirrorRole switch
-            {
-                MirrorRole.None => null,
-                MirrorRole.Standby when Volume.Synchronized is { } at => "standby, lag "
-                    + UnitFormatter.FormatDuration(TimeSpan.FromSeconds(Math.Max(0, (long)(now - at).TotalSeconds))),
-                MirrorRole.Ready => "ready for promotion",
-                var role => role.ToString().ToLowerInvariant(),
-            },
-            PoolProblem ?? (Volume.WaitReason.Length > 0 ? $"waiting: {Volume.WaitReason}" : null),
-        ];
-        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
+        bool isRunning = Volume.Users.Any(static user => user.RunsOperation);
+        return isRunning ? inProgress : $"{noun} interrupted";
+    }
+
+    /// <returns>Null if the volume is not mirrored.</returns>
+    private string? DescribeMirrorRole(DateTimeOffset now)
+    {
+        if (Volume.MirrorRole == MirrorRole.Standby && Volume.Synchronized is not null)
+        {
+            TimeSpan lag = now - Volume.Synchronized.Value;
+            long wholeSeconds = Math.Max(0, (long)lag.TotalSeconds);
+            return $"standby, lag {UnitFormatter.FormatDuration(TimeSpan.FromSeconds(wholeSeconds))}";
+        }
+
+        return Volume.MirrorRole switch
+        {
+            MirrorRole.None => null,
+            MirrorRole.Ready => "ready for promotion",
+            _ => Volume.MirrorRole.ToString().ToLowerInvariant(),
+        };
+    }
+
+    /// <returns>Null if the pool has no problem and the volume is not waiting for anything.</returns>
+    private string? DescribeBlockage()
+    {
+        if (PoolProblem is not null)
+        {
+            return PoolProblem;
+        }
+
+        return Volume.WaitReason.Length > 0 ? $"waiting: {Volume.WaitReason}" : null;
     }
 }
