@@ -67,7 +67,8 @@ internal static partial class MonitorLog
     [LoggerMessage(
         2011,
         LogLevel.Warning,
-        "no leader, and no response from {Unreachable}. A new monitor does not vote or stand for election until all other monitors have "
+        "no leader, and no response from {Unreachable}. A new monitor does not vote or stand for election "
+            + "until all other monitors have "
             + "reported their state. If you are sure that the unreachable monitors have no newer state, "
             + "remove {MarkerPath} and restart this monitor"
     )]
@@ -151,7 +152,8 @@ internal static partial class MonitorLog
     [LoggerMessage(
         2034,
         LogLevel.Error,
-        "the Raft logs have diverged: the leader mon.{Leader} is missing entries that this monitor acknowledged. {Advice}"
+        "the Raft logs have diverged: the leader mon.{Leader} is missing entries that this monitor "
+            + "acknowledged. {Advice}"
     )]
     public static partial void RaftLogDiverged(ILogger logger, string leader, string advice);
 
@@ -159,7 +161,8 @@ internal static partial class MonitorLog
         2035,
         LogLevel.Warning,
         "resetting this monitor because the OSDs' maps match the history of the leader, mon.{Leader}; "
-            + "the old state was moved to {BackupPath}. Keep it if the other hosts were restored from snapshots or backups, "
+            + "the old state was moved to {BackupPath}. Keep it if the other hosts were restored from "
+            + "snapshots or backups, "
             + "because it then contains changes that they have lost"
     )]
     public static partial void StateReset(ILogger logger, string leader, string backupPath);

@@ -2,7 +2,6 @@ using Cairn.Admin.Connection;
 using Cairn.Admin.Volumes;
 using Cairn.Client;
 using Cairn.Volumes;
-using RunMetadata = (long Objects, int Size, ulong Seed, int Namespaces);
 
 namespace Cairn.Admin.Bench;
 

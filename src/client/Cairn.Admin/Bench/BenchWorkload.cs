@@ -172,7 +172,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
 
     /// <summary>Reads the description that <see cref="SaveMetadataAsync"/> has saved.</summary>
     /// <returns>Null if no run with this name left any objects.</returns>
-    public static async Task<(long Objects, int Size, ulong Seed, int Namespaces)?> LoadMetadataAsync(
+    public static async Task<RunMetadata?> LoadMetadataAsync(
         PoolContext pool,
         string name,
         CancellationToken cancellationToken
@@ -182,7 +182,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         {
             byte[] data = await pool.ReadAsync(GetMetadataName(name), cancellationToken: cancellationToken);
             string[] fields = Encoding.UTF8.GetString(data).Split(' ');
-            return (
+            return new RunMetadata(
                 Objects: long.Parse(fields[0], CultureInfo.InvariantCulture),
                 Size: int.Parse(fields[1], CultureInfo.InvariantCulture),
                 Seed: ulong.Parse(fields[2], CultureInfo.InvariantCulture),
