@@ -12,33 +12,37 @@ namespace Cairn.App;
 internal static class GcSettings
 {
     /// <summary>
-    /// Clients wait during a collection, so survivors are promoted in small steps. See docs/experiments/035.
+    /// Clients wait during a collection, so an OSD promotes surviving objects in small steps. See docs/experiments/035.
     /// </summary>
     public static void ApplyForOsd(string[] args) =>
         Apply(args, ("DOTNET_GCGen0MaxBudget", "800000"), ("DOTNET_GCGen1MaxBudget", "100000"));
 
     /// <summary>
-    /// The heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the PG
-    /// statistics take 300 MiB, and by default the heap would grow to three times that.
+    /// A monitor's heap is rarely collected, so a background thread would only cost memory. With thousands of OSDs the
+    /// PG statistics take 300 MiB, and by default the heap would grow to three times that.
     /// </summary>
     public static void ApplyForMonitor(string[] args) =>
         Apply(args, ("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
 
+    /// <summary>Re-executes the process with the settings. It returns only if that is unnecessary or fails.</summary>
     private static void Apply(string[] args, params (string Name, string Value)[] settings)
     {
         // For short commands, and in the managed build for development, starting the runtime twice costs more than the
         // settings gain.
         bool isShortCommand = args is ["mkfs" or "disks" or "zap" or "--help" or "-h", ..] or ["store", "fsck", ..];
-        if (
-            RuntimeFeature.IsDynamicCodeSupported
-            || isShortCommand
-            || settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null)
-        )
+        bool isManagedBuild = RuntimeFeature.IsDynamicCodeSupported;
+        if (isManagedBuild || isShortCommand)
         {
             return;
         }
 
-        if (settings.All(static s => Libc.setenv(s.Name, s.Value, overwrite: 0) == 0))
+        bool isAlreadyApplied = settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null);
+        if (isAlreadyApplied)
+        {
+            return;
+        }
+
+        if (TrySetMissingVariables(settings))
         {
             CurrentProcess.Reexecute();
         }
@@ -46,5 +50,19 @@ internal static class GcSettings
         Console.Error.WriteLine(
             "warning: cannot re-execute the daemon; continuing with the default garbage collector settings"
         );
+    }
+
+    private static bool TrySetMissingVariables((string Name, string Value)[] settings)
+    {
+        foreach ((string name, string value) in settings)
+        {
+            int result = Libc.setenv(name, value, overwrite: 0);
+            if (result != 0)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 }

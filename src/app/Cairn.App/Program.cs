@@ -19,18 +19,20 @@ using Cairn.Web.Hosting;
 EscapingTextWriter.Install();
 BufferRelease.IsPoisoning = Environment.GetEnvironmentVariable(BufferRelease.PoisonVariable) == "1";
 NativeKernels.InstallIfLinked();
+
 if (args is ["--version"])
 {
     Console.WriteLine(ReleaseVersion.WithRuntime);
     return 0;
 }
 
-// The console connects to an OpenID Connect provider.
+// The web console needs the system's CAs, because it connects to an OpenID Connect provider.
 if (CurrentProcess.Name != "cairn-web")
 {
     SystemTrustStore.Disable();
 }
 
+// Each daemon is a symbolic link to this executable, so the process name selects the command line.
 switch (CurrentProcess.Name)
 {
     case "cairn-osd":
@@ -53,16 +55,16 @@ switch (CurrentProcess.Name)
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }
 
-// Without a timeout, a daemon limits its own shutdown. The library's default would terminate it sooner.
+// A daemon that passes no timeout limits the duration of its shutdown itself. The default timeout of System.CommandLine
+// would terminate it sooner.
 async Task<int> RunDaemonAsync(RootCommand root, TimeSpan? shutdownTimeout = null)
 {
     ParseResult parsed = root.Parse(args);
     if (parsed.Action is ParseErrorAction)
     {
         string errors = string.Join(' ', parsed.Errors.Select(static e => e.Message));
-        await Console.Error.WriteLineAsync(
-            ErrorCode.Usage.Format($"{root.HelpName}: {errors} See '{root.HelpName} --help'.")
-        );
+        string message = $"{root.HelpName}: {errors} See '{root.HelpName} --help'.";
+        await Console.Error.WriteLineAsync(ErrorCode.Usage.Format(message));
         return 2;
     }
 

@@ -19,10 +19,18 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
     /// </summary>
     private const int CallIntervalMs = 20;
 
+    /// <summary>
+    /// The wait is limited, so that short-lived connections cannot postpone the next call indefinitely.
+    /// </summary>
+    private const int MaxWaitMs = GrpcConnectionManager.MaxAnonymousConnections * CallIntervalMs;
+
     private readonly Lock _gate = new();
     private readonly HashSet<string> _activeConnections = [];
-    private long _nextAtMs;
+    private long _nextCallAtMs;
 
+    /// <summary>
+    /// Serves a call when its turn has come, or rejects it if its connection already has a call in progress.
+    /// </summary>
     public async Task ServeAsync(HttpContext call, RequestDelegate serve)
     {
         long waitMs;
@@ -34,17 +42,19 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
                 return;
             }
 
-            // Short-lived connections must not be able to postpone the next call indefinitely.
             long now = time.GetMonotonicMs();
-            waitMs = Math.Clamp(_nextAtMs - now, 0, GrpcConnectionManager.MaxAnonymousConnections * CallIntervalMs);
-            _nextAtMs = now + waitMs + CallIntervalMs;
+            waitMs = Math.Clamp(_nextCallAtMs - now, 0, MaxWaitMs);
+            _nextCallAtMs = now + waitMs + CallIntervalMs;
         }
 
         try
         {
             RequestSizeLimiter.SetRequestSizeLimit(call, MaxRequestBytes);
             await Task.Delay(TimeSpan.FromMilliseconds(waitMs), time, CancellationToken.None);
-            await (call.RequestAborted.IsCancellationRequested ? Task.CompletedTask : serve(call));
+            if (!call.RequestAborted.IsCancellationRequested)
+            {
+                await serve(call);
+            }
         }
         finally
         {

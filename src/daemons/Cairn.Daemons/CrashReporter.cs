@@ -35,8 +35,10 @@ public sealed class CrashReporter : IDisposable
         _time = time;
     }
 
+    /// <summary>The report that the monitors have not received yet.</summary>
     private string PendingPath => Path.Combine(_dataDirectory, "crash");
 
+    /// <summary>The last report that was sent. Its modification time is the time at which it was sent.</summary>
     private string ReportedPath => Path.Combine(_dataDirectory, "crash.told");
 
     /// <summary>
@@ -46,19 +48,7 @@ public sealed class CrashReporter : IDisposable
     public static CrashReporter Start(string dataDirectory, EntityName daemon, TimeProvider time)
     {
         CrashReporter reporter = new(dataDirectory, daemon, time);
-        RunIgnoringIOErrors(() =>
-        {
-            if (CrashMarker.FindCrashedProcessStartTime(dataDirectory) is { } started)
-            {
-                string since = Timestamp.Format(started.ToUniversalTime());
-                reporter.Write(
-                    $"the process that started at {since} exited unexpectedly; possible causes include a signal, an out-of-memory kill, "
-                        + "or a disk I/O timeout",
-                    "",
-                    []
-                );
-            }
-        });
+        RunIgnoringIOErrors(reporter.RecordUncleanExitIfAny);
         RunIgnoringIOErrors(() => CrashMarker.Create(dataDirectory, time.GetUtcNow()));
         AppDomain.CurrentDomain.UnhandledException += reporter.OnUnhandledException;
         return reporter;
@@ -68,49 +58,44 @@ public sealed class CrashReporter : IDisposable
     /// Records an exception that terminated a daemon before <see cref="Start"/> was called, or that escaped the
     /// monitored block.
     /// </summary>
-    public static void Write(string dataDirectory, EntityName daemon, Exception bug, TimeProvider time) =>
-        Task.Run(() => new CrashReporter(dataDirectory, daemon, time).Write(bug)).Wait(ExitTimeout);
+    public static void Write(string dataDirectory, EntityName daemon, Exception bug, TimeProvider time)
+    {
+        CrashReporter reporter = new(dataDirectory, daemon, time);
+        Task writing = Task.Run(() => reporter.Write(bug));
+        writing.Wait(ExitTimeout);
+    }
 
     /// <summary>Records that the process is exiting because of a bug.</summary>
-    public void Write(Exception bug) =>
+    public void Write(Exception bug)
+    {
         RunIgnoringIOErrors(() =>
         {
-            Write($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLogBuffer.All);
-            CrashMarker.Remove(_dataDirectory); // The next start must not report this crash as a kill.
+            WritePendingReport($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLogBuffer.All);
+
+            // The next start must not report this crash as a kill.
+            CrashMarker.Remove(_dataDirectory);
         });
+    }
 
     /// <summary>Sends the pending report, if there is one, and returns when the monitors have received it.</summary>
     /// <param name="send">Sends a report. It is retried if it throws.</param>
     public async Task SendAsync(Func<CrashReport, CancellationToken, Task> send, CancellationToken stop)
     {
         CrashReport? report = null;
-        RunIgnoringIOErrors(() => report = Read());
+        RunIgnoringIOErrors(() => report = ReadPendingReport());
         if (report is null)
         {
             return;
         }
 
-        // A missing file counts as very old.
+        // If no report has been sent yet, the file does not exist, and its time is reported as very old.
         TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ReportedPath);
         if (sinceLast >= TimeSpan.Zero && sinceLast < ReportInterval)
         {
             await Task.Delay(ReportInterval - sinceLast, _time, stop);
         }
 
-        while (true)
-        {
-            try
-            {
-                await send(report, stop);
-                break;
-            }
-            catch (Exception)
-            {
-                stop.ThrowIfCancellationRequested();
-                // There is currently no quorum.
-                await Task.Delay(RetryInterval, _time, stop);
-            }
-        }
+        await SendWithRetriesAsync(send, report, stop);
 
         RunIgnoringIOErrors(() =>
         {
@@ -123,7 +108,9 @@ public sealed class CrashReporter : IDisposable
     public void Dispose()
     {
         AppDomain.CurrentDomain.UnhandledException -= OnUnhandledException;
-        Task.Run(() => RunIgnoringIOErrors(() => CrashMarker.Remove(_dataDirectory))).Wait(ExitTimeout);
+
+        Task removing = Task.Run(() => RunIgnoringIOErrors(() => CrashMarker.Remove(_dataDirectory)));
+        removing.Wait(ExitTimeout);
     }
 
     private static void RunIgnoringIOErrors(Action action)
@@ -138,12 +125,56 @@ public sealed class CrashReporter : IDisposable
         }
     }
 
-    private void OnUnhandledException(object sender, UnhandledExceptionEventArgs bug) =>
-        Write(bug.ExceptionObject as Exception ?? new InvalidOperationException($"{bug.ExceptionObject}"));
+    private async Task SendWithRetriesAsync(
+        Func<CrashReport, CancellationToken, Task> send,
+        CrashReport report,
+        CancellationToken stop
+    )
+    {
+        while (true)
+        {
+            try
+            {
+                await send(report, stop);
+                return;
+            }
+            catch (Exception)
+            {
+                stop.ThrowIfCancellationRequested();
 
-    private void Write(string reason, string stack, IReadOnlyList<string> log)
+                // The monitors may have no quorum at the moment.
+                await Task.Delay(RetryInterval, _time, stop);
+            }
+        }
+    }
+
+    private void OnUnhandledException(object sender, UnhandledExceptionEventArgs args)
+    {
+        Exception bug = args.ExceptionObject as Exception ?? new InvalidOperationException($"{args.ExceptionObject}");
+        Write(bug);
+    }
+
+    /// <summary>Writes a report if the previous process has left its crash marker behind.</summary>
+    private void RecordUncleanExitIfAny()
+    {
+        DateTimeOffset? startTime = CrashMarker.FindCrashedProcessStartTime(_dataDirectory);
+        if (startTime is null)
+        {
+            return;
+        }
+
+        string started = Timestamp.Format(startTime.Value.ToUniversalTime());
+        string reason =
+            $"the process that started at {started} exited unexpectedly; "
+            + "possible causes include a signal, an out-of-memory kill, or a disk I/O timeout";
+        WritePendingReport(reason, stack: "", log: []);
+    }
+
+    /// <summary>Replaces the pending report, and adds this crash to its count.</summary>
+    private void WritePendingReport(string reason, string stack, IReadOnlyList<string> log)
     {
         DateTimeOffset now = _time.GetUtcNow();
+        CrashReport? previous = ReadPendingReport();
         CrashReport report = new()
         {
             Id = string.Create(CultureInfo.InvariantCulture, $"{_daemon}-{now.UtcDateTime:yyyyMMdd-HHmmss}"),
@@ -152,14 +183,16 @@ public sealed class CrashReporter : IDisposable
             Version = ReleaseVersion.Text,
             Reason = reason,
             Stack = stack,
-            CrashCount = 1 + (Read()?.CrashCount ?? 0),
+            CrashCount = 1 + (previous?.CrashCount ?? 0),
             Log = { log },
         };
-        if (stack.Length == 0 && Read() is { Stack.Length: > 0 } bug)
+
+        // An unreported exception is more informative than a kill, so its report is kept.
+        bool isKill = stack.Length == 0;
+        if (isKill && previous is not null && previous.Stack.Length > 0)
         {
-            // An unreported exception is more informative than a kill.
-            bug.CrashCount = report.CrashCount;
-            report = bug;
+            previous.CrashCount = report.CrashCount;
+            report = previous;
         }
 
         // Use a temporary file, because the write may be partial on a full disk.
@@ -169,15 +202,17 @@ public sealed class CrashReporter : IDisposable
     }
 
     /// <returns>The pending report, or null if there is none or it is corrupt.</returns>
-    private CrashReport? Read()
+    private CrashReport? ReadPendingReport()
     {
+        if (!File.Exists(PendingPath))
+        {
+            return null;
+        }
+
         try
         {
-            return
-                File.Exists(PendingPath)
-                && CrashReport.Parser.ParseFrom(File.ReadAllBytes(PendingPath)) is { Daemon.Length: > 0 } report
-                ? report
-                : null;
+            CrashReport report = CrashReport.Parser.ParseFrom(File.ReadAllBytes(PendingPath));
+            return report.Daemon.Length > 0 ? report : null;
         }
         catch (InvalidProtocolBufferException)
         {

@@ -33,18 +33,14 @@ public static class DaemonHost
         bool allowAnonymous = false
     )
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
+        WebApplicationBuilder builder = CreateEmptyBuilder();
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
-            kestrel.ListenGrpc(
-                new IPEndPoint(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port),
-                identity,
-                limiter,
-                allowAnonymous
-            )
-        );
+        {
+            IPEndPoint endPoint = new(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port);
+            kestrel.ListenGrpc(endPoint, identity, limiter, allowAnonymous);
+        });
+
         builder.Services.AddSingleton(limiter);
         AddLogging(builder.Logging, identity.Time);
         builder.Services.AddRouting();
@@ -55,6 +51,7 @@ public static class DaemonHost
             grpc.MaxSendMessageSize = GrpcChannelFactory.MaxMessageBytes;
             grpc.Interceptors.Add<PeerAuthInterceptor>();
         });
+
         // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was
         // sent before the caller is authorized. PostConfigure runs after AddGrpc has set its defaults.
         builder.Services.PostConfigure<GrpcServiceOptions>(static grpc => grpc.CompressionProviders.Clear());
@@ -66,9 +63,7 @@ public static class DaemonHost
     /// </summary>
     public static WebApplicationBuilder CreateLocalBuilder(string socketPath, TimeProvider time)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
+        WebApplicationBuilder builder = CreateEmptyBuilder();
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
@@ -76,6 +71,7 @@ public static class DaemonHost
                 name == ":authority" ? LocalhostEncoding.Instance : null;
             kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2);
         });
+
         AddLogging(builder.Logging, time);
         builder.Services.AddRouting();
         builder.Services.AddGrpc();
@@ -85,11 +81,9 @@ public static class DaemonHost
     /// <summary>Returns the address that a started host listens on.</summary>
     public static HostPort GetBoundAddress(this WebApplication host)
     {
-        string url = host
-            .Services.GetRequiredService<IServer>()
-            .Features.Get<IServerAddressesFeature>()!
-            .Addresses.First();
-        var uri = new Uri(url);
+        IServer server = host.Services.GetRequiredService<IServer>();
+        IServerAddressesFeature bound = server.Features.Get<IServerAddressesFeature>()!;
+        Uri uri = new(bound.Addresses.First());
         return new HostPort(uri.IdnHost, uri.Port);
     }
 
@@ -113,20 +107,28 @@ public static class DaemonHost
         logging.SetMinimumLevel(LogLevel.Trace);
         logging.AddFilter(static level => level >= MinimumLevel);
         logging.AddFilter("Microsoft", LogLevel.Warning);
+
         // Kestrel warns about each connection that exceeds its limit, which anyone can cause.
         LogRateLimiter limiter = new();
         logging.AddFilter("Microsoft.AspNetCore.Server.Kestrel", level =>
             level >= LogLevel.Warning && limiter.TryAcquire(time)
         );
+
         logging.AddFilter("Grpc", LogLevel.Warning);
         logging.AddFilter("System", LogLevel.Warning);
+
         logging.AddProvider(new RecentLogBuffer(time));
         logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
+
         // stdout is reserved for output that the user requested.
         logging.Services.Configure<ConsoleLoggerOptions>(static options =>
             options.LogToStandardErrorThreshold = LogLevel.Trace
         );
     }
+
+    /// <summary>Creates a host without default services or configuration sources.</summary>
+    internal static WebApplicationBuilder CreateEmptyBuilder() =>
+        WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
 
     /// <summary>
     /// Decodes anything as "localhost". The kubelet sends the socket's path as the host name, which Kestrel rejects.

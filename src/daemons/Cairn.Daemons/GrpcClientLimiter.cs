@@ -41,10 +41,10 @@ public sealed class GrpcClientLimiter
 
     private readonly ClientSlotPool<HttpContext> _calls;
     private readonly ClientSlotPool<HttpContext> _streams;
-    private readonly RequestSizeLimiter _sizes;
+    private readonly RequestSizeLimiter _sizeLimiter;
     private readonly TimeProvider _time;
     private readonly AnonymousCallLimiter _anonymousCallLimiter;
-    private readonly ConcurrentDictionary<Credential, SemaphoreSlim> _expensiveMethods = [];
+    private readonly ConcurrentDictionary<Credential, SemaphoreSlim> _expensiveCallGates = [];
 
     /// <summary>Creates limits based on the configuration and the process's open file limit.</summary>
     public GrpcClientLimiter(CairnConfig config, TimeProvider time)
@@ -52,11 +52,14 @@ public sealed class GrpcClientLimiter
         _time = time;
         _anonymousCallLimiter = new(time);
         RejectionLog = new(time);
-        int connections = Math.Min(config.GetInt("ms_max_control_connections"), OpenFileLimit.Max / 8);
-        Connections = new(connections, "gRPC connections", c => HasCapabilities(c), RejectionLog);
-        _calls = new(MaxCalls, "gRPC calls", c => HasCapabilities(c), RejectionLog);
-        _streams = new(2 * connections, "gRPC streams", c => HasCapabilities(c), RejectionLog);
-        _sizes = new(RejectionLog);
+
+        // The property is read for each check, because the daemon sets it after construction.
+        Func<Credential, bool> hasCapabilities = peer => HasCapabilities(peer);
+        int maxConnections = Math.Min(config.GetInt("ms_max_control_connections"), OpenFileLimit.Max / 8);
+        Connections = new(maxConnections, "gRPC connections", hasCapabilities, RejectionLog);
+        _calls = new(MaxCalls, "gRPC calls", hasCapabilities, RejectionLog);
+        _streams = new(2 * maxConnections, "gRPC streams", hasCapabilities, RejectionLog);
+        _sizeLimiter = new(RejectionLog);
     }
 
     /// <summary>The reasons why clients were recently rejected, on this port and on the daemon's other ports.</summary>
@@ -86,13 +89,14 @@ public sealed class GrpcClientLimiter
     /// <summary>Serves a call if a slot is available for its client. Otherwise the client is asked to retry.</summary>
     public async Task ServeAsync(HttpContext call, RequestDelegate serve)
     {
-        if (call.Features.Get<PeerFeature>()?.Credential is not { } peer)
+        PeerFeature? peer = call.Features.Get<PeerFeature>();
+        if (peer is null)
         {
             await _anonymousCallLimiter.ServeAsync(call, serve);
         }
-        else if (IsLimited(peer))
+        else if (IsLimited(peer.Credential))
         {
-            await ServeClientAsync(peer, call, serve);
+            await ServeClientAsync(peer.Credential, call, serve);
         }
         else
         {
@@ -110,10 +114,19 @@ public sealed class GrpcClientLimiter
     /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
     internal static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
 
-    private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call) =>
-        methods.Any(name =>
-            call.Request.Path.Value!.TrimEnd('/').EndsWith($"/{name}", StringComparison.OrdinalIgnoreCase)
-        );
+    private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call)
+    {
+        for (int i = 0; i < methods.Count; i++)
+        {
+            string path = call.Request.Path.Value!.TrimEnd('/');
+            if (path.EndsWith($"/{methods[i]}", StringComparison.OrdinalIgnoreCase))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     private static bool TryAcquireSlot(ClientSlotPool<HttpContext> slots, Credential client, HttpContext call) =>
         slots.TryAcquire(client, call, static victim => victim.Abort());
@@ -122,15 +135,17 @@ public sealed class GrpcClientLimiter
     {
         try
         {
-            if (!TryAcquireSlot(_calls, client, call))
+            bool hasSlot = TryAcquireSlot(_calls, client, call);
+            if (!hasSlot)
             {
                 Reject(call);
                 return;
             }
 
-            if (IsThrottled && _calls.GetCount(client) - MaxUnthrottledCalls is > 0 and int excess)
+            int excessCalls = IsThrottled ? _calls.GetCount(client) - MaxUnthrottledCalls : 0;
+            if (excessCalls > 0)
             {
-                await Task.Delay(excess * ThrottleDelay, _time, CancellationToken.None);
+                await Task.Delay(excessCalls * ThrottleDelay, _time, CancellationToken.None);
             }
 
             if (MatchesMethod(Streams, call))
@@ -143,9 +158,13 @@ public sealed class GrpcClientLimiter
             {
                 await ServeExpensiveAsync(client, call, serve);
             }
+            else if (AllowsLargeRequests(client))
+            {
+                await _sizeLimiter.ServeLargeAsync(client, call, serve);
+            }
             else
             {
-                await (AllowsLargeRequests(client) ? _sizes.ServeLargeAsync(client, call, serve) : serve(call));
+                await serve(call);
             }
         }
         finally
@@ -155,10 +174,14 @@ public sealed class GrpcClientLimiter
         }
     }
 
+    /// <summary>
+    /// Serves an expensive call once the client's previous one has ended and its cooldown has passed.
+    /// </summary>
     private async Task ServeExpensiveAsync(Credential client, HttpContext call, RequestDelegate serve)
     {
-        SemaphoreSlim gate = _expensiveMethods.GetOrAdd(client, static _ => new SemaphoreSlim(1));
+        SemaphoreSlim gate = _expensiveCallGates.GetOrAdd(client, static _ => new SemaphoreSlim(1));
         await gate.WaitAsync(call.RequestAborted);
+
         long start = _time.GetTimestamp();
         try
         {
@@ -166,14 +189,16 @@ public sealed class GrpcClientLimiter
         }
         finally
         {
-            _ = CoolDownAsync(_time.GetElapsedTime(start) * CooldownFactor);
+            TimeSpan cooldown = _time.GetElapsedTime(start) * CooldownFactor;
+            _ = ReleaseAfterCooldownAsync(gate, cooldown);
         }
+    }
 
-        async Task CoolDownAsync(TimeSpan cooldown)
-        {
-            await Task.Delay(cooldown < MaxCooldown ? cooldown : MaxCooldown, _time);
-            gate.Release();
-        }
+    private async Task ReleaseAfterCooldownAsync(SemaphoreSlim gate, TimeSpan cooldown)
+    {
+        TimeSpan delay = cooldown < MaxCooldown ? cooldown : MaxCooldown;
+        await Task.Delay(delay, _time);
+        gate.Release();
     }
 
     /// <summary>
@@ -181,8 +206,15 @@ public sealed class GrpcClientLimiter
     /// </summary>
     private Task PromoteToStream(Credential client, HttpContext call)
     {
-        // A failed call starts its response only after it has released its slot.
-        if (_calls.Release(client, call) && !TryAcquireSlot(_streams, client, call))
+        bool heldCallSlot = _calls.Release(client, call);
+        if (!heldCallSlot)
+        {
+            // A failed call starts its response only after it has released its slot, and does not need a stream slot.
+            return Task.CompletedTask;
+        }
+
+        bool hasStreamSlot = TryAcquireSlot(_streams, client, call);
+        if (!hasStreamSlot)
         {
             call.Abort();
         }

@@ -1,3 +1,4 @@
+using System.Security.Cryptography.X509Certificates;
 using Cairn.Hosting.Listening;
 using Cairn.Linux;
 using Cairn.Security;
@@ -21,7 +22,10 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
 
     public const int MaxAnonymousConnections = 32;
 
-    /// <summary>Longer than it takes to get a certificate while the monitors elect a leader.</summary>
+    /// <summary>
+    /// How long an anonymous connection may stay open. This is longer than it takes to get a certificate while the
+    /// monitors elect a leader.
+    /// </summary>
     private static readonly TimeSpan AnonymousLifetime = TimeSpan.FromSeconds(20);
 
     private readonly AnonymousConnectionPool _anonymous = new(MaxAnonymousConnections);
@@ -35,6 +39,7 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
             _handshakeTracker.TryCloseOldest();
         }
 
+        // The registration is stored in the connection, so that ServeAsync can end it after the TLS handshake.
         using IDisposable handshake = _handshakeTracker.Begin(connection.Abort);
         connection.Items[_handshakeTracker] = handshake;
         await serve(connection);
@@ -43,21 +48,29 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     /// <summary>Serves a connection after the TLS handshake.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
-        ((IDisposable)connection.Items[_handshakeTracker]!).Dispose();
-        if (
-            connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate is { } certificate
-            && Credential.TryRead(certificate, out Credential credential)
-        )
+        var handshake = (IDisposable)connection.Items[_handshakeTracker]!;
+        handshake.Dispose();
+
+        X509Certificate2? certificate = connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate;
+        if (certificate is null || !Credential.TryRead(certificate, out Credential credential))
         {
-            connection.Features.Set(new PeerFeature(credential));
-            await (
-                limiter is not null && limiter.IsLimited(credential)
-                    ? ServeClientAsync(limiter.Connections, credential, connection, serve)
-                    : serve(connection)
-            );
+            await ServeAnonymousAsync(connection, serve);
             return;
         }
 
+        connection.Features.Set(new PeerFeature(credential));
+        if (limiter is not null && limiter.IsLimited(credential))
+        {
+            await ServeClientAsync(limiter.Connections, credential, connection, serve);
+        }
+        else
+        {
+            await serve(connection);
+        }
+    }
+
+    private async Task ServeAnonymousAsync(ConnectionContext connection, ConnectionDelegate serve)
+    {
         using IDisposable slot = _anonymous.Add(connection.RemoteEndPoint, connection.Abort);
         using CancellationTokenSource timeout = new(AnonymousLifetime, time);
         await using CancellationTokenRegistration abortRegistration = timeout.Token.Register(connection.Abort);
@@ -73,7 +86,8 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     {
         try
         {
-            if (slots.TryAcquire(client, connection, static victim => victim.Abort()))
+            bool hasSlot = slots.TryAcquire(client, connection, static victim => victim.Abort());
+            if (hasSlot)
             {
                 await serve(connection);
             }

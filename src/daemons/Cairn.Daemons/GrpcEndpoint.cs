@@ -22,6 +22,10 @@ namespace Cairn.Daemons;
 /// </summary>
 public static class GrpcEndpoint
 {
+    // HTTP/2's default windows of 64 KiB and 1 MiB throttle the streams of maps and objects.
+    private const int StreamWindowBytes = 2 << 20;
+    private const int ConnectionWindowBytes = 8 << 20;
+
     /// <summary>Listens for gRPC with mutual TLS.</summary>
     /// <param name="allowAnonymous">
     /// Whether peers without a certificate may connect. <see cref="RestrictAnonymousAccess"/> determines what they may
@@ -36,79 +40,41 @@ public static class GrpcEndpoint
     )
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxConcurrentConnections = OpenFileLimit.Max / 4;
-        // HTTP/2's default windows of 64 KiB and 1 MiB throttle the streams of maps and objects.
-        kestrel.Limits.Http2.InitialStreamWindowSize = 2 << 20;
-        kestrel.Limits.Http2.InitialConnectionWindowSize = 8 << 20;
-        kestrel.Limits.MaxRequestBodySize = RequestSizeLimiter.MaxSmallBytes;
-        kestrel.Limits.MinRequestBodyDataRate = null;
-        kestrel.Limits.MinResponseDataRate = null;
-        kestrel.Limits.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(10);
-        kestrel.Limits.Http2.KeepAlivePingTimeout = TimeSpan.FromSeconds(10);
+        SetLimits(kestrel.Limits);
         kestrel.Listen(endPoint, listen =>
         {
-            listen.Protocols = HttpProtocols.Http2;
+            ILogger logger = kestrel
+                .ApplicationServices.GetRequiredService<ILoggerFactory>()
+                .CreateLogger("Cairn.Daemons");
+            MutualTls tls = new(identity, allowAnonymous, new HandshakeLog("gRPC", identity.Time, logger));
             GrpcConnectionManager connections = new(limiter, identity.Time);
+
+            // Each connection passes through these steps in order.
+            listen.Protocols = HttpProtocols.Http2;
             listen.Use(next => connection => connections.TrackHandshakeAsync(connection, next));
-            HandshakeLog log = new(
-                "gRPC",
-                identity.Time,
-                kestrel.ApplicationServices.GetRequiredService<ILoggerFactory>().CreateLogger("Cairn.Daemons")
-            );
-            bool Validate(X509Certificate? certificate, EndPoint? remote)
-            {
-                string error = "it presented no certificate";
-                bool isValid = certificate is X509Certificate2 peer
-                    ? identity.TryVerify(peer, out _, out error)
-                    : allowAnonymous;
-                if (!isValid)
-                {
-                    log.Write(remote, error);
-                }
-
-                return isValid;
-            }
-
-            // The options are created for each connection, because the certificate may have been renewed.
-            listen.UseHttps(
-                new TlsHandshakeCallbackOptions
-                {
-                    OnConnection = context =>
-                        ValueTask.FromResult(
-                            new SslServerAuthenticationOptions
-                            {
-                                ServerCertificateContext = identity.TlsContext,
-                                ClientCertificateRequired = true,
-                                EnabledSslProtocols = SslProtocols.Tls13,
-                                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
-                                    Validate(certificate, context.Connection.RemoteEndPoint),
-                            }
-                        ),
-                }
-            );
+            listen.UseHttps(new TlsHandshakeCallbackOptions { OnConnection = tls.CreateOptionsAsync });
             listen.Use(next => connection => connections.ServeAsync(connection, next));
         });
     }
 
     /// <summary>Restricts peers without a certificate to one service, before any of their message is read.</summary>
     /// <param name="service">The full name of that service.</param>
-    public static void RestrictAnonymousAccess(this IApplicationBuilder app, string service) =>
-        app.Use(
-            (context, next) =>
-            {
-                if (
-                    context.Features.Get<PeerFeature>() is not null
-                    || context.Request.Path.StartsWithSegments($"/{service}")
-                )
-                {
-                    return next(context);
-                }
+    public static void RestrictAnonymousAccess(this IApplicationBuilder app, string service)
+    {
+        app.Use(RejectOtherServices);
 
-                context.Response.StatusCode = StatusCodes.Status401Unauthorized;
-                return Task.CompletedTask;
+        Task RejectOtherServices(HttpContext context, RequestDelegate next)
+        {
+            bool isAuthenticated = context.Features.Get<PeerFeature>() is not null;
+            if (isAuthenticated || context.Request.Path.StartsWithSegments($"/{service}"))
+            {
+                return next(context);
             }
-        );
+
+            context.Response.StatusCode = StatusCodes.Status401Unauthorized;
+            return Task.CompletedTask;
+        }
+    }
 
     /// <summary>Returns the authenticated caller.</summary>
     /// <exception cref="RpcException">The caller is not authenticated.</exception>
@@ -116,28 +82,103 @@ public static class GrpcEndpoint
 
     /// <summary>Returns the credential from the caller's certificate.</summary>
     /// <exception cref="RpcException">The caller is not authenticated.</exception>
-    public static Credential GetPeerCredential(this ServerCallContext context) =>
-        context.GetHttpContext().Features.Get<PeerFeature>()?.Credential
-        ?? throw new RpcException(
-            new Status(StatusCode.Unauthenticated, "a client certificate issued by this cluster is required"),
-            ErrorCode.CertificateUntrusted.ToTrailers()
-        );
+    public static Credential GetPeerCredential(this ServerCallContext context)
+    {
+        PeerFeature? peer = context.GetHttpContext().Features.Get<PeerFeature>();
+        if (peer is null)
+        {
+            Status status = new(StatusCode.Unauthenticated, "a client certificate issued by this cluster is required");
+            throw new RpcException(status, ErrorCode.CertificateUntrusted.ToTrailers());
+        }
+
+        return peer.Credential;
+    }
 
     /// <summary>
     /// Returns the client that the caller claims to act for, or null. The claim has not been authorized yet.
     /// </summary>
     /// <exception cref="RpcException">The name is not that of a client.</exception>
-    public static EntityName? GetClaimedUser(this ServerCallContext context) =>
-        context.RequestHeaders.GetValue(ActAs.Header) is not { } text ? null
-        : EntityName.TryParse(text, out EntityName user) && user.Type == EntityType.Client ? user
-        : throw new RpcException(new Status(StatusCode.InvalidArgument, "invalid user name: expected client.NAME"));
+    public static EntityName? GetClaimedUser(this ServerCallContext context)
+    {
+        string? text = context.RequestHeaders.GetValue(ActAs.Header);
+        if (text is null)
+        {
+            return null;
+        }
+
+        if (!EntityName.TryParse(text, out EntityName user) || user.Type != EntityType.Client)
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "invalid user name: expected client.NAME"));
+        }
+
+        return user;
+    }
 
     /// <summary>Returns the caller's IP address, such as "10.0.0.5", or an empty string if it is unknown.</summary>
-    public static string GetPeerAddress(this ServerCallContext context) =>
-        context.GetHttpContext().Connection.RemoteIpAddress switch
+    public static string GetPeerAddress(this ServerCallContext context)
+    {
+        IPAddress? address = context.GetHttpContext().Connection.RemoteIpAddress;
+        if (address is null)
         {
-            null => "",
-            { IsIPv4MappedToIPv6: true } mapped => mapped.MapToIPv4().ToString(),
-            var address => address.ToString(),
-        };
+            return "";
+        }
+
+        return address.IsIPv4MappedToIPv6 ? address.MapToIPv4().ToString() : address.ToString();
+    }
+
+    private static void SetLimits(KestrelServerLimits limits)
+    {
+        limits.MaxConcurrentConnections = OpenFileLimit.Max / 4;
+        limits.MaxRequestBodySize = RequestSizeLimiter.MaxSmallBytes;
+        limits.MinRequestBodyDataRate = null;
+        limits.MinResponseDataRate = null;
+
+        limits.Http2.InitialStreamWindowSize = StreamWindowBytes;
+        limits.Http2.InitialConnectionWindowSize = ConnectionWindowBytes;
+        limits.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(10);
+        limits.Http2.KeepAlivePingTimeout = TimeSpan.FromSeconds(10);
+    }
+
+    /// <summary>The server's side of the TLS handshake.</summary>
+    private sealed class MutualTls(EntityIdentity identity, bool allowAnonymous, HandshakeLog log)
+    {
+        /// <summary>
+        /// Creates the options for one connection. They are not shared, because the certificate may be renewed.
+        /// </summary>
+        public ValueTask<SslServerAuthenticationOptions> CreateOptionsAsync(TlsHandshakeCallbackContext context)
+        {
+            SslServerAuthenticationOptions options = new()
+            {
+                ServerCertificateContext = identity.TlsContext,
+                ClientCertificateRequired = true,
+                EnabledSslProtocols = SslProtocols.Tls13,
+                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
+                    ValidatePeer(certificate, context.Connection.RemoteEndPoint),
+            };
+            return ValueTask.FromResult(options);
+        }
+
+        /// <summary>Returns whether a peer may connect. If it may not, the reason is logged.</summary>
+        private bool ValidatePeer(X509Certificate? certificate, EndPoint? remote)
+        {
+            if (certificate is not X509Certificate2 presented)
+            {
+                if (!allowAnonymous)
+                {
+                    log.Write(remote, "it presented no certificate");
+                }
+
+                return allowAnonymous;
+            }
+
+            if (!identity.TryVerify(presented, out _, out string error))
+            {
+                log.Write(remote, error);
+                return false;
+            }
+
+            return true;
+        }
+    }
 }

@@ -22,7 +22,9 @@ public static class HungDiskHandler
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default
         );
-        Task.WaitAll([printing, Task.Run(() => reportExit(reason))], ReportTimeout);
+        Task reporting = Task.Run(() => reportExit(reason));
+        Task.WaitAll([printing, reporting], ReportTimeout);
+
         using Process self = Process.GetCurrentProcess();
         self.Kill();
     }

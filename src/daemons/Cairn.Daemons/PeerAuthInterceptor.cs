@@ -20,7 +20,8 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
     private const string RefusalTrailer = "cairn-refuses-peer";
 
     /// <summary>
-    /// Selects single requests of clients that the service authorizes itself, like those of an exempt method.
+    /// Returns whether the service itself authorizes this request when a client sends it. Such a request is treated
+    /// like a call to an exempt method.
     /// </summary>
     public Func<object, bool> IsExemptClientRequest { get; init; } = static _ => false;
 
@@ -31,7 +32,8 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
         UnaryServerMethod<TRequest, TResponse> continuation
     )
     {
-        if (!IsExemptClientRequest(request) || context.GetPeerCredential().Name.Type != EntityType.Client)
+        bool isExempt = IsExemptClientRequest(request) && context.GetPeerEntity().Type == EntityType.Client;
+        if (!isExempt)
         {
             Authorize(context);
         }
@@ -56,7 +58,13 @@ public sealed class PeerAuthInterceptor(Func<Credential, string?> getRefusalReas
         bool isExempt = Array.Exists(exemptMethods, name =>
             context.Method.EndsWith($"/{name}", StringComparison.Ordinal)
         );
-        if (!isExempt && getRefusalReason(context.GetPeerCredential()) is { } reason)
+        if (isExempt)
+        {
+            return;
+        }
+
+        string? reason = getRefusalReason(context.GetPeerCredential());
+        if (reason is not null)
         {
             Metadata trailers = ErrorCode.CertificateRejected.ToTrailers();
             trailers.Add(RefusalTrailer, "1");

@@ -28,12 +28,14 @@ internal sealed class RecentLogBuffer(TimeProvider time) : ILoggerProvider, ILog
         Func<TState, Exception?, string> formatter
     )
     {
-        Lines.Enqueue(
-            string.Create(
-                CultureInfo.InvariantCulture,
-                $"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {formatter(state, exception)}"
-            )
+        DateTimeOffset now = time.GetUtcNow();
+        string message = formatter(state, exception);
+        string line = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{now:yyyy-MM-ddTHH:mm:ss.fff}Z {logLevel}: {message}"
         );
+
+        Lines.Enqueue(line);
         while (Lines.Count > MaxLines)
         {
             Lines.TryDequeue(out _);

@@ -43,27 +43,32 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve)
     {
         SetRequestSizeLimit(call, MaxLargeBytes);
-        long announced = await PeekLengthAsync(call.Request.BodyReader);
-        long bytes = announced > MaxSmallBytes ? Math.Min(announced, GrpcChannelFactory.MaxMessageBytes) : 0;
+
+        // Small requests do not count toward the client's limit, and are never rejected.
+        long announcedBytes = await PeekLengthAsync(call.Request.BodyReader);
+        bool isLarge = announcedBytes > MaxSmallBytes;
+        long countedBytes = isLarge ? Math.Min(announcedBytes, GrpcChannelFactory.MaxMessageBytes) : 0;
         try
         {
-            if (AddBytesInFlight(client, bytes) <= MaxBytesPerClient || bytes == 0)
+            long bytesInFlight = AddBytesInFlight(client, countedBytes);
+            if (isLarge && bytesInFlight > MaxBytesPerClient)
             {
-                await serve(call);
+                rejectionLog.Record(
+                    $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
+                );
+                GrpcClientLimiter.Reject(call);
                 return;
             }
 
-            rejectionLog.Record(
-                $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
-            );
-            GrpcClientLimiter.Reject(call);
+            await serve(call);
         }
         finally
         {
-            AddBytesInFlight(client, -bytes);
+            AddBytesInFlight(client, -countedBytes);
         }
     }
 
+    /// <summary>Reads the length from the prefix of the request's message, without consuming any data.</summary>
     /// <returns>
     /// The announced length, or 0 if the request ended or failed first. gRPC then detects the same condition and
     /// responds to it.
@@ -72,12 +77,15 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     {
         try
         {
-            ReadOnlySequence<byte> buffer = (await body.ReadAtLeastAsync(PrefixBytes)).Buffer;
-            long length =
-                buffer.Length < PrefixBytes
-                    ? 0
-                    : BinaryPrimitives.ReadUInt32BigEndian(buffer.Slice(1, sizeof(uint)).ToArray());
-            body.AdvanceTo(buffer.Start);
+            ReadResult read = await body.ReadAtLeastAsync(PrefixBytes);
+            long length = 0;
+            if (read.Buffer.Length >= PrefixBytes)
+            {
+                byte[] lengthField = read.Buffer.Slice(1, sizeof(uint)).ToArray();
+                length = BinaryPrimitives.ReadUInt32BigEndian(lengthField);
+            }
+
+            body.AdvanceTo(read.Buffer.Start);
             return length;
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)
@@ -86,6 +94,7 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
         }
     }
 
+    /// <returns>The client's new total.</returns>
     private long AddBytesInFlight(Credential client, long bytes) =>
         _bytesInFlight.AddOrUpdate(client, bytes, (_, before) => before + bytes);
 }

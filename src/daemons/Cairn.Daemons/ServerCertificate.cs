@@ -15,58 +15,49 @@ public sealed partial class ServerCertificate
     /// <summary>OpenSSL loads a shorter key, but then fails every handshake.</summary>
     private const int MinRsaBits = 2048;
 
-    private readonly string[] _paths;
+    private static readonly TimeSpan ExpiryWarningPeriod = TimeSpan.FromDays(7);
+
+    private readonly string _certificatePath;
+    private readonly string _keyPath;
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
-    private string[] _texts = [];
+    private string? _loadedCertificatePem;
+    private string? _loadedKeyPem;
+
+    /// <summary>The reason why the last reload failed, or null if it succeeded.</summary>
     private string? _problem;
     private SslStreamCertificateContext _context = null!;
 
     /// <exception cref="IOException">The files cannot be used.</exception>
     public ServerCertificate(string certificatePath, string keyPath, ILogger logger)
     {
-        (_paths, _logger) = ([certificatePath, keyPath], logger);
-        Load();
+        _certificatePath = certificatePath;
+        _keyPath = keyPath;
+        _logger = logger;
+        LoadIfChanged();
     }
 
     /// <summary>The TLS settings for Kestrel.</summary>
     public TlsHandshakeCallbackOptions Tls =>
-        new() { OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = Get() }) };
+        new() { OnConnection = _ => ValueTask.FromResult(CreateConnectionOptions()) };
 
-    /// <summary>
-    /// Reading two small files costs far less than the handshake, and works however they are replaced.
-    /// </summary>
-    private SslStreamCertificateContext Get()
-    {
-        lock (_gate)
-        {
-            try
-            {
-                Load();
-                _problem = null;
-            }
-            catch (IOException e)
-            {
-                if (_problem != e.Message)
-                {
-                    LogReloadFailed(_logger, _problem = e.Message);
-                }
-            }
-
-            return _context;
-        }
-    }
-
-    /// <returns>Null if the files are usable, and do not expire within a week.</returns>
+    /// <summary>Describes what the operator has to fix.</summary>
+    /// <returns>Null if the files are usable, and the certificate does not expire within a week.</returns>
     public string? FindProblem(DateTimeOffset now)
     {
-        DateTime expiry = Get().TargetCertificate.NotAfter.ToUniversalTime();
-        return _problem
-            ?? (
-                expiry < now.AddDays(7)
-                    ? $"the certificate in {_paths[0]} is valid only until {expiry:u}; replace it"
-                    : null
-            );
+        DateTime expiry = GetCurrent().TargetCertificate.NotAfter.ToUniversalTime();
+        string? reloadProblem = _problem;
+        if (reloadProblem is not null)
+        {
+            return reloadProblem;
+        }
+
+        if (expiry < now + ExpiryWarningPeriod)
+        {
+            return $"the certificate in {_certificatePath} is valid only until {expiry:u}; replace it";
+        }
+
+        return null;
     }
 
     [LoggerMessage(7005, LogLevel.Information, "loaded the certificate of {Subject}, which expires at {Expiry:u}")]
@@ -75,35 +66,73 @@ public sealed partial class ServerCertificate
     [LoggerMessage(7007, LogLevel.Warning, "cannot reload the certificate: {Reason}; it will be retried")]
     private static partial void LogReloadFailed(ILogger logger, string reason);
 
-    private void Load()
+    private SslServerAuthenticationOptions CreateConnectionOptions() =>
+        new() { ServerCertificateContext = GetCurrent() };
+
+    /// <summary>Returns the certificate in the files, or the last usable one if the files cannot be used.</summary>
+    /// <remarks>
+    /// The files are read for each connection. Reading two small files costs far less than the handshake, and works
+    /// however they are replaced.
+    /// </remarks>
+    private SslStreamCertificateContext GetCurrent()
+    {
+        lock (_gate)
+        {
+            try
+            {
+                LoadIfChanged();
+                _problem = null;
+            }
+            catch (IOException e)
+            {
+                if (_problem != e.Message)
+                {
+                    _problem = e.Message;
+                    LogReloadFailed(_logger, e.Message);
+                }
+            }
+
+            return _context;
+        }
+    }
+
+    /// <exception cref="IOException">The files cannot be used.</exception>
+    private void LoadIfChanged()
     {
         try
         {
-            string[] texts = Array.ConvertAll(_paths, File.ReadAllText);
-            if (!texts.SequenceEqual(_texts))
+            string certificatePem = File.ReadAllText(_certificatePath);
+            string keyPem = File.ReadAllText(_keyPath);
+            if (certificatePem != _loadedCertificatePem || keyPem != _loadedKeyPem)
             {
-                X509Certificate2 leaf = X509Certificate2.CreateFromPem(texts[0], texts[1]);
-                using RSA? rsa = leaf.GetRSAPublicKey();
-                if (rsa?.KeySize < MinRsaBits)
-                {
-                    throw new CryptographicException(
-                        $"the RSA key has only {rsa.KeySize} bits, but needs at least {MinRsaBits}"
-                    );
-                }
-
-                X509Certificate2Collection chain = [];
-                chain.ImportFromPem(texts[0]);
-                (_context, _texts) = (SslStreamCertificateContext.Create(leaf, chain, offline: true), texts);
-                LogLoaded(_logger, leaf.Subject, leaf.NotAfter.ToUniversalTime());
+                Load(certificatePem, keyPem);
             }
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or UnauthorizedAccessException)
         {
-            string files = string.Join(" and ", _paths.Distinct());
-            throw new IOException(
-                $"cannot read a certificate and its key in PEM format from {files}: {e.Message.TrimEnd('.')}",
-                e
+            string files = _certificatePath == _keyPath ? _certificatePath : $"{_certificatePath} and {_keyPath}";
+            string reason = e.Message.TrimEnd('.');
+            throw new IOException($"cannot read a certificate and its key in PEM format from {files}: {reason}", e);
+        }
+    }
+
+    private void Load(string certificatePem, string keyPem)
+    {
+        X509Certificate2 leaf = X509Certificate2.CreateFromPem(certificatePem, keyPem);
+        using RSA? rsa = leaf.GetRSAPublicKey();
+        if (rsa is not null && rsa.KeySize < MinRsaBits)
+        {
+            throw new CryptographicException(
+                $"the RSA key has only {rsa.KeySize} bits, but needs at least {MinRsaBits}"
             );
         }
+
+        X509Certificate2Collection chain = [];
+        chain.ImportFromPem(certificatePem);
+
+        _context = SslStreamCertificateContext.Create(leaf, chain, offline: true);
+        _loadedCertificatePem = certificatePem;
+        _loadedKeyPem = keyPem;
+        LogLoaded(_logger, leaf.Subject, leaf.NotAfter.ToUniversalTime());
     }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using System.Net;
 using System.Net.Sockets;
 using Cairn.Messaging;
@@ -20,12 +21,13 @@ public static class ServiceCommand
         new("--tls-dir") { Description = $"Directory with ca.crt and the key of {client}, if not the configured one." };
 
     public static Option<IPEndPoint[]> CreateAddressOption(string name, string description) =>
-        CreateListOption(name, "ADDRESS:PORT", description, static text =>
-            IPEndPoint.Parse(text) is var address && text.EndsWith($":{address.Port}", StringComparison.Ordinal)
-                ? address
-                : throw new FormatException()
-        );
+        CreateListOption(name, "ADDRESS:PORT", description, ParseEndPoint);
 
+    /// <summary>Creates an option that can be repeated.</summary>
+    /// <param name="name">The name of the option.</param>
+    /// <param name="form">The syntax of a value, for the help text and for error messages.</param>
+    /// <param name="description">The help text.</param>
+    /// <param name="parse">Parses one value, or throws a <see cref="FormatException"/>.</param>
     public static Option<T[]> CreateListOption<T>(
         string name,
         string form,
@@ -36,22 +38,12 @@ public static class ServiceCommand
         {
             Description = $"{description} Can be repeated.",
             HelpName = form,
-            CustomParser = result =>
-            {
-                try
-                {
-                    return [.. result.Tokens.Select(token => parse(token.Value))];
-                }
-                catch (FormatException)
-                {
-                    result.AddError($"Invalid {name}: expected {form}.");
-                    return [];
-                }
-            },
+            CustomParser = result => ParseList(result, parse, $"Invalid {name}: expected {form}."),
         };
 
     /// <summary>
-    /// Makes the command run a service until it is stopped. A failure that is not a bug ends it with one line.
+    /// Makes the command run a service until it is stopped. A failure that is not a bug ends the process with a
+    /// one-line error message and exit code 1.
     /// </summary>
     public static RootCommand RunsService(
         this RootCommand root,
@@ -61,37 +53,61 @@ public static class ServiceCommand
     )
     {
         root.HelpName = name;
-        root.SetAction(
-            async (parsed, stopping) =>
-            {
-                using ILoggerFactory logging = LoggerFactory.Create(static builder =>
-                    DaemonHost.AddLogging(builder, TimeProvider.System)
-                );
-                try
-                {
-                    await run(parsed, logging.CreateLogger(logCategory), TimeProvider.System, stopping);
-                    return 0;
-                }
-                catch (Exception) when (stopping.IsCancellationRequested)
-                {
-                    return 0;
-                }
-                catch (Exception e)
-                    when (e
-                            is IHasErrorCode
-                                or IOException
-                                or UnauthorizedAccessException
-                                or SocketException
-                                or FormatException
-                    )
-                {
-                    await parsed.InvocationConfiguration.Error.WriteLineAsync(
-                        ErrorCodeMapper.FromException(e).Format($"{name}: {e.Message}")
-                    );
-                    return 1;
-                }
-            }
-        );
+        root.SetAction(RunServiceAsync);
         return root;
+
+        async Task<int> RunServiceAsync(ParseResult parsed, CancellationToken stopping)
+        {
+            using ILoggerFactory logging = LoggerFactory.Create(static builder =>
+                DaemonHost.AddLogging(builder, TimeProvider.System)
+            );
+            try
+            {
+                await run(parsed, logging.CreateLogger(logCategory), TimeProvider.System, stopping);
+                return 0;
+            }
+            catch (Exception) when (stopping.IsCancellationRequested)
+            {
+                return 0;
+            }
+            catch (Exception e) when (IsExpected(e))
+            {
+                string message = ErrorCodeMapper.FromException(e).Format($"{name}: {e.Message}");
+                await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
+                return 1;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether an exception is a failure of the cluster, the host or the configuration, rather than a bug.
+    /// </summary>
+    private static bool IsExpected(Exception e) =>
+        e is IHasErrorCode or IOException or UnauthorizedAccessException or SocketException or FormatException;
+
+    private static T[] ParseList<T>(ArgumentResult result, Func<string, T> parse, string errorMessage)
+    {
+        try
+        {
+            return [.. result.Tokens.Select(token => parse(token.Value))];
+        }
+        catch (FormatException)
+        {
+            result.AddError(errorMessage);
+            return [];
+        }
+    }
+
+    private static IPEndPoint ParseEndPoint(string text)
+    {
+        // IPEndPoint.Parse also accepts an address without a port.
+        IPEndPoint endPoint = IPEndPoint.Parse(text);
+        bool hasPort = text.EndsWith($":{endPoint.Port}", StringComparison.Ordinal);
+        if (!hasPort)
+        {
+            throw new FormatException();
+        }
+
+        return endPoint;
     }
 }

@@ -27,9 +27,8 @@ public static class AdminAddressFile
     {
         try
         {
-            return HostPort.TryParse(File.ReadAllText(Path.Combine(directory, Name)).Trim(), out HostPort address)
-                ? address
-                : null;
+            string text = File.ReadAllText(Path.Combine(directory, Name)).Trim();
+            return HostPort.TryParse(text, out HostPort address) ? address : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -8,6 +8,13 @@ public static class ClockOffsetEstimator
     /// may agree. The remote clock was read between the two local readings, so a busy host or a slow link makes the
     /// result less precise but never wrong.
     /// </summary>
-    public static long EstimateMs(long sentUnixMs, long remoteUnixMs, long receivedUnixMs) =>
-        remoteUnixMs > receivedUnixMs ? remoteUnixMs - receivedUnixMs : Math.Min(0, remoteUnixMs - sentUnixMs);
+    public static long EstimateMs(long sentUnixMs, long remoteUnixMs, long receivedUnixMs)
+    {
+        if (remoteUnixMs > receivedUnixMs)
+        {
+            return remoteUnixMs - receivedUnixMs;
+        }
+
+        return Math.Min(0, remoteUnixMs - sentUnixMs);
+    }
 }

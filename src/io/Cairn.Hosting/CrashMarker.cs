@@ -9,11 +9,15 @@ namespace Cairn.Hosting;
 public static class CrashMarker
 {
     /// <summary>Creates the marker, recording this process's start time.</summary>
-    public static void Create(string dataDirectory, DateTimeOffset now) =>
-        File.WriteAllText(
-            GetPath(dataDirectory),
-            string.Create(CultureInfo.InvariantCulture, $"{ReadBootId()}\n{now.ToUnixTimeMilliseconds()}\n")
+    public static void Create(string dataDirectory, DateTimeOffset now)
+    {
+        string path = GetPath(dataDirectory);
+        string content = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{ReadBootId()}\n{now.ToUnixTimeMilliseconds()}\n"
         );
+        File.WriteAllText(path, content);
+    }
 
     public static void Remove(string dataDirectory) => File.Delete(GetPath(dataDirectory));
 
@@ -21,25 +25,43 @@ public static class CrashMarker
     /// Returns the start time of the process that left a stale marker, or null if there is no marker or the host has
     /// rebooted since.
     /// </summary>
-    public static DateTimeOffset? FindCrashedProcessStartTime(string dataDirectory) =>
-        File.Exists(GetPath(dataDirectory))
-        && File.ReadAllLines(GetPath(dataDirectory)) is [var boot, var started, ..]
-        && boot == ReadBootId()
-        && long.TryParse(started, NumberStyles.None, CultureInfo.InvariantCulture, out long unixMs)
-            ? DateTimeOffset.FromUnixTimeMilliseconds(unixMs)
-            : null;
+    public static DateTimeOffset? FindCrashedProcessStartTime(string dataDirectory)
+    {
+        string path = GetPath(dataDirectory);
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+
+        string[] lines = File.ReadAllLines(path);
+        if (lines is not [string bootId, string startTime, ..])
+        {
+            return null;
+        }
+
+        if (bootId != ReadBootId())
+        {
+            return null;
+        }
+
+        if (!long.TryParse(startTime, NumberStyles.None, CultureInfo.InvariantCulture, out long startUnixMs))
+        {
+            return null;
+        }
+
+        return DateTimeOffset.FromUnixTimeMilliseconds(startUnixMs);
+    }
 
     private static string GetPath(string dataDirectory) => Path.Combine(dataDirectory, "running");
 
-    /// <summary>
-    /// A container can reboot without the kernel rebooting. Its systemd writes a file at boot, whose timestamp
-    /// distinguishes the boots.
-    /// </summary>
-    private static string ReadBootId() =>
-        File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim()
-        + (
-            new FileInfo("/run/systemd/container") is { Exists: true } container
-                ? $" {container.LastWriteTimeUtc.Ticks}"
-                : ""
-        );
+    /// <summary>Returns a text that changes whenever the host or the container boots.</summary>
+    private static string ReadBootId()
+    {
+        string kernelBootId = File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim();
+
+        // A container can reboot without the kernel rebooting. Its systemd writes a file at boot, whose timestamp
+        // distinguishes the boots.
+        FileInfo containerFile = new("/run/systemd/container");
+        return containerFile.Exists ? $"{kernelBootId} {containerFile.LastWriteTimeUtc.Ticks}" : kernelBootId;
+    }
 }

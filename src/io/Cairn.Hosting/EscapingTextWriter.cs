@@ -63,16 +63,27 @@ public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
     private static string Escape(ReadOnlySpan<char> text)
     {
         StringBuilder? escaped = null;
-        int done = 0;
+        int copiedChars = 0;
         for (int i = 0; i < text.Length; i++)
         {
-            if (text[i] is not ('\n' or '\t') && PrintableText.IsUnprintable(text[i]))
+            char character = text[i];
+            if (character is '\n' or '\t' || !PrintableText.IsUnprintable(character))
             {
-                (escaped ??= new StringBuilder()).Append(text[done..i]).Append(PrintableText.Escape(text[i]));
-                done = i + 1;
+                continue;
             }
+
+            escaped ??= new StringBuilder();
+            escaped.Append(text[copiedChars..i]);
+            escaped.Append(PrintableText.Escape(character));
+            copiedChars = i + 1;
         }
 
-        return escaped?.Append(text[done..]).ToString() ?? text.ToString();
+        if (escaped is null)
+        {
+            return text.ToString();
+        }
+
+        escaped.Append(text[copiedChars..]);
+        return escaped.ToString();
     }
 }

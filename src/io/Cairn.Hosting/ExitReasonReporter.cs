@@ -22,8 +22,11 @@ public static class ExitReasonReporter
     /// </summary>
     public static Task ReportAsync(IEnumerable<HostPort> monitors, EntityIdentity identity, string reason)
     {
-        Task all = Task.WhenAll(monitors.Select(monitor => ReportAsync(monitor, identity, reason)));
-        return all.WaitAsync(2 * ReportTimeout, identity.Time).ContinueWith(static _ => { }, TaskScheduler.Default);
+        Task allReports = Task.WhenAll(monitors.Select(monitor => ReportAsync(monitor, identity, reason)));
+        Task limitedWait = allReports.WaitAsync(2 * ReportTimeout, identity.Time);
+
+        // The empty continuation hides failures and the timeout from the caller.
+        return limitedWait.ContinueWith(static _ => { }, TaskScheduler.Default);
     }
 
     private static async Task ReportAsync(HostPort monitor, EntityIdentity identity, string reason)
@@ -31,16 +34,14 @@ public static class ExitReasonReporter
         using GrpcChannel channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor, ReportTimeout);
         try
         {
-            await new MonitorService.MonitorServiceClient(channel)
-                .LeaveLastWordsAsync(
-                    new ExitReportRequest { Reason = reason },
-                    deadline: identity.Time.GetDeadline(ReportTimeout)
-                )
-                .ConfigureAwait(false);
+            MonitorService.MonitorServiceClient client = new(channel);
+            ExitReportRequest request = new() { Reason = reason };
+            DateTime deadline = identity.Time.GetDeadline(ReportTimeout);
+            await client.LeaveLastWordsAsync(request, deadline: deadline).ConfigureAwait(false);
         }
         catch (RpcException)
         {
-            // The reason is still in the journal.
+            // This monitor did not get the report, but the exit reason is still in the host's journal.
         }
     }
 }

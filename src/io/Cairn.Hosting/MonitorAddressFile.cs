@@ -28,12 +28,16 @@ public static class MonitorAddressFile
     {
         try
         {
-            return
-            [
-                .. File.ReadAllLines(Path.Combine(directory, Name))
-                    .Select(static line => HostPort.TryParse(line, out HostPort address) ? address : default)
-                    .Where(static a => a != default),
-            ];
+            List<HostPort> addresses = [];
+            foreach (string line in File.ReadAllLines(Path.Combine(directory, Name)))
+            {
+                if (HostPort.TryParse(line, out HostPort address))
+                {
+                    addresses.Add(address);
+                }
+            }
+
+            return addresses;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

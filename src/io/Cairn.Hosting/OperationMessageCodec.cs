@@ -25,8 +25,15 @@ public static class OperationMessageCodec
         ProtoWriter header = new();
         List<ReadOnlyMemory<byte>> payload = [];
         new OsdOpReplyFrame(reply).Encode(header, payload);
-        ArrayBufferWriter<byte> data = new(Math.Max(1, payload.Sum(static p => p.Length)));
-        payload.ForEach(part => data.Write(part.Span));
+
+        // ArrayBufferWriter does not accept a capacity of 0.
+        int payloadBytes = payload.Sum(static part => part.Length);
+        ArrayBufferWriter<byte> data = new(Math.Max(1, payloadBytes));
+        foreach (ReadOnlyMemory<byte> part in payload)
+        {
+            data.Write(part.Span);
+        }
+
         return new OperateReply
         {
             Reply = FrameHeader.Parser.ParseFrom(header.Written).OsdOpReply,

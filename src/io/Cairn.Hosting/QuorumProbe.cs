@@ -27,38 +27,62 @@ public static class QuorumProbe
         CancellationToken cancellationToken
     )
     {
-        MonitorProbeResult[] probed = await ProbeAllAsync(monitors).ConfigureAwait(false);
-        (string Address, string Name)[] known =
-        [
-            .. probed.SelectMany(static m => m.KnownMonitors).DistinctBy(static k => k.Name),
-        ];
-        if (known.Length == 0)
+        MonitorProbeResult[] firstRound = await ProbeAllAsync(monitors, identity, timeout, cancellationToken)
+            .ConfigureAwait(false);
+        KnownMonitor[] members = [.. firstRound.SelectMany(static m => m.KnownMonitors).DistinctBy(static m => m.Name)];
+        if (members.Length == 0)
         {
-            return new QuorumProbeResult(probed);
+            return new QuorumProbeResult(firstRound);
         }
 
-        MonitorProbeResult[] others = await ProbeAllAsync(
-                known.Select(static k => k.Address).Except(probed.Select(static m => m.Address)).Select(HostPort.Parse)
-            )
+        // The replies may list monitors at addresses that have not been probed yet.
+        IEnumerable<string> memberAddresses = members.Select(static m => m.Address);
+        IEnumerable<string> probedAddresses = firstRound.Select(static m => m.Address);
+        IEnumerable<HostPort> remaining = memberAddresses.Except(probedAddresses).Select(HostPort.Parse);
+        MonitorProbeResult[] secondRound = await ProbeAllAsync(remaining, identity, timeout, cancellationToken)
             .ConfigureAwait(false);
-        // The name of an unreachable monitor is taken from the other monitors' replies.
-        return new QuorumProbeResult([
-            .. known.Select(k =>
-                probed.Concat(others).First(m => m.Address == k.Address) with
-                {
-                    Name = k.Name,
-                    OtherAddress = probed.FirstOrDefault(m => m.Name == k.Name && m.Address != k.Address)?.Address,
-                }
-            ),
-        ]);
 
-        Task<MonitorProbeResult[]> ProbeAllAsync(IEnumerable<HostPort> all) =>
-            Task.WhenAll(
-                all.Select(m => ProbeAsync(m, identity, timeout, identity.Time.GetDeadline(timeout), cancellationToken))
-            );
+        return new QuorumProbeResult([.. members.Select(member => GetMemberResult(member, firstRound, secondRound))]);
     }
 
-    private static async Task<MonitorProbeResult> ProbeAsync(
+    /// <summary>Returns the result of the probe at the address that the monitor map lists for a member.</summary>
+    private static MonitorProbeResult GetMemberResult(
+        KnownMonitor member,
+        MonitorProbeResult[] firstRound,
+        MonitorProbeResult[] secondRound
+    )
+    {
+        MonitorProbeResult atListedAddress = firstRound.Concat(secondRound).First(m => m.Address == member.Address);
+        MonitorProbeResult? atOtherAddress = firstRound.FirstOrDefault(m =>
+            m.Name == member.Name && m.Address != member.Address
+        );
+
+        // The name of an unreachable monitor is taken from the other monitors' replies.
+        return atListedAddress with
+        {
+            Name = member.Name,
+            OtherAddress = atOtherAddress?.Address,
+        };
+    }
+
+    private static Task<MonitorProbeResult[]> ProbeAllAsync(
+        IEnumerable<HostPort> monitors,
+        EntityIdentity identity,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
+    {
+        List<Task<MonitorProbeResult>> probes = [];
+        foreach (HostPort monitor in monitors)
+        {
+            DateTime deadline = identity.Time.GetDeadline(timeout);
+            probes.Add(ProbeOneAsync(monitor, identity, timeout, deadline, cancellationToken));
+        }
+
+        return Task.WhenAll(probes);
+    }
+
+    private static async Task<MonitorProbeResult> ProbeOneAsync(
         HostPort monitor,
         EntityIdentity identity,
         TimeSpan timeout,
@@ -75,23 +99,19 @@ public static class QuorumProbe
                 .ProbeAsync(new ProbeRequest(), deadline: deadline, cancellationToken: cancellationToken)
                 .ConfigureAwait(false);
             result = result with { Name = probe.Name, IsReachable = true, HasLeader = probe.HasLeader };
+
             MonStatReply stat = await client
                 .MonStatAsync(new MonStatRequest(), deadline: deadline, cancellationToken: cancellationToken)
                 .ConfigureAwait(false);
-            return result with
-            {
-                KnownMonitors =
-                [
-                    .. stat.Monitors.Where(static m => !m.Joining).Select(static m => (m.Address, m.Name)),
-                ],
-            };
+            IEnumerable<KnownMonitor> members = stat
+                .Monitors.Where(static m => !m.Joining)
+                .Select(static m => new KnownMonitor(m.Address, m.Name));
+            return result with { KnownMonitors = [.. members] };
         }
         catch (RpcException e)
         {
-            return result with
-            {
-                Problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e),
-            };
+            string problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e);
+            return result with { Problem = problem };
         }
     }
 }
@@ -114,7 +134,7 @@ public sealed record MonitorProbeResult(string Address)
     public string? OtherAddress { get; init; }
 
     /// <summary>All monitors known to this monitor.</summary>
-    internal IReadOnlyList<(string Address, string Name)> KnownMonitors { get; init; } = [];
+    internal IReadOnlyList<KnownMonitor> KnownMonitors { get; init; } = [];
 
     public override string ToString() => Name.Length == 0 ? Address : $"mon.{Name}";
 }
@@ -134,48 +154,63 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
     {
         MonitorProbeResult[] reachable = [.. Monitors.Where(static m => m.IsReachable)];
         MonitorProbeResult[] unreachable = [.. Monitors.Where(static m => !m.IsReachable)];
-        int missing = (Monitors.Count / 2) + 1 - reachable.Length;
         if (reachable.Any(static m => m.HasLeader))
         {
             return null;
         }
 
-        if (
-            reachable.Length == 0
-            && unreachable.FirstOrDefault(static m => m.Problem == RpcFailureClassifier.NotTrusted) is { } untrusted
-        )
+        MonitorProbeResult? untrusted = unreachable.FirstOrDefault(static m =>
+            m.Problem == RpcFailureClassifier.NotTrusted
+        );
+        if (reachable.Length == 0 && untrusted is not null)
         {
-            return $"the monitor at {untrusted.Address} is running, but {RpcFailureClassifier.NotTrusted}; check that this host's clock is "
-                + "correct and that it has the cluster's ca.crt. If the CA has been rotated, rejoin with a token from 'cairn auth token'";
+            return $"the monitor at {untrusted.Address} is running, but {RpcFailureClassifier.NotTrusted}; "
+                + "check that this host's clock is correct and that it has the cluster's ca.crt. "
+                + "If the CA has been rotated, rejoin with a token from 'cairn auth token'";
         }
 
-        if (unreachable.FirstOrDefault(static m => m.OtherAddress is not null) is { } moved)
+        MonitorProbeResult? moved = unreachable.FirstOrDefault(static m => m.OtherAddress is not null);
+        if (moved is not null)
         {
-            return $"no quorum: {moved} is running at {moved.OtherAddress}, but the monitor map lists it at {moved.Address}; "
-                + ChangedAddressesAdvice;
+            return $"no quorum: {moved} is running at {moved.OtherAddress}, "
+                + $"but the monitor map lists it at {moved.Address}; {ChangedAddressesAdvice}";
         }
 
+        string unreachableList = string.Join(", ", unreachable.Select(FormatUnreachableMonitor));
         if (reachable.Length == 0)
         {
             // The addresses may be outdated, so nothing is known about the quorum.
-            return $"none of the monitors in mon_host answers: {string.Join(", ", unreachable.Select(FormatUnreachableMonitor))}; "
+            return $"none of the monitors in mon_host answers: {unreachableList}; "
                 + "start them, or update mon_host in the configuration file if they were replaced or moved";
         }
 
-        string reachableText =
-            $"{string.Join(", ", reachable.AsEnumerable())} {(reachable.Length == 1 ? "is running" : "are running")}; ";
+        string reachableList = string.Join(", ", reachable.AsEnumerable());
+        string running = reachable.Length == 1 ? $"{reachableList} is running" : $"{reachableList} are running";
         if (unreachable.Length == 0)
         {
-            return $"no quorum: {reachableText}there is no leader because an election is in progress or the monitors cannot reach "
-                + "each other";
+            return $"no quorum: {running}; there is no leader because an election is in progress "
+                + "or the monitors cannot reach each other";
         }
 
-        string advice =
-            missing <= 0 ? ""
-            : missing < unreachable.Length ? $"; start {(missing == 1 ? "one" : missing)} of them"
-            : missing == 1 ? "; start it"
-            : "; start them";
-        return $"no quorum: {reachableText}no response from {string.Join(", ", unreachable.Select(FormatUnreachableMonitor))}{advice}";
+        int quorumSize = (Monitors.Count / 2) + 1;
+        string advice = GetStartAdvice(quorumSize - reachable.Length, unreachable.Length);
+        return $"no quorum: {running}; no response from {unreachableList}{advice}";
+    }
+
+    /// <summary>Returns a suffix that says how many of the unreachable monitors must be started for a quorum.</summary>
+    private static string GetStartAdvice(int missingForQuorum, int unreachableCount)
+    {
+        if (missingForQuorum <= 0)
+        {
+            return "";
+        }
+
+        if (missingForQuorum < unreachableCount)
+        {
+            return missingForQuorum == 1 ? "; start one of them" : $"; start {missingForQuorum} of them";
+        }
+
+        return missingForQuorum == 1 ? "; start it" : "; start them";
     }
 
     private static string FormatUnreachableMonitor(MonitorProbeResult unreachable)

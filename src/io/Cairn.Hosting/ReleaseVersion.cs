@@ -9,14 +9,7 @@ public static class ReleaseVersion
     private const int CommitDigits = 7;
 
     /// <summary>The version and, if known at build time, the commit, such as "0.1.0+75f2b43".</summary>
-    public static string Text { get; } =
-        AbbreviateCommitHash(
-            Assembly
-                .GetEntryAssembly()
-                ?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()
-                ?.InformationalVersion
-                ?? ""
-        );
+    public static string Text { get; } = AbbreviateCommitHash(ReadInformationalVersion());
 
     /// <summary>
     /// The version with the runtime, such as "0.1.0+75f2b43 (.NET 10.0.16)". The executables embed .NET, so updating
@@ -24,9 +17,21 @@ public static class ReleaseVersion
     /// </summary>
     public static string WithRuntime => $"{Text} ({RuntimeInformation.FrameworkDescription})";
 
-    private static string AbbreviateCommitHash(string text)
+    private static string ReadInformationalVersion()
     {
-        int plus = text.IndexOf('+', StringComparison.Ordinal);
-        return plus < 0 ? text : text[..Math.Min(text.Length, plus + 1 + CommitDigits)];
+        var attribute = Assembly.GetEntryAssembly()?.GetCustomAttribute<AssemblyInformationalVersionAttribute>();
+        return attribute?.InformationalVersion ?? "";
+    }
+
+    private static string AbbreviateCommitHash(string version)
+    {
+        int plus = version.IndexOf('+', StringComparison.Ordinal);
+        if (plus < 0)
+        {
+            return version;
+        }
+
+        int length = Math.Min(version.Length, plus + 1 + CommitDigits);
+        return version[..length];
     }
 }

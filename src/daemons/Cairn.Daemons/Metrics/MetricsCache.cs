@@ -17,7 +17,7 @@ internal sealed class MetricsCache(Func<CancellationToken, Task<MetricsReply>> r
     {
         lock (_lock)
         {
-            if (_newest is null || (_newest.IsCompleted && time.GetElapsedTime(_createdAt) >= Lifetime))
+            if (_newest is null || HasExpired(_newest))
             {
                 _createdAt = time.GetTimestamp();
                 _newest = Task.Run(() => render(stop), stop);
@@ -26,4 +26,8 @@ internal sealed class MetricsCache(Func<CancellationToken, Task<MetricsReply>> r
             return _newest;
         }
     }
+
+    /// <summary>A reply that is still being computed does not expire. The caller holds the lock.</summary>
+    private bool HasExpired(Task<MetricsReply> reply) =>
+        reply.IsCompleted && time.GetElapsedTime(_createdAt) >= Lifetime;
 }

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Cairn.Configuration;
 using Cairn.Hosting.Listening;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -33,7 +34,9 @@ public sealed class MetricsEndpoint(
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>A client that is still reading after this time can retry.</summary>
+    /// <summary>
+    /// How long stopping the server waits for requests. A client that is cut off after this time can retry.
+    /// </summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(1);
 
     private readonly Dictionary<string, MetricsCache> _pages = pages.ToDictionary(
@@ -55,10 +58,15 @@ public sealed class MetricsEndpoint(
     /// </summary>
     /// <param name="grpc">The daemon's gRPC address.</param>
     /// <param name="port">The daemon's default metrics port.</param>
-    public static HostPort? GetConfiguredAddress(CairnConfig config, HostPort grpc, int port) =>
-        !config.GetBool("metrics") ? null
-        : config.IsSet("metrics_addr") ? config.GetAddress("metrics_addr")
-        : GetDefaultAddress(grpc, port);
+    public static HostPort? GetConfiguredAddress(CairnConfig config, HostPort grpc, int port)
+    {
+        if (!config.GetBool("metrics"))
+        {
+            return null;
+        }
+
+        return config.IsSet("metrics_addr") ? config.GetAddress("metrics_addr") : GetDefaultAddress(grpc, port);
+    }
 
     /// <summary>
     /// Returns the default address. On loopback it uses any free port, because all daemons share that address, possibly
@@ -66,19 +74,13 @@ public sealed class MetricsEndpoint(
     /// </summary>
     public static HostPort GetDefaultAddress(HostPort grpc, int port)
     {
-        bool isLoopback =
-            grpc.Host == "localhost" || (IPAddress.TryParse(grpc.Host, out IPAddress? ip) && IPAddress.IsLoopback(ip));
-        return grpc with { Port = isLoopback || port > ushort.MaxValue ? 0 : port };
+        bool usesAnyFreePort = IsLoopback(grpc.Host) || port > ushort.MaxValue;
+        return grpc with { Port = usesAnyFreePort ? 0 : port };
     }
 
     /// <summary>Replaces a wildcard address, which cannot be connected to, with the host.</summary>
     public static HostPort GetAdvertisedAddress(HostPort bound, string host) =>
-        IPAddress.TryParse(bound.Host, out IPAddress? ip) && (ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any))
-            ? bound with
-            {
-                Host = host,
-            }
-            : bound;
+        IsWildcard(bound.Host) ? new HostPort(host, bound.Port) : bound;
 
     /// <summary>Listens on the configured address until canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
@@ -90,12 +92,13 @@ public sealed class MetricsEndpoint(
         {
             do
             {
-                HostPort? next = getAddress();
-                if (next != current || (next is not null && _server is null))
+                HostPort? wanted = getAddress();
+                bool needsRetry = wanted is not null && _server is null;
+                if (wanted != current || needsRetry)
                 {
                     await CloseAsync();
-                    Problem = next is { } address ? await StartListeningAsync(address, stop) : "";
-                    current = next;
+                    Problem = wanted is null ? "" : await StartListeningAsync(wanted.Value, stop);
+                    current = wanted;
                 }
             } while (await timer.WaitForNextTickAsync(stop));
         }
@@ -105,13 +108,48 @@ public sealed class MetricsEndpoint(
         }
     }
 
+    private static bool IsLoopback(string host)
+    {
+        if (host == "localhost")
+        {
+            return true;
+        }
+
+        return IPAddress.TryParse(host, out IPAddress? ip) && IPAddress.IsLoopback(ip);
+    }
+
+    private static bool IsWildcard(string host)
+    {
+        if (!IPAddress.TryParse(host, out IPAddress? ip))
+        {
+            return false;
+        }
+
+        return ip.Equals(IPAddress.Any) || ip.Equals(IPAddress.IPv6Any);
+    }
+
+    private static void ConfigureListener(ListenOptions listen)
+    {
+        AnonymousConnectionPool connections = new(MaxConnections);
+        listen.Protocols = HttpProtocols.Http1;
+        listen.Use(next => connection => ServeConnectionAsync(connection, next));
+
+        async Task ServeConnectionAsync(ConnectionContext connection, ConnectionDelegate serve)
+        {
+            using IDisposable slot = connections.Add(connection.RemoteEndPoint, connection.Abort);
+            await serve(connection);
+        }
+    }
+
     /// <returns>The reason why it cannot listen, or an empty string on success.</returns>
     private async Task<string> StartListeningAsync(HostPort address, CancellationToken stop)
     {
         try
         {
-            _server = BuildServer(await address.ResolveAsync(stop));
+            IPEndPoint endPoint = await address.ResolveAsync(stop);
+            _server = BuildServer(endPoint);
             await _server.StartAsync(stop);
+
             Address = GetAdvertisedAddress(_server.GetBoundAddress(), host).ToString();
             logger.Listening(Address);
             return "";
@@ -119,6 +157,7 @@ public sealed class MetricsEndpoint(
         catch (Exception e) when (e is IOException or SocketException)
         {
             await CloseAsync();
+
             string problem = $"cannot listen on {address}: {(e.InnerException ?? e).Message}";
             if (problem != Problem)
             {
@@ -131,43 +170,35 @@ public sealed class MetricsEndpoint(
 
     private async Task CloseAsync()
     {
-        if (_server is { } server)
+        WebApplication? server = _server;
+        if (server is null)
         {
-            _server = null;
-            Address = "";
-            using CancellationTokenSource timeout = new(StopTimeout, time);
-            await server.StopAsync(timeout.Token);
-            await server.DisposeAsync();
+            return;
         }
+
+        _server = null;
+        Address = "";
+
+        using CancellationTokenSource timeout = new(StopTimeout, time);
+        await server.StopAsync(timeout.Token);
+        await server.DisposeAsync();
     }
 
     private WebApplication BuildServer(IPEndPoint address)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
+        WebApplicationBuilder builder = DaemonHost.CreateEmptyBuilder();
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
 
-            // A connection that was aborted still counts for a moment.
+            // Kestrel's own limit is higher, because it still counts an aborted connection for a moment.
             kestrel.Limits.MaxConcurrentConnections = 2 * MaxConnections;
             kestrel.Limits.MaxRequestBodySize = 0;
-            kestrel.Listen(address, static listen =>
-            {
-                listen.Protocols = HttpProtocols.Http1;
-                AnonymousConnectionPool connections = new(MaxConnections);
-                listen.Use(next =>
-                    async connection =>
-                    {
-                        using IDisposable slot = connections.Add(connection.RemoteEndPoint, connection.Abort);
-                        await next(connection);
-                    }
-                );
-            });
+            kestrel.Listen(address, ConfigureListener);
         });
         builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
+
         WebApplication server = builder.Build();
         server.Run(HandleRequestAsync);
         return server;
@@ -175,19 +206,27 @@ public sealed class MetricsEndpoint(
 
     private async Task HandleRequestAsync(HttpContext context)
     {
-        MetricsReply reply =
-            !HttpMethods.IsGet(context.Request.Method)
-                ? MetricsReply.FromError(StatusCodes.Status405MethodNotAllowed, "method not allowed; use GET")
-            : _pages.TryGetValue(context.Request.Path.Value ?? "", out MetricsCache? page)
-                ? await page.GetAsync(_stopping)
-            : MetricsReply.FromError(
-                StatusCodes.Status404NotFound,
-                $"not found; available paths: {string.Join(" and ", _pages.Keys)}"
-            );
+        MetricsReply reply = await GetReplyAsync(context.Request);
         context.Response.StatusCode = reply.Status;
         context.Response.ContentType = reply.ContentType;
         context.Response.ContentLength = reply.Body.Length;
         await context.Response.Body.WriteAsync(reply.Body, context.RequestAborted);
+    }
+
+    private async Task<MetricsReply> GetReplyAsync(HttpRequest request)
+    {
+        if (!HttpMethods.IsGet(request.Method))
+        {
+            return MetricsReply.FromError(StatusCodes.Status405MethodNotAllowed, "method not allowed; use GET");
+        }
+
+        if (!_pages.TryGetValue(request.Path.Value ?? "", out MetricsCache? page))
+        {
+            string paths = string.Join(" and ", _pages.Keys);
+            return MetricsReply.FromError(StatusCodes.Status404NotFound, $"not found; available paths: {paths}");
+        }
+
+        return await page.GetAsync(_stopping);
     }
 
     /// <summary>Ignores signals. The daemon handles them, and stops this server itself.</summary>

@@ -1,5 +1,6 @@
 using System.Text;
 using Cairn.Metrics;
+using Microsoft.AspNetCore.Http;
 
 namespace Cairn.Daemons.Metrics;
 
@@ -7,7 +8,7 @@ namespace Cairn.Daemons.Metrics;
 public sealed record MetricsReply(int Status, string ContentType, byte[] Body)
 {
     public static MetricsReply FromPages(params IEnumerable<MetricPage> pages) =>
-        new(200, PrometheusText.ContentType, Encoding.UTF8.GetBytes(PrometheusText.Format(pages)));
+        new(StatusCodes.Status200OK, PrometheusText.ContentType, Encoding.UTF8.GetBytes(PrometheusText.Format(pages)));
 
     /// <param name="message">A one-sentence explanation.</param>
     public static MetricsReply FromError(int status, string message) =>

@@ -28,11 +28,18 @@ public static class CertificateValidator
             return null;
         }
 
-        OsdState? state = map.GetOsd(new OsdId(int.Parse(entity.Id, CultureInfo.InvariantCulture)));
-        return state is null
-                ? $"{entity} does not exist in the OSD map (epoch {map.Epoch}); create it first with 'cairn osd new'"
-            : state.Destroyed
-                ? $"{entity} was destroyed and its data was discarded; create a new store with 'cairn-osd mkfs'"
-            : null;
+        OsdId id = new(int.Parse(entity.Id, CultureInfo.InvariantCulture));
+        OsdState? state = map.GetOsd(id);
+        if (state is null)
+        {
+            return $"{entity} does not exist in the OSD map (epoch {map.Epoch}); create it first with 'cairn osd new'";
+        }
+
+        if (state.Destroyed)
+        {
+            return $"{entity} was destroyed and its data was discarded; create a new store with 'cairn-osd mkfs'";
+        }
+
+        return null;
     }
 }

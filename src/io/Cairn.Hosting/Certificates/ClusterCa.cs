@@ -17,8 +17,15 @@ public sealed class ClusterCa : IDisposable
 {
     /// <summary>The file that contains the key of each CA created on this host.</summary>
     private const string KeyFile = "ca.key";
+
     private const string AlternativeNamesOid = "2.5.29.17";
+    private const string ServerAuthenticationOid = "1.3.6.1.5.5.7.3.1";
+    private const string ClientAuthenticationOid = "1.3.6.1.5.5.7.3.2";
+    private const int SerialNumberBytes = 16;
+
+    /// <summary>Certificates are backdated by this much, so that hosts whose clocks are behind accept them.</summary>
     private static readonly TimeSpan ClockSkew = TimeSpan.FromDays(1);
+
     private static readonly TimeSpan CaLifetime = TimeSpan.FromDays(20 * 365);
     private static readonly TimeSpan EntityLifetime = TimeSpan.FromDays(10 * 365);
 
@@ -33,6 +40,7 @@ public sealed class ClusterCa : IDisposable
     {
         Directory.CreateDirectory(tlsDirectory);
         ClusterCa ca = Generate(tlsDirectory, FileMode.CreateNew, $"cairn cluster {fsid}", predecessor: null, time);
+
         string pem = new TrustedCas(0, [ca.Certificate]).ToPem();
         PemFile.Write(Path.Combine(tlsDirectory, TrustedCas.FileName), FileMode.CreateNew, pem, isSecret: false);
         return ca;
@@ -41,14 +49,11 @@ public sealed class ClusterCa : IDisposable
     /// <summary>Creates the CA that will replace the current one. It is not trusted yet.</summary>
     /// <remarks>Its key is appended to ca.key, so that the file keeps its owner and mode.</remarks>
     /// <param name="number">A number that distinguishes its name from those of the cluster's earlier CAs.</param>
-    public static ClusterCa CreateSuccessor(string tlsDirectory, Guid fsid, uint number, TimeProvider time) =>
-        Generate(
-            tlsDirectory,
-            FileMode.Append,
-            $"cairn cluster {fsid} {number}",
-            TrustedCas.Read(tlsDirectory).Current,
-            time
-        );
+    public static ClusterCa CreateSuccessor(string tlsDirectory, Guid fsid, uint number, TimeProvider time)
+    {
+        X509Certificate2 predecessor = TrustedCas.Read(tlsDirectory).Current;
+        return Generate(tlsDirectory, FileMode.Append, $"cairn cluster {fsid} {number}", predecessor, time);
+    }
 
     /// <summary>Opens the issuing CA listed in ca.crt.</summary>
     /// <exception cref="IdentityException">The directory does not contain a matching ca.crt and ca.key.</exception>
@@ -60,20 +65,8 @@ public sealed class ClusterCa : IDisposable
     {
         try
         {
-            ReadOnlySpan<char> rest = File.ReadAllText(Path.Combine(tlsDirectory, KeyFile));
-            byte[] wanted = authority.PublicKey.ExportSubjectPublicKeyInfo();
-            for (; PemEncoding.TryFind(rest, out PemFields found); rest = rest[found.Location.End..])
-            {
-                using ECDsa key = ECDsa.Create();
-                key.ImportFromPem(rest[found.Location]);
-                if (key.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(wanted))
-                {
-                    using X509Certificate2 bare = X509CertificateLoader.LoadCertificate(authority.RawData);
-                    return new ClusterCa(bare.CopyWithPrivateKey(key));
-                }
-            }
-
-            throw new CryptographicException($"{KeyFile} does not contain the private key for '{authority.Subject}'");
+            string keysPem = File.ReadAllText(Path.Combine(tlsDirectory, KeyFile));
+            return new ClusterCa(AttachPrivateKey(authority, keysPem));
         }
         catch (Exception e)
             when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
@@ -97,9 +90,13 @@ public sealed class ClusterCa : IDisposable
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
         using X509Certificate2 renewed = CreateSelfSigned(Certificate.SubjectName, key, Certificate, time);
-        TrustedCas known = TrustedCas.Read(tlsDirectory);
-        known = known with { All = [.. known.All.Select(c => PemFile.HaveSameKey(c, renewed) ? renewed : c)] };
-        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), known.ToPem(), isSecret: false);
+
+        TrustedCas current = TrustedCas.Read(tlsDirectory);
+        TrustedCas updated = current with
+        {
+            All = [.. current.All.Select(ca => PemFile.HaveSameKey(ca, renewed) ? renewed : ca)],
+        };
+        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), updated.ToPem(), isSecret: false);
     }
 
     /// <summary>
@@ -129,11 +126,13 @@ public sealed class ClusterCa : IDisposable
     public EntityIdentity CreateEphemeralIdentity(EntityName entity, TrustedCas trusted, TimeProvider time)
     {
         using ECDsa key = GenerateKey();
+        Credential holder = new(entity, Generation: uint.MaxValue);
+        TimeSpan lifetime = Credential.EphemeralValidity - ClockSkew;
         using X509Certificate2 certificate = Sign(
-            new Credential(entity, uint.MaxValue).ToSubject(),
+            holder.ToSubject(),
             new PublicKey(key),
-            null,
-            Credential.EphemeralValidity - ClockSkew,
+            alternativeNames: null,
+            lifetime,
             time
         );
         return EntityIdentity.CreateEphemeral(entity, certificate.CopyWithPrivateKey(key), trusted, time);
@@ -161,41 +160,42 @@ public sealed class ClusterCa : IDisposable
         return Sign(holder.ToSubject(), key, names.Build(), EntityLifetime, time);
     }
 
-    /// <summary>Issues a certificate with the same content as this one, and a later end of validity.</summary>
+    /// <summary>Issues a certificate with the same content as an old one, and a later end of validity.</summary>
     /// <remarks>
-    /// Its validity starts no later than it must. A clock that is years ahead makes renewals due, and they must work
-    /// once it is corrected.
+    /// The new certificate is backdated to the start of the old certificate or of the CA, whichever is later. A clock
+    /// that is years ahead causes renewals, and the renewed certificates must still be valid once the clock is
+    /// corrected.
     /// </remarks>
-    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time) =>
-        Sign(
-            old.SubjectName,
-            old.PublicKey,
-            old.Extensions[AlternativeNamesOid],
-            EntityLifetime,
-            time,
-            latestStart: old.NotBefore > Certificate.NotBefore ? old.NotBefore : Certificate.NotBefore
-        );
+    public X509Certificate2 Reissue(X509Certificate2 old, TimeProvider time)
+    {
+        X509Extension? alternativeNames = old.Extensions[AlternativeNamesOid];
+        DateTime latestStart = old.NotBefore > Certificate.NotBefore ? old.NotBefore : Certificate.NotBefore;
+        return Sign(old.SubjectName, old.PublicKey, alternativeNames, EntityLifetime, time, latestStart);
+    }
 
     /// <summary>Describes, for the monitors' list, the certificate that this CA would now issue for a key.</summary>
-    public CertificateRecord Describe(Credential holder, TimeProvider time) =>
-        new()
+    public CertificateRecord Describe(Credential holder, TimeProvider time)
+    {
+        long issuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        long lifetimeEndUnixMs = (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds();
+        long caExpiresUnixMs = new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds();
+        return new CertificateRecord
         {
             Entity = holder.Name.ToString(),
             KeyId = holder.KeyId,
             Generation = holder.Generation,
             IssuerKeyId = Credential.GetKeyId(Certificate.PublicKey),
-            IssuedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-            ExpiresUnixMs = Math.Min(
-                (time.GetUtcNow() + EntityLifetime).ToUnixTimeMilliseconds(),
-                new DateTimeOffset(Certificate.NotAfter).ToUnixTimeMilliseconds()
-            ),
+            IssuedUnixMs = issuedUnixMs,
+            ExpiresUnixMs = Math.Min(lifetimeEndUnixMs, caExpiresUnixMs),
         };
+    }
 
     /// <summary>Signs a list of CAs, to prove that the holder of this CA's key has chosen them.</summary>
     public ByteString Sign(TrustedCaList list)
     {
         using ECDsa key = Certificate.GetECDsaPrivateKey()!;
-        return ByteString.CopyFrom(key.SignData(list.ToByteArray(), HashAlgorithmName.SHA256));
+        byte[] signature = key.SignData(list.ToByteArray(), HashAlgorithmName.SHA256);
+        return ByteString.CopyFrom(signature);
     }
 
     /// <summary>Verifies the result of <see cref="Sign(TrustedCaList)"/>.</summary>
@@ -207,28 +207,19 @@ public sealed class ClusterCa : IDisposable
 
     public void Dispose() => Certificate.Dispose();
 
+    /// <summary>
+    /// Issues an entity's certificate. It expires after its lifetime or with the CA, whichever is earlier.
+    /// </summary>
     private X509Certificate2 Sign(
         X500DistinguishedName subject,
         PublicKey key,
-        X509Extension? names,
+        X509Extension? alternativeNames,
         TimeSpan lifetime,
         TimeProvider time,
         DateTimeOffset? latestStart = null
     )
     {
-        CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
-        request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
-        request.CertificateExtensions.Add(
-            new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false)
-        );
-        request.CertificateExtensions.Add(
-            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(Certificate, true, false)
-        );
-        if (names is not null)
-        {
-            request.CertificateExtensions.Add(names);
-        }
+        CertificateRequest request = CreateEntityRequest(subject, key, alternativeNames);
 
         DateTimeOffset now = time.GetUtcNow();
         if (now >= Certificate.NotAfter)
@@ -239,17 +230,84 @@ public sealed class ClusterCa : IDisposable
             );
         }
 
-        DateTimeOffset end = now + lifetime;
-        using ECDsa own = Certificate.GetECDsaPrivateKey()!;
-        return request.Create(
-            Certificate.SubjectName,
-            X509SignatureGenerator.CreateForECDsa(own),
-            latestStart < now - ClockSkew ? latestStart.Value : now - ClockSkew,
-            end < Certificate.NotAfter ? end : Certificate.NotAfter,
-            RandomNumberGenerator.GetBytes(16)
-        );
+        DateTimeOffset start = now - ClockSkew;
+        if (latestStart is not null && latestStart.Value < start)
+        {
+            start = latestStart.Value;
+        }
+
+        DateTimeOffset lifetimeEnd = now + lifetime;
+        DateTimeOffset end = lifetimeEnd < Certificate.NotAfter ? lifetimeEnd : Certificate.NotAfter;
+
+        using ECDsa caKey = Certificate.GetECDsaPrivateKey()!;
+        X509SignatureGenerator signer = X509SignatureGenerator.CreateForECDsa(caKey);
+        byte[] serialNumber = RandomNumberGenerator.GetBytes(SerialNumberBytes);
+        return request.Create(Certificate.SubjectName, signer, start, end, serialNumber);
     }
 
+    /// <summary>
+    /// Creates the request for a certificate that can authenticate both a TLS server and a TLS client.
+    /// </summary>
+    private CertificateRequest CreateEntityRequest(
+        X500DistinguishedName subject,
+        PublicKey key,
+        X509Extension? alternativeNames
+    )
+    {
+        CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
+        ICollection<X509Extension> extensions = request.CertificateExtensions;
+        OidCollection usages = [new Oid(ServerAuthenticationOid), new Oid(ClientAuthenticationOid)];
+
+        extensions.Add(
+            new X509BasicConstraintsExtension(
+                certificateAuthority: false,
+                hasPathLengthConstraint: false,
+                pathLengthConstraint: 0,
+                critical: true
+            )
+        );
+        extensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, critical: true));
+        extensions.Add(new X509EnhancedKeyUsageExtension(usages, critical: false));
+        extensions.Add(
+            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(
+                Certificate,
+                includeKeyIdentifier: true,
+                includeIssuerAndSerial: false
+            )
+        );
+        if (alternativeNames is not null)
+        {
+            extensions.Add(alternativeNames);
+        }
+
+        return request;
+    }
+
+    /// <summary>
+    /// Finds a CA's key among the keys of ca.key, and returns a copy of its certificate with that key.
+    /// </summary>
+    /// <exception cref="CryptographicException">None of the keys belongs to the CA.</exception>
+    private static X509Certificate2 AttachPrivateKey(X509Certificate2 authority, string keysPem)
+    {
+        byte[] wantedPublicKey = authority.PublicKey.ExportSubjectPublicKeyInfo();
+        ReadOnlySpan<char> rest = keysPem;
+        while (PemEncoding.TryFind(rest, out PemFields found))
+        {
+            using ECDsa key = ECDsa.Create();
+            key.ImportFromPem(rest[found.Location]);
+            if (key.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(wantedPublicKey))
+            {
+                using X509Certificate2 withoutKey = X509CertificateLoader.LoadCertificate(authority.RawData);
+                return withoutKey.CopyWithPrivateKey(key);
+            }
+
+            rest = rest[found.Location.End..];
+        }
+
+        throw new CryptographicException($"{KeyFile} does not contain the private key for '{authority.Subject}'");
+    }
+
+    /// <summary>Generates a key, writes it to ca.key, and creates a self-signed CA certificate for it.</summary>
     private static ClusterCa Generate(
         string tlsDirectory,
         FileMode keyMode,
@@ -262,13 +320,11 @@ public sealed class ClusterCa : IDisposable
 
         // A file restored by copy and paste may lack its final newline.
         string separator = keyMode == FileMode.Append ? "\n" : "";
-        PemFile.Write(
-            Path.Combine(tlsDirectory, KeyFile),
-            keyMode,
-            $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n",
-            isSecret: true
-        );
-        return new ClusterCa(CreateSelfSigned(new X500DistinguishedName($"CN={name}"), key, predecessor, time));
+        string keyPem = $"{separator}{key.ExportPkcs8PrivateKeyPem()}\n";
+        PemFile.Write(Path.Combine(tlsDirectory, KeyFile), keyMode, keyPem, isSecret: true);
+
+        X500DistinguishedName subject = new($"CN={name}");
+        return new ClusterCa(CreateSelfSigned(subject, key, predecessor, time));
     }
 
     private static X509Certificate2 CreateSelfSigned(
@@ -279,19 +335,30 @@ public sealed class ClusterCa : IDisposable
     )
     {
         CertificateRequest request = new(name, key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));
-        request.CertificateExtensions.Add(
-            new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, true)
+        ICollection<X509Extension> extensions = request.CertificateExtensions;
+        extensions.Add(
+            new X509BasicConstraintsExtension(
+                certificateAuthority: true,
+                hasPathLengthConstraint: true,
+                pathLengthConstraint: 0,
+                critical: true
+            )
         );
-        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
+        extensions.Add(
+            new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, critical: true)
+        );
+        extensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
+
         DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset start = now - ClockSkew;
 
         // If this host's clock is ahead, a CA that became valid only now would lock out the whole cluster once the
         // clock is corrected.
-        DateTimeOffset start =
-            predecessor is not null && predecessor.NotBefore < now - ClockSkew
-                ? predecessor.NotBefore
-                : now - ClockSkew;
+        if (predecessor is not null && predecessor.NotBefore < start)
+        {
+            start = predecessor.NotBefore;
+        }
+
         return request.CreateSelfSigned(start, now + CaLifetime);
     }
 }

@@ -23,13 +23,21 @@ public sealed class AnonymousConnectionPool(int max)
             _slots.Add(slot);
             if (_slots.Count > max)
             {
-                Slot victim = _slots.GroupBy(static s => s.Host).MaxBy(static ofHost => ofHost.Count())!.First();
+                Slot victim = FindOldestOfBusiestHost();
                 _slots.Remove(victim);
                 victim.Close();
             }
         }
 
         return slot;
+    }
+
+    /// <summary>Returns the oldest connection of the host that has the most. The caller holds the lock.</summary>
+    private Slot FindOldestOfBusiestHost()
+    {
+        IEnumerable<IEnumerable<Slot>> slotsByHost = _slots.GroupBy(static slot => slot.Host);
+        IEnumerable<Slot> ofBusiestHost = slotsByHost.MaxBy(static slots => slots.Count())!;
+        return ofBusiestHost.First();
     }
 
     private sealed class Slot(AnonymousConnectionPool pool, IPAddress? host, Action close) : IDisposable

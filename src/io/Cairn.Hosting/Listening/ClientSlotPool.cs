@@ -23,7 +23,8 @@ public sealed class ClientSlotPool<T>(
     where T : class
 {
     /// <summary>
-    /// Enough for a client to learn that it has no capabilities, even if it runs many processes concurrently.
+    /// The limit for a client without capabilities. It is enough for the client to learn that it has no capabilities,
+    /// even if it runs many processes concurrently.
     /// </summary>
     private const int MaxUnauthorizedSlots = 64;
 
@@ -45,7 +46,8 @@ public sealed class ClientSlotPool<T>(
         lock (_gate)
         {
             int ownCount = _slotsByClient.GetValueOrDefault(client)?.Count ?? 0;
-            if ((ownCount >= MaxUnauthorizedSlots || _count >= max) && !hasCapabilities(client))
+            bool needsCapabilities = ownCount >= MaxUnauthorizedSlots || _count >= max;
+            if (needsCapabilities && !hasCapabilities(client))
             {
                 rejectionLog.Record($"{client.Name} has no capabilities and cannot open more {resourceName}");
                 return false;
@@ -53,25 +55,17 @@ public sealed class ClientSlotPool<T>(
 
             if (_count >= max)
             {
-                (Credential topClient, List<T> held) = _slotsByClient.MaxBy(t =>
-                    hasCapabilities(t.Key) ? t.Value.Count : int.MaxValue
-                );
-                rejectionLog.Record(
-                    $"the limit of {max} {resourceName} from clients has been reached; top consumer: {topClient.Name}"
-                );
-                if (hasCapabilities(topClient) && held.Count <= ownCount + 1)
+                bool hasFreedSlot = TryEvictFromTopConsumer(ownCount, evict);
+                if (!hasFreedSlot)
                 {
                     return false;
                 }
-
-                T victim = held[^1];
-                Release(topClient, victim);
-                evict(victim);
             }
 
             if (!_slotsByClient.TryGetValue(client, out List<T>? clientSlots))
             {
-                _slotsByClient.Add(client, clientSlots = []);
+                clientSlots = [];
+                _slotsByClient.Add(client, clientSlots);
             }
 
             clientSlots.Add(candidate);
@@ -86,7 +80,12 @@ public sealed class ClientSlotPool<T>(
     {
         lock (_gate)
         {
-            if (!_slotsByClient.TryGetValue(client, out List<T>? held) || !held.Remove(holder))
+            if (!_slotsByClient.TryGetValue(client, out List<T>? held))
+            {
+                return false;
+            }
+
+            if (!held.Remove(holder))
             {
                 return false;
             }
@@ -109,4 +108,29 @@ public sealed class ClientSlotPool<T>(
             return _slotsByClient.GetValueOrDefault(client)?.Count ?? 0;
         }
     }
+
+    /// <summary>
+    /// Evicts the newest holder of a client without capabilities, or else of the client that has the most slots. The
+    /// caller holds the lock.
+    /// </summary>
+    /// <returns>False if the top consumer has capabilities and at most one slot more than the requester.</returns>
+    private bool TryEvictFromTopConsumer(int requesterSlotCount, Action<T> evict)
+    {
+        (Credential topClient, List<T> held) = _slotsByClient.MaxBy(GetEvictionPriority);
+        rejectionLog.Record(
+            $"the limit of {max} {resourceName} from clients has been reached; top consumer: {topClient.Name}"
+        );
+        if (hasCapabilities(topClient) && held.Count <= requesterSlotCount + 1)
+        {
+            return false;
+        }
+
+        T victim = held[^1];
+        Release(topClient, victim);
+        evict(victim);
+        return true;
+    }
+
+    private int GetEvictionPriority(KeyValuePair<Credential, List<T>> clientSlots) =>
+        hasCapabilities(clientSlots.Key) ? clientSlots.Value.Count : int.MaxValue;
 }

@@ -11,7 +11,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.Hosting.Listening;
 
-/// <summary>Accepts data-plane connections.</summary>
+/// <summary>
+/// Accepts data-plane connections over TCP and over a Unix socket, authenticates their peers, and passes them to a
+/// handler. When the connection limit is reached, a new connection replaces the oldest overdue handshake or is
+/// rejected. Clients share only a part of the limit, so they cannot lock out the OSDs.
+/// </summary>
 public sealed class DataListener : IAsyncDisposable
 {
     private const int Backlog = 1024;
@@ -23,21 +27,23 @@ public sealed class DataListener : IAsyncDisposable
     /// </summary>
     private static readonly TimeSpan StallCheckInterval = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(50);
+
     private readonly DataPlaneOptions _options;
     private readonly Func<DataConnection, IFrameHandler> _accept;
     private readonly Func<EntityName, ReceiveBudget?> _getBudget;
     private readonly ILogger _logger;
-    private readonly Socket _socket;
-    private readonly Socket _local;
+    private readonly Socket _tcpSocket;
+    private readonly Socket _unixSocket;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _lock = new();
     private readonly HashSet<DataConnection> _connections = [];
-    private readonly ClientSlotPool<DataConnection> _clients;
+    private readonly ClientSlotPool<DataConnection> _clientSlots;
     private readonly HandshakeTracker _handshakeTracker;
     private readonly LogRateLimiter _logLimiter = new();
     private readonly Task _accepting;
     private readonly ITimer _stallCheck;
-    private int _open;
+    private int _connectionCount;
     private DataPlaneMode _modeAtLastCheck = DataPlaneMode.Crc;
 
     /// <param name="endPoint">
@@ -60,29 +66,24 @@ public sealed class DataListener : IAsyncDisposable
         _accept = accept;
         _getBudget = getBudget;
         _logger = logger;
+
         // A quarter of the connection slots is reserved for OSDs.
-        _clients = new(
-            options.MaxConnections - (options.MaxConnections / 4),
-            "data connections",
-            options.HasCapabilities,
-            options.RejectionLog
-        );
-        _socket = Bind(
-            new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp),
-            endPoint,
-            listens: true
-        );
-        var address = (IPEndPoint)_socket.LocalEndPoint!;
+        int maxClientConnections = options.MaxConnections - (options.MaxConnections / 4);
+        _clientSlots = new(maxClientConnections, "data connections", options.HasCapabilities, options.RejectionLog);
+
+        Socket unbound = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        _tcpSocket = Bind(unbound, endPoint, listens: true);
+        var address = (IPEndPoint)_tcpSocket.LocalEndPoint!;
         Address = HostPort.From(address);
         try
         {
             // Bind the Unix socket name even if it is unused. Otherwise another process could bind it, and clients
             // would connect to that process.
-            _local = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.LocalSockets);
+            _unixSocket = Bind(LocalSocket.Create(), LocalSocket.GetEndPoint(address), listens: options.LocalSockets);
         }
         catch
         {
-            _socket.Dispose();
+            _tcpSocket.Dispose();
             throw;
         }
 
@@ -93,7 +94,8 @@ public sealed class DataListener : IAsyncDisposable
             StallCheckInterval,
             StallCheckInterval
         );
-        Socket[] listening = options.LocalSockets ? [_socket, _local] : [_socket];
+
+        Socket[] listening = options.LocalSockets ? [_tcpSocket, _unixSocket] : [_tcpSocket];
         _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
     }
 
@@ -101,16 +103,17 @@ public sealed class DataListener : IAsyncDisposable
     public HostPort Address { get; }
 
     /// <summary>The number of open connections, including those still in their handshake.</summary>
-    public int ConnectionCount => Volatile.Read(ref _open);
+    public int ConnectionCount => Volatile.Read(ref _connectionCount);
 
     /// <summary>Stops listening and closes all connections.</summary>
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _stallCheck.DisposeAsync().ConfigureAwait(false);
-        _socket.Dispose();
-        _local.Dispose();
+        _tcpSocket.Dispose();
+        _unixSocket.Dispose();
         await _accepting.ConfigureAwait(false);
+
         DataConnection[] connections;
         lock (_lock)
         {
@@ -127,7 +130,7 @@ public sealed class DataListener : IAsyncDisposable
 
     /// <summary>
     /// Closes the connections of clients that have been stalled in the middle of a payload since the previous call, if
-    /// other clients are waiting for budget, and the connections that have had too weak a mode since then.
+    /// other clients are waiting for budget, and the connections whose mode was already too weak at the previous call.
     /// </summary>
     internal void CloseStalledConnections()
     {
@@ -153,10 +156,11 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                // Clients resend at once what was lost. OSDs do not, so they get time to replace their connections
-                // without a loss.
+                // Clients immediately resend what was lost with a connection. OSDs do not, so they get time to replace
+                // their connections without a loss.
                 bool isTooWeak = !connection.Peer.IsOsd && connection.Mode < _options.RequiredMode;
-                if ((isTooWeak ? ModeChanged : _options.RefusalReason(connection.Credential)) is { } reason)
+                string? reason = isTooWeak ? ModeChanged : _options.RefusalReason(connection.Credential);
+                if (reason is not null)
                 {
                     connection.Close(new IOException(reason));
                 }
@@ -164,6 +168,7 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
+    /// <summary>Binds a socket and returns it. If that fails, the socket is disposed.</summary>
     private static Socket Bind(Socket socket, EndPoint endPoint, bool listens)
     {
         try
@@ -196,18 +201,7 @@ public sealed class DataListener : IAsyncDisposable
             try
             {
                 Socket socket = await listening.AcceptAsync(_stopping.Token).ConfigureAwait(false);
-                if (Interlocked.Increment(ref _open) > _options.MaxConnections && !_handshakeTracker.TryCloseOldest())
-                {
-                    _options.RejectionLog.Record(
-                        $"the limit of {_options.MaxConnections} data connections has been reached"
-                    );
-                    LogTooManyConnections(GetRemoteAddress(socket));
-                    Interlocked.Decrement(ref _open);
-                    socket.Dispose();
-                    continue;
-                }
-
-                _ = ServeAsync(socket);
+                AdmitOrReject(socket);
             }
             catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
             {
@@ -218,15 +212,40 @@ public sealed class DataListener : IAsyncDisposable
                 // The process is out of file descriptors, or the peer aborted the connection. Keep accepting, but avoid
                 // a busy loop.
                 MessagingLog.AcceptFailed(_logger, Address, e);
-                await Task.Delay(TimeSpan.FromMilliseconds(50), _options.Time).ConfigureAwait(false);
+                await Task.Delay(AcceptRetryDelay, _options.Time).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>
+    /// Starts serving a new connection, unless the limit has been reached and no handshake is overdue.
+    /// </summary>
+    private void AdmitOrReject(Socket socket)
+    {
+        int connectionCount = Interlocked.Increment(ref _connectionCount);
+        if (connectionCount > _options.MaxConnections)
+        {
+            bool hasMadeRoom = _handshakeTracker.TryCloseOldest();
+            if (!hasMadeRoom)
+            {
+                _options.RejectionLog.Record(
+                    $"the limit of {_options.MaxConnections} data connections has been reached"
+                );
+                LogTooManyConnections(GetRemoteAddress(socket));
+                Interlocked.Decrement(ref _connectionCount);
+                socket.Dispose();
+                return;
+            }
+        }
+
+        _ = ServeAsync(socket);
     }
 
     // A connecting Unix socket has no address, but it is always on this host.
     private HostPort GetRemoteAddress(Socket socket) =>
         socket.RemoteEndPoint is IPEndPoint remote ? HostPort.From(remote) : new HostPort(Address.Host, 0);
 
+    /// <summary>Serves a connection from its handshake until it has closed.</summary>
     private async Task ServeAsync(Socket socket)
     {
         HostPort remote = default;
@@ -239,7 +258,8 @@ public sealed class DataListener : IAsyncDisposable
                 _connections.Add(connection);
             }
 
-            connection.Start(_accept(connection));
+            IFrameHandler handler = _accept(connection);
+            connection.Start(handler);
             AcquireSlot(connection);
             if (_stopping.IsCancellationRequested)
             {
@@ -247,54 +267,82 @@ public sealed class DataListener : IAsyncDisposable
             }
 
             await connection.Closed.ConfigureAwait(false);
-            _clients.Release(connection.Credential, connection);
-            if (connection.CloseReason is FrameFormatException fault && _logLimiter.TryAcquire(_options.Time))
-            {
-                // This is the only place where client developers can see what was wrong.
-                MessagingLog.ConnectionClosed(_logger, connection.Peer, remote, fault.Message);
-            }
+            _clientSlots.Release(connection.Credential, connection);
+            LogIfFrameWasMalformed(connection, remote);
 
             lock (_lock)
             {
                 _connections.Remove(connection);
             }
         }
-        catch (Exception e)
-            when (e
-                    is IOException
-                        or SocketException
-                        or OperationCanceledException
-                        or ObjectDisposedException
-                        or TimeoutException
-            )
+        catch (Exception e) when (IsConnectionFailure(e))
         {
-            if (!_stopping.IsCancellationRequested && _logLimiter.TryAcquire(_options.Time))
-            {
-                MessagingLog.HandshakeFailed(_logger, remote, e.Message);
-            }
-
+            LogHandshakeFailure(remote, e);
             socket.Dispose();
         }
         finally
         {
-            Interlocked.Decrement(ref _open);
+            Interlocked.Decrement(ref _connectionCount);
         }
     }
+
+    private static bool IsConnectionFailure(Exception e) =>
+        e
+            is IOException
+                or SocketException
+                or OperationCanceledException
+                or ObjectDisposedException
+                or TimeoutException;
 
     /// <summary>
     /// Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more.
     /// </summary>
     private void AcquireSlot(DataConnection accepted)
     {
-        void Evict(DataConnection victim)
+        if (accepted.Peer.IsOsd)
         {
-            LogTooManyConnections(victim.Remote);
-            victim.Close(new IOException("too many connections"));
+            return;
         }
 
-        if (!accepted.Peer.IsOsd && !_clients.TryAcquire(accepted.Credential, accepted, Evict))
+        bool hasSlot = _clientSlots.TryAcquire(accepted.Credential, accepted, Evict);
+        if (!hasSlot)
         {
             Evict(accepted);
+        }
+    }
+
+    private void Evict(DataConnection victim)
+    {
+        LogTooManyConnections(victim.Remote);
+        victim.Close(new IOException("too many connections"));
+    }
+
+    /// <summary>
+    /// This log message is the only place where client developers can see what was wrong with a frame.
+    /// </summary>
+    private void LogIfFrameWasMalformed(DataConnection closed, HostPort remote)
+    {
+        if (closed.CloseReason is not FrameFormatException fault)
+        {
+            return;
+        }
+
+        if (_logLimiter.TryAcquire(_options.Time))
+        {
+            MessagingLog.ConnectionClosed(_logger, closed.Peer, remote, fault.Message);
+        }
+    }
+
+    private void LogHandshakeFailure(HostPort remote, Exception error)
+    {
+        if (_stopping.IsCancellationRequested)
+        {
+            return;
+        }
+
+        if (_logLimiter.TryAcquire(_options.Time))
+        {
+            MessagingLog.HandshakeFailed(_logger, remote, error.Message);
         }
     }
 
@@ -309,8 +357,10 @@ public sealed class DataListener : IAsyncDisposable
     private async Task<DataConnection> AuthenticateAsync(Socket socket, HostPort remote)
     {
         using TimeoutSource timeout = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
-        // Cancel on the timer thread, because the caller holds a lock.
+
+        // The tracker holds its lock while it closes a handshake, so the cancellation is left to the timer thread.
         using IDisposable registration = _handshakeTracker.Begin(() => timeout.Restart(TimeSpan.Zero));
+
         if (socket.AddressFamily == AddressFamily.Unix)
         {
             LocalSocket.Configure(socket);
@@ -321,11 +371,8 @@ public sealed class DataListener : IAsyncDisposable
             LocalCongestionControl.DisablePacingIfLocal(socket);
         }
 
-        Handshaker handshaker = new(
-            new LoopChannel(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout },
-            remote,
-            _options
-        );
+        LoopChannel channel = new(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout };
+        Handshaker handshaker = new(channel, remote, _options);
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);

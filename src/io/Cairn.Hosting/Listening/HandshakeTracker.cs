@@ -34,11 +34,19 @@ public sealed class HandshakeTracker(TimeProvider time)
     }
 
     /// <summary>Closes the oldest connection, if its handshake has taken too long.</summary>
+    /// <returns>True if a connection was closed.</returns>
     public bool TryCloseOldest()
     {
         lock (_gate)
         {
-            if (_open.First?.Value is not { } oldest || time.GetMonotonicMs() - oldest.StartedMs < GracePeriodMs)
+            PendingHandshake? oldest = _open.First?.Value;
+            if (oldest is null)
+            {
+                return false;
+            }
+
+            long ageMs = time.GetMonotonicMs() - oldest.StartedMs;
+            if (ageMs < GracePeriodMs)
             {
                 return false;
             }
@@ -53,8 +61,12 @@ public sealed class HandshakeTracker(TimeProvider time)
     {
         private readonly HandshakeTracker _tracker;
 
-        public PendingHandshake(HandshakeTracker tracker, Action close) =>
-            (_tracker, Close, Node) = (tracker, close, new LinkedListNode<PendingHandshake>(this));
+        public PendingHandshake(HandshakeTracker tracker, Action close)
+        {
+            _tracker = tracker;
+            Close = close;
+            Node = new LinkedListNode<PendingHandshake>(this);
+        }
 
         public Action Close { get; }
 

@@ -15,13 +15,25 @@ public sealed class LogRateLimiter
     private long _minute;
     private int _written;
 
+    /// <summary>Counts one message, or returns false if the limit for the current minute has been reached.</summary>
     public bool TryAcquire(TimeProvider time)
     {
         lock (_gate)
         {
             long minute = time.GetMonotonicMs() / MinuteMs;
-            (_written, _minute) = (minute == _minute ? Math.Min(_written, LinesPerMinute) + 1 : 1, minute);
-            return _written <= LinesPerMinute;
+            if (minute != _minute)
+            {
+                _minute = minute;
+                _written = 0;
+            }
+
+            if (_written >= LinesPerMinute)
+            {
+                return false;
+            }
+
+            _written++;
+            return true;
         }
     }
 }

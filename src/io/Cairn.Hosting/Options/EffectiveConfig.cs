@@ -12,7 +12,9 @@ namespace Cairn.Hosting.Options;
 public sealed class EffectiveConfig
 {
     private readonly CairnConfig _local;
-    private readonly KeyValuePair<string, string>[] _fixed;
+
+    /// <summary>The central options that require a restart, with the values that they had at startup.</summary>
+    private readonly KeyValuePair<string, string>[] _startupValues;
 
     /// <param name="local">The options from the file, the environment and the command line.</param>
     public EffectiveConfig(CairnConfig local)
@@ -25,13 +27,16 @@ public sealed class EffectiveConfig
     )
     {
         _local = local;
-        _fixed = startupValues;
+        _startupValues = startupValues;
         UnknownOptions = [.. central.Select(static o => o.Key).Where(static name => KnownOptions.Find(name) is null)];
-        central = [.. central.Where(o => !UnknownOptions.Contains(o.Key))];
-        Config = local.WithCentralOptions(startupValues.Concat(central.Where(static o => !RequiresRestart(o))));
-        AfterRestart = local.WithCentralOptions(central);
+
+        KeyValuePair<string, string>[] known = [.. central.Where(o => !UnknownOptions.Contains(o.Key))];
+        IEnumerable<KeyValuePair<string, string>> runtimeValues = known.Where(static o => !RequiresRestart(o));
+        Config = local.WithCentralOptions(startupValues.Concat(runtimeValues));
+        AfterRestart = local.WithCentralOptions(known);
     }
 
+    /// <summary>The configuration that is in effect now.</summary>
     public CairnConfig Config { get; }
 
     /// <summary>The configuration that would be in effect after a restart.</summary>
@@ -54,36 +59,44 @@ public sealed class EffectiveConfig
     /// <summary>Applies changed central options to a running daemon.</summary>
     /// <inheritdoc cref="WithStartupOptions"/>
     public EffectiveConfig WithUpdatedOptions(IEnumerable<KeyValuePair<string, string>> central) =>
-        new(_local, [.. central], _fixed);
+        new(_local, [.. central], _startupValues);
 
+    /// <summary>
+    /// Lists the options with their current values, their origins, and the values that await a restart.
+    /// </summary>
     /// <param name="all">Whether to include options that have their default value.</param>
     public ShowConfigReply Describe(bool all)
     {
         ShowConfigReply reply = new();
-        foreach (
-            ConfigOption option in KnownOptions.All.Where(o =>
-                all || Config.IsSet(o.Name) || AfterRestart.IsSet(o.Name)
-            )
-        )
+        foreach (ConfigOption option in KnownOptions.All)
         {
-            string value = GetValueText(Config, option);
-            string next = GetValueText(AfterRestart, option);
-            reply.Options.Add(
-                new ShowConfigReply.Types.Option
-                {
-                    Name = option.Name,
-                    Value = UrlSecrets.Mask(value),
-                    Origin = Config.GetOrigin(option.Name),
-                    PendingValue = next == value ? "" : UrlSecrets.Mask(next),
-                }
-            );
+            if (all || Config.IsSet(option.Name) || AfterRestart.IsSet(option.Name))
+            {
+                reply.Options.Add(DescribeOption(option));
+            }
         }
 
         return reply;
     }
 
-    private static string GetValueText(CairnConfig config, ConfigOption option) =>
-        config.IsSet(option.Name) || option.Default is not null ? config.GetText(option.Name) : "";
+    private ShowConfigReply.Types.Option DescribeOption(ConfigOption option)
+    {
+        string value = GetValueText(Config, option);
+        string valueAfterRestart = GetValueText(AfterRestart, option);
+        return new ShowConfigReply.Types.Option
+        {
+            Name = option.Name,
+            Value = UrlSecrets.Mask(value),
+            Origin = Config.GetOrigin(option.Name),
+            PendingValue = valueAfterRestart == value ? "" : UrlSecrets.Mask(valueAfterRestart),
+        };
+    }
+
+    private static string GetValueText(CairnConfig config, ConfigOption option)
+    {
+        bool hasValue = config.IsSet(option.Name) || option.Default is not null;
+        return hasValue ? config.GetText(option.Name) : "";
+    }
 
     private static bool RequiresRestart(KeyValuePair<string, string> option) =>
         KnownOptions.Find(option.Key) is { RequiresRestart: true };

@@ -37,14 +37,15 @@ public static partial class KnownOptions
             )
             {
                 Min = 0,
-                Max = 7 * 86400,
+                Max = 7 * Day,
             },
             new(
                 "mon_osd_min_down_reporters",
                 OptionKind.Number,
                 "2",
-                "Minimum number of OSDs in different failure domains that must report an OSD as failed before it is marked down. "
-                    + "This prevents a single OSD with a faulty network link from causing its peers to be marked down."
+                "Minimum number of OSDs in different failure domains that must report an OSD as failed before it is "
+                    + "marked down. This prevents a single OSD with a faulty network link from causing its "
+                    + "peers to be marked down."
             )
             {
                 Min = 1,
@@ -54,15 +55,16 @@ public static partial class KnownOptions
                 "mon_osd_down_out_subtree_limit",
                 OptionKind.Text,
                 "rack",
-                "Smallest CRUSH bucket type that is not marked out automatically. If an entire bucket of this type or larger is down, "
+                "Smallest CRUSH bucket type that is not marked out automatically. "
+                    + "If an entire bucket of this type or larger is down, "
                     + "a network failure is assumed and its OSDs are not marked out."
             ),
             new(
                 "mon_osd_min_in_ratio",
                 OptionKind.Ratio,
                 "0.75",
-                "Minimum fraction of OSDs that must remain marked in. An OSD is not marked out automatically if the fraction would fall below "
-                    + "this value."
+                "Minimum fraction of OSDs that must remain marked in. "
+                    + "An OSD is not marked out automatically if the fraction would fall below this value."
             )
             {
                 Min = 0,
@@ -72,8 +74,9 @@ public static partial class KnownOptions
                 "mon_osd_min_up_ratio",
                 OptionKind.Ratio,
                 "0.3",
-                "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. If fewer OSDs are up, "
-                    + "the reports are ignored, because the reporting OSDs are more likely to be at fault."
+                "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. "
+                    + "If fewer OSDs are up, the reports are ignored, "
+                    + "because the reporting OSDs are more likely to be at fault."
             )
             {
                 Min = 0,
@@ -83,25 +86,26 @@ public static partial class KnownOptions
                 "mon_osd_reporter_subtree_level",
                 OptionKind.Text,
                 "host",
-                "CRUSH bucket type by which failure reporters are grouped. All reporters in the same bucket count as one toward "
-                    + "mon_osd_min_down_reporters."
+                "CRUSH bucket type by which failure reporters are grouped. "
+                    + "All reporters in the same bucket count as one toward mon_osd_min_down_reporters."
             ),
             new(
                 "mon_osd_report_timeout",
                 OptionKind.Duration,
                 "900s",
-                "Time after which an OSD that has sent no statistics is marked down, regardless of what its peers report."
+                "Time after which an OSD that has sent no statistics is marked down, "
+                    + "regardless of what its peers report."
             )
             {
                 Min = 1,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "mon_osd_max_markdown_count",
                 OptionKind.Number,
                 "5",
-                "Number of times an OSD may be marked down as unresponsive within mon_osd_max_markdown_period before it is considered to be "
-                    + "flapping and its next boot is delayed."
+                "Number of times an OSD may be marked down as unresponsive within mon_osd_max_markdown_period before "
+                    + "it is considered to be flapping and its next boot is delayed."
             )
             {
                 Min = 1,
@@ -115,18 +119,18 @@ public static partial class KnownOptions
             )
             {
                 Min = 1,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "mon_osd_markdown_backoff",
                 OptionKind.Duration,
                 "10s",
-                "Initial delay before a flapping OSD is allowed to boot. The delay doubles each time the OSD is marked down again, "
-                    + "up to 32 times this value."
+                "Initial delay before a flapping OSD is allowed to boot. "
+                    + "The delay doubles each time the OSD is marked down again, up to 32 times this value."
             )
             {
                 Min = 0.1,
-                Max = 3600,
+                Max = Hour,
             },
         ];
 
@@ -136,7 +140,8 @@ public static partial class KnownOptions
                 "mon_max_pg_per_osd",
                 OptionKind.Number,
                 "250",
-                "Maximum average number of PG replicas per OSD. Creating a pool fails if it would exceed this limit. 0 disables the limit."
+                "Maximum average number of PG replicas per OSD. Creating a pool fails if it would exceed this limit. "
+                    + "0 disables the limit."
             )
             {
                 Min = 0,
@@ -146,32 +151,34 @@ public static partial class KnownOptions
                 "mon_cluster_log_size",
                 OptionKind.Bytes,
                 "4MiB",
-                "Maximum size of the cluster log ('cairn log'). The default holds about 20,000 entries. When the log is full, "
-                    + "entries of the most frequent type are trimmed first."
+                "Maximum size of the cluster log ('cairn log'). The default holds about 20,000 entries. "
+                    + "When the log is full, entries of the most frequent type are trimmed first."
             )
             {
-                Min = 1 << 20,
-                Max = 64 << 20,
+                Min = MiB,
+                Max = 64 * MiB,
             },
             new(
                 "mon_cluster_log_age",
                 OptionKind.Duration,
                 "90d",
-                "Retention period of cluster log entries. Entries for health checks that are still active are never trimmed."
+                "Retention period of cluster log entries. Entries for health checks that are still "
+                    + "active are never trimmed."
             )
             {
-                Min = 3600,
-                Max = 3650L * 86400,
+                Min = Hour,
+                Max = 3650 * Day,
             },
             new(
                 "mon_clock_drift_allowed",
                 OptionKind.Duration,
                 "50ms",
-                "Maximum difference between a host's clock and the leader's clock before the MON_CLOCK_SKEW health warning is raised."
+                "Maximum difference between a host's clock and the leader's clock before the MON_CLOCK_SKEW "
+                    + "health warning is raised."
             )
             {
                 Min = 0.001,
-                Max = 3600,
+                Max = Hour,
             },
             new(
                 "mon_pg_stale_after",
@@ -181,7 +188,7 @@ public static partial class KnownOptions
             )
             {
                 Min = 1,
-                Max = 3600,
+                Max = Hour,
             },
             new(
                 "mon_client_timeout",
@@ -197,22 +204,23 @@ public static partial class KnownOptions
                 "mon_data_avail_min",
                 OptionKind.Bytes,
                 "64MiB",
-                "Minimum free space on a monitor's disk. If less space is free, the monitor shuts down to avoid leaving a partially "
-                    + "written log entry."
+                "Minimum free space on a monitor's disk. If less space is free, "
+                    + "the monitor shuts down to avoid leaving a partially written log entry."
             )
             {
                 Min = 0,
-                Max = 1L << 50,
+                Max = PiB,
             },
             new(
                 "mon_disk_timeout",
                 OptionKind.Duration,
                 "30s",
-                "Time a monitor waits for an unresponsive disk before exiting so that another monitor can become the leader."
+                "Time a monitor waits for an unresponsive disk before exiting so that another monitor "
+                    + "can become the leader."
             )
             {
                 Min = 0.5,
-                Max = 3600,
+                Max = Hour,
             },
             new(
                 "mon_election_timeout",
@@ -233,7 +241,7 @@ public static partial class KnownOptions
             )
             {
                 Min = 0,
-                Max = 365 * 86400,
+                Max = 365 * Day,
             },
             new(
                 "mon_debug_test_feature_level",
@@ -250,8 +258,8 @@ public static partial class KnownOptions
                 "balancer_mode",
                 OptionKind.Choice,
                 "upmap",
-                "Mode of the balancer, which runs on the leader. 'upmap' moves PGs to distribute them evenly across OSDs; "
-                    + "'off' disables the balancer."
+                "Mode of the balancer, which runs on the leader. "
+                    + "'upmap' moves PGs to distribute them evenly across OSDs; 'off' disables the balancer."
             )
             {
                 Choices = ["off", "upmap"],
@@ -259,14 +267,14 @@ public static partial class KnownOptions
             new("balancer_interval", OptionKind.Duration, "60s", "Interval between balancer runs.")
             {
                 Min = 0.1,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "target_max_misplaced_ratio",
                 OptionKind.Ratio,
                 "0.05",
-                "Maximum fraction of data that may be misplaced at one time by the balancer (across the cluster) or by the PG autoscaler "
-                    + "(per pool)."
+                "Maximum fraction of data that may be misplaced at one time by the balancer (across the cluster) or "
+                    + "by the PG autoscaler (per pool)."
             )
             {
                 Min = 0,
@@ -276,7 +284,8 @@ public static partial class KnownOptions
                 "upmap_max_deviation",
                 OptionKind.Ratio,
                 "1",
-                "Number of PGs by which an OSD may deviate from its target PG count for a pool before the balancer moves PGs."
+                "Number of PGs by which an OSD may deviate from its target PG count for a pool before "
+                    + "the balancer moves PGs."
             )
             {
                 Min = 1,
@@ -317,7 +326,8 @@ public static partial class KnownOptions
                 "osd_pool_default_pg_autoscale_mode",
                 OptionKind.Choice,
                 "on",
-                "Default PG autoscale mode of pools created without --pg-num. If 'on', the number of PGs increases as the pool grows."
+                "Default PG autoscale mode of pools created without --pg-num. "
+                    + "If 'on', the number of PGs increases as the pool grows."
             )
             {
                 Choices = ["off", "on"],
@@ -326,8 +336,8 @@ public static partial class KnownOptions
                 "mon_target_pg_per_osd",
                 OptionKind.Number,
                 "100",
-                "Target number of PG replicas per OSD. The autoscaler divides this budget among the pools according to the amount of data "
-                    + "they store."
+                "Target number of PG replicas per OSD. The autoscaler divides this budget among the pools according "
+                    + "to the amount of data they store."
             )
             {
                 Min = 1,
@@ -337,11 +347,12 @@ public static partial class KnownOptions
                 "mon_pg_autoscale_min_pg_size",
                 OptionKind.Bytes,
                 "1GiB",
-                "Minimum amount of data per PG. The autoscaler does not split PGs if the resulting PGs would be smaller than this."
+                "Minimum amount of data per PG. The autoscaler does not split PGs if the resulting PGs would "
+                    + "be smaller than this."
             )
             {
                 Min = 1024,
-                Max = 1L << 50,
+                Max = PiB,
             },
             new(
                 "mon_pg_autoscale_interval",
@@ -351,7 +362,7 @@ public static partial class KnownOptions
             )
             {
                 Min = 0.1,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "mon_stripe_cleanup_interval",
@@ -361,7 +372,7 @@ public static partial class KnownOptions
             )
             {
                 Min = 1,
-                Max = 86400,
+                Max = Day,
             },
         ];
 }

@@ -22,19 +22,20 @@ public static partial class KnownOptions
             ),
             new("osd_store_size", OptionKind.Bytes, "10GiB", "Maximum size of the OSD's object store.")
             {
-                Min = 64L << 20,
-                Max = 1L << 50,
+                Min = 64 * MiB,
+                Max = PiB,
             },
             new(
                 "osd_memory_target",
                 OptionKind.Bytes,
                 "512MiB",
-                "Target memory usage of the OSD. 70% of it is budgeted for the index, buffers and data cache: the index and buffers have "
-                    + "fixed shares, and the cache uses the remainder. Values below 256MiB leave almost no memory for the cache."
+                "Target memory usage of the OSD. 70% of it is budgeted for the index, "
+                    + "buffers and data cache: the index and buffers have fixed shares, "
+                    + "and the cache uses the remainder. Values below 256MiB leave almost no memory for the cache."
             )
             {
-                Min = 128L << 20,
-                Max = 1L << 40,
+                Min = 128 * MiB,
+                Max = TiB,
             },
             new(
                 "osd_store_block",
@@ -47,21 +48,23 @@ public static partial class KnownOptions
                 "osd_store_db",
                 OptionKind.Text,
                 "",
-                "DB device on which mkfs places the store's write-ahead log and index. The entire device is used. If empty, "
-                    + "they are stored on the data device."
+                "DB device on which mkfs places the store's write-ahead log and index. The entire device is used. "
+                    + "If empty, they are stored on the data device."
             ),
             new(
                 "osd_luks_block",
                 OptionKind.Text,
                 "",
-                "LUKS device of an encrypted OSD. 'cairn-osd unlock' maps it as osd_store_block, which must be in /dev/mapper."
+                "LUKS device of an encrypted OSD. 'cairn-osd unlock' maps it as osd_store_block, "
+                    + "which must be in /dev/mapper."
             ),
             new("osd_luks_db", OptionKind.Text, "", "LUKS device that 'cairn-osd unlock' maps as osd_store_db."),
             new(
                 "osd_store_separate_files",
                 OptionKind.Flag,
                 "false",
-                "Create separate files for the write-ahead log, data segments and index when mkfs is run without a block device. "
+                "Create separate files for the write-ahead log, "
+                    + "data segments and index when mkfs is run without a block device. "
                     + "Large writes then require two disk syncs instead of one."
             ),
             new(
@@ -80,15 +83,16 @@ public static partial class KnownOptions
                 "cluster_network",
                 OptionKind.NetworkList,
                 "",
-                "Networks used for replication and recovery between OSDs, such as 10.1.0.0/16. Each OSD also listens on its host's address in "
-                    + "these networks, on the port of osd_addr. If empty, OSDs use the public network."
+                "Networks used for replication and recovery between OSDs, such as 10.1.0.0/16. "
+                    + "Each OSD also listens on its host's address in these networks, on the port of osd_addr. "
+                    + "If empty, OSDs use the public network."
             ),
             new(
                 "crush_location",
                 OptionKind.Location,
                 "root=default host=$host",
-                "CRUSH location of the OSD, as TYPE=NAME pairs. The location is applied each time the OSD starts. If empty, "
-                    + "the OSD's location in the CRUSH map is left unchanged."
+                "CRUSH location of the OSD, as TYPE=NAME pairs. The location is applied each time the OSD starts. "
+                    + "If empty, the OSD's location in the CRUSH map is left unchanged."
             ),
             new(
                 "osd_heartbeat_interval",
@@ -109,14 +113,15 @@ public static partial class KnownOptions
             )
             {
                 Min = 0.2,
-                Max = 3600,
+                Max = Hour,
             },
             new(
                 "osd_mon_report_interval",
                 OptionKind.Duration,
                 "5s",
-                "Maximum interval between an OSD's statistics reports to the monitors. An OSD that sends no report for 20s is marked down if "
-                    + "it also fails to respond to a peer's heartbeats, or if no peer is available to confirm the failure."
+                "Maximum interval between an OSD's statistics reports to the monitors. "
+                    + "An OSD that sends no report for 20s is marked down if it also fails to respond to a peer's "
+                    + "heartbeats, or if no peer is available to confirm the failure."
             )
             {
                 Min = 0.1,
@@ -126,11 +131,12 @@ public static partial class KnownOptions
                 "osd_max_object_size",
                 OptionKind.Bytes,
                 "128MiB",
-                "Maximum size of an object. This limit cannot be set below 32MiB, the largest object size that a volume can use."
+                "Maximum size of an object. This limit cannot be set below 32MiB, "
+                    + "the largest object size that a volume can use."
             )
             {
-                Min = 32 << 20,
-                Max = 1L << 32,
+                Min = 32 * MiB,
+                Max = 4 * GiB,
             },
             new(
                 "osd_max_object_name_len",
@@ -150,8 +156,8 @@ public static partial class KnownOptions
                     + "This limit cannot be set below 32MiB, the largest object size that a volume can use."
             )
             {
-                Min = 32 << 20,
-                Max = 90L << 20,
+                Min = 32 * MiB,
+                Max = 90 * MiB,
             },
         ];
 
@@ -161,8 +167,9 @@ public static partial class KnownOptions
                 "osd_recovery_max_active",
                 OptionKind.Number,
                 "3",
-                "Maximum number of objects that a primary OSD recovers concurrently, or backfills concurrently to each replica. "
-                    + "Objects that clients are waiting for do not count toward this limit."
+                "Maximum number of objects that a primary OSD recovers concurrently, "
+                    + "or backfills concurrently to each replica. Objects that clients are waiting for do not "
+                    + "count toward this limit."
             )
             {
                 Min = 1,
@@ -195,25 +202,26 @@ public static partial class KnownOptions
             )
             {
                 Min = 1,
-                Max = 365 * 86400,
+                Max = 365 * Day,
             },
             new(
                 "osd_deep_scrub_interval",
                 OptionKind.Duration,
                 "7d",
-                "Interval between deep scrubs of a PG, unless its pool sets deep_scrub_interval. A deep scrub reads all data. "
-                    + "The interval is extended by up to 50% per PG to spread scrubs over time."
+                "Interval between deep scrubs of a PG, unless its pool sets deep_scrub_interval. "
+                    + "A deep scrub reads all data. The interval is extended by up to 50% per PG to "
+                    + "spread scrubs over time."
             )
             {
                 Min = 1,
-                Max = 365 * 86400,
+                Max = 365 * Day,
             },
             new(
                 "osd_scrub_begin_hour",
                 OptionKind.Number,
                 "0",
-                "Hour of the day (UTC) at which the window for scheduled scrubs begins. If equal to osd_scrub_end_hour, "
-                    + "scrubs may start at any hour."
+                "Hour of the day (UTC) at which the window for scheduled scrubs begins. "
+                    + "If equal to osd_scrub_end_hour, scrubs may start at any hour."
             )
             {
                 Min = 0,
@@ -223,8 +231,8 @@ public static partial class KnownOptions
                 "osd_scrub_end_hour",
                 OptionKind.Number,
                 "0",
-                "Hour of the day (UTC) at which the window for scheduled scrubs ends (exclusive). Scrubs in progress run to completion. "
-                    + "See osd_scrub_begin_hour."
+                "Hour of the day (UTC) at which the window for scheduled scrubs ends (exclusive). "
+                    + "Scrubs in progress run to completion. See osd_scrub_begin_hour."
             )
             {
                 Min = 0,
@@ -234,8 +242,8 @@ public static partial class KnownOptions
                 "osd_scrub_begin_week_day",
                 OptionKind.Number,
                 "0",
-                "Day of the week (0 is Sunday) on which the window for scheduled scrubs begins. If equal to osd_scrub_end_week_day, "
-                    + "scrubs may start on any day."
+                "Day of the week (0 is Sunday) on which the window for scheduled scrubs begins. "
+                    + "If equal to osd_scrub_end_week_day, scrubs may start on any day."
             )
             {
                 Min = 0,
@@ -245,7 +253,8 @@ public static partial class KnownOptions
                 "osd_scrub_end_week_day",
                 OptionKind.Number,
                 "0",
-                "Day of the week (0 is Sunday) on which the window for scheduled scrubs ends (exclusive). See osd_scrub_begin_week_day."
+                "Day of the week (0 is Sunday) on which the window for scheduled scrubs ends (exclusive). "
+                    + "See osd_scrub_begin_week_day."
             )
             {
                 Min = 0,
@@ -255,8 +264,10 @@ public static partial class KnownOptions
                 "osd_recovery_latency_target",
                 OptionKind.Duration,
                 "0s",
-                "Target for the 99th percentile latency, measured at the OSD, of client operations of up to 64KiB during recovery. Recovery "
-                    + "runs as fast as this target allows. If 0, recovery is throttled to keep client write latency close to its normal level."
+                "Target for the 99th percentile latency, measured at the OSD, "
+                    + "of client operations of up to 64KiB during recovery. "
+                    + "Recovery runs as fast as this target allows. If 0, "
+                    + "recovery is throttled to keep client write latency close to its normal level."
             )
             {
                 Min = 0,
@@ -270,8 +281,8 @@ public static partial class KnownOptions
                 "osd_op_num_shards",
                 OptionKind.Number,
                 "0",
-                "Number of shards across which an OSD distributes its PGs and connections. Each shard is an event loop with its own thread. "
-                    + "0 uses half the number of CPUs, up to 8."
+                "Number of shards across which an OSD distributes its PGs and connections. "
+                    + "Each shard is an event loop with its own thread. 0 uses half the number of CPUs, up to 8."
             )
             {
                 Min = 0,
@@ -285,14 +296,15 @@ public static partial class KnownOptions
                     + "or at a quarter of osd_memory_target if that is lower, the OSD stops reading requests."
             )
             {
-                Min = 1 << 20,
-                Max = 1L << 36,
+                Min = MiB,
+                Max = 64 * GiB,
             },
             new(
                 "osd_client_message_cap",
                 OptionKind.Number,
                 "4096",
-                "Maximum number of client requests that an OSD holds in memory. At this limit, the OSD stops reading requests."
+                "Maximum number of client requests that an OSD holds in memory. "
+                    + "At this limit, the OSD stops reading requests."
             )
             {
                 Min = 1,
@@ -302,35 +314,37 @@ public static partial class KnownOptions
                 "osd_op_complaint_time",
                 OptionKind.Duration,
                 "30s",
-                "Time after which an unfinished client operation is considered slow and raises the SLOW_OPS health warning."
+                "Time after which an unfinished client operation is considered slow and raises the "
+                    + "SLOW_OPS health warning."
             )
             {
                 Min = 0.01,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "osd_op_history_slow_op_threshold",
                 OptionKind.Duration,
                 "1s",
-                "Minimum duration for a client operation to be recorded in the history shown by 'cairn osd ops --historic'."
+                "Minimum duration for a client operation to be recorded in the history shown by 'cairn "
+                    + "osd ops --historic'."
             )
             {
                 Min = 0.001,
-                Max = 86400,
+                Max = Day,
             },
             new(
                 "osd_trace_endpoint",
                 OptionKind.Url,
                 "",
-                "URL of the OpenTelemetry collector to which the OSD exports spans using OTLP over HTTP, such as http://10.0.0.9:4318. "
-                    + "If empty, tracing is disabled."
+                "URL of the OpenTelemetry collector to which the OSD exports spans using OTLP over HTTP, "
+                    + "such as http://10.0.0.9:4318. If empty, tracing is disabled."
             ),
             new(
                 "osd_trace_ratio",
                 OptionKind.Ratio,
                 "0",
-                "Fraction of client operations that the OSD samples for tracing. Operations that already carry a trace context from the client "
-                    + "are always traced."
+                "Fraction of client operations that the OSD samples for tracing. "
+                    + "Operations that already carry a trace context from the client are always traced."
             )
             {
                 Min = 0,
@@ -344,7 +358,7 @@ public static partial class KnownOptions
             )
             {
                 Min = 1,
-                Max = 3600,
+                Max = Hour,
             },
             new(
                 "osd_op_queue_depth",
@@ -365,7 +379,8 @@ public static partial class KnownOptions
                 "osd_mclock_max_capacity_iops",
                 OptionKind.Number,
                 "20000",
-                "Assumed IOPS capacity of the OSD for small operations. The mClock reservations and limits are fractions of this value."
+                "Assumed IOPS capacity of the OSD for small operations. "
+                    + "The mClock reservations and limits are fractions of this value."
             )
             {
                 Min = 10,
@@ -375,12 +390,12 @@ public static partial class KnownOptions
                 "osd_mclock_max_sequential_bandwidth",
                 OptionKind.Bytes,
                 "1200MiB",
-                "Assumed sequential bandwidth of the disk in bytes per second. The scheduler uses it to calculate the cost of large "
-                    + "operations."
+                "Assumed sequential bandwidth of the disk in bytes per second. "
+                    + "The scheduler uses it to calculate the cost of large operations."
             )
             {
-                Min = 1 << 20,
-                Max = 1L << 40,
+                Min = MiB,
+                Max = TiB,
             },
             new(
                 "osd_mclock_scheduler_client_res",
@@ -396,7 +411,8 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_client_wgt",
                 OptionKind.Number,
                 "2",
-                "Relative weight of client I/O when the mClock scheduler distributes the IOPS that remain after reservations."
+                "Relative weight of client I/O when the mClock scheduler distributes the IOPS that "
+                    + "remain after reservations."
             )
             {
                 Min = 1,
@@ -406,7 +422,8 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_client_lim",
                 OptionKind.Ratio,
                 "0",
-                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that client I/O may use. 0 disables the limit."
+                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that client I/O may use. "
+                    + "0 disables the limit."
             )
             {
                 Min = 0,
@@ -426,7 +443,8 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_background_recovery_wgt",
                 OptionKind.Number,
                 "1",
-                "Relative weight of recovery when the mClock scheduler distributes the IOPS that remain after reservations."
+                "Relative weight of recovery when the mClock scheduler distributes the IOPS that "
+                    + "remain after reservations."
             )
             {
                 Min = 1,
@@ -436,8 +454,9 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_background_recovery_lim",
                 OptionKind.Ratio,
                 "0.25",
-                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that recovery may use while clients are active. "
-                    + "Recovery is throttled further if client write latency rises. 0 disables the limit."
+                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that recovery may use "
+                    + "while clients are active. Recovery is throttled further if client write latency rises. "
+                    + "0 disables the limit."
             )
             {
                 Min = 0,
@@ -457,7 +476,8 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_background_best_effort_wgt",
                 OptionKind.Number,
                 "1",
-                "Relative weight of scrubbing when the mClock scheduler distributes the IOPS that remain after reservations."
+                "Relative weight of scrubbing when the mClock scheduler distributes the IOPS that "
+                    + "remain after reservations."
             )
             {
                 Min = 1,
@@ -467,8 +487,8 @@ public static partial class KnownOptions
                 "osd_mclock_scheduler_background_best_effort_lim",
                 OptionKind.Ratio,
                 "0.15",
-                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that scrubbing may use while clients are active. "
-                    + "0 disables the limit."
+                "Maximum fraction of the OSD's IOPS capacity (osd_mclock_max_capacity_iops) that scrubbing may use "
+                    + "while clients are active. 0 disables the limit."
             )
             {
                 Min = 0,

@@ -4,6 +4,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Linux;
 using Cairn.Maps;
+using Cairn.Maps.Monitors;
 
 namespace Cairn.Hosting.Options;
 
@@ -13,6 +14,14 @@ namespace Cairn.Hosting.Options;
 /// </summary>
 public static partial class KnownOptions
 {
+    // The bounds of a duration are in seconds, and the bounds of a size are in bytes.
+    private const long Hour = 3600;
+    private const long Day = 24 * Hour;
+    private const long MiB = 1L << 20;
+    private const long GiB = 1L << 30;
+    private const long TiB = 1L << 40;
+    private const long PiB = 1L << 50;
+
     /// <summary>
     /// The options that require a restart, such as a daemon's addresses and disks. All others can be changed at
     /// runtime.
@@ -79,21 +88,7 @@ public static partial class KnownOptions
         "ms_connect_timeout",
     ];
 
-    public static OptionCatalog Catalog { get; } =
-        new(
-            OptionCatalog
-                .DefineCommonOptions()
-                .Concat(DefineMonitorOptions().Select(static o => o with { UsedBy = EntityType.Monitor }))
-                .Concat(DefineOsdOptions().Select(static o => o with { UsedBy = EntityType.Osd }))
-                .Concat(OptionCatalog.DefineClientOptions().Select(static o => o with { UsedBy = EntityType.Client }))
-                .Select(static o =>
-                    o with
-                    {
-                        RequiresRestart = RestartOptions.Contains(o.Name),
-                        IsLocal = LocalOptions.Contains(o.Name),
-                    }
-                )
-        );
+    public static OptionCatalog Catalog { get; } = CreateCatalog();
 
     public static IEnumerable<ConfigOption> All => Catalog.All;
 
@@ -104,33 +99,28 @@ public static partial class KnownOptions
     /// <returns>The reason why it would not, or null.</returns>
     public static (ErrorCode Code, string Message)? ValidateSection(ConfigOption option, string section, OsdMap map)
     {
-        string? reader = option.UsedBy is { } type ? new EntityName(type, "").TypeName : null;
-        if (
-            reader is not null
-            && section.Split('.')[0] is var sectionType
-            && sectionType != reader
-            && (sectionType != "global" || option.UsedBy == EntityType.Client)
-        )
+        string? advice = GetSectionAdvice(option, section);
+        if (advice is not null)
         {
-            return (
-                ErrorCode.OptionMisplaced,
-                $"{option.Name} has no effect in section '{section}'; "
-                    + (
-                        option.UsedBy == EntityType.Client
-                            ? "set it in the [client] section of the configuration file on the client's host"
-                            : $"set it in section '{reader}'"
-                    )
-            );
+            return (ErrorCode.OptionMisplaced, $"{option.Name} has no effect in section '{section}'; {advice}");
         }
 
-        return !EntityName.TryParse(section, out EntityName daemon) ? null
-            : daemon.IsOsd && map.GetOsd(new OsdId(int.Parse(daemon.Id, CultureInfo.InvariantCulture))) is null
-                ? (ErrorCode.OsdNotFound, $"{daemon} does not exist; 'cairn osd tree' lists the OSDs")
-            : !daemon.IsOsd
-            && map.Monitors is { Version: > 0 } all
-            && (all.FindMember(daemon.Id) ?? all.FindJoining(daemon.Id)) is null
-                ? (ErrorCode.MonitorNotFound, $"{daemon} does not exist; 'cairn mon stat' lists the monitors")
-            : null;
+        if (!EntityName.TryParse(section, out EntityName daemon))
+        {
+            return null;
+        }
+
+        if (daemon.IsOsd && IsUnknownOsd(daemon, map))
+        {
+            return (ErrorCode.OsdNotFound, $"{daemon} does not exist; 'cairn osd tree' lists the OSDs");
+        }
+
+        if (!daemon.IsOsd && IsUnknownMonitor(daemon, map.Monitors))
+        {
+            return (ErrorCode.MonitorNotFound, $"{daemon} does not exist; 'cairn mon stat' lists the monitors");
+        }
+
+        return null;
     }
 
     /// <summary>Loads a configuration and validates it against all options, including those of the daemons.</summary>
@@ -139,11 +129,68 @@ public static partial class KnownOptions
         string? path,
         string entityName,
         IEnumerable<KeyValuePair<string, string>>? overrides = null
-    ) =>
-        CairnConfig.Load(
-            path is null ? null : KernelPath.ResolveParents(path),
-            entityName,
-            overrides,
-            catalog: Catalog
-        );
+    )
+    {
+        string? resolvedPath = path is null ? null : KernelPath.ResolveParents(path);
+        return CairnConfig.Load(resolvedPath, entityName, overrides, catalog: Catalog);
+    }
+
+    private static OptionCatalog CreateCatalog()
+    {
+        ConfigOption[] options =
+        [
+            .. OptionCatalog.DefineCommonOptions(),
+            .. DefineMonitorOptions().Select(static o => o with { UsedBy = EntityType.Monitor }),
+            .. DefineOsdOptions().Select(static o => o with { UsedBy = EntityType.Osd }),
+            .. OptionCatalog.DefineClientOptions().Select(static o => o with { UsedBy = EntityType.Client }),
+        ];
+        return new OptionCatalog(options.Select(ApplyRestrictions));
+    }
+
+    private static ConfigOption ApplyRestrictions(ConfigOption option) =>
+        option with
+        {
+            RequiresRestart = RestartOptions.Contains(option.Name),
+            IsLocal = LocalOptions.Contains(option.Name),
+        };
+
+    /// <summary>Returns where to set an option instead, or null if it has an effect in this section.</summary>
+    private static string? GetSectionAdvice(ConfigOption option, string section)
+    {
+        if (option.UsedBy is null)
+        {
+            return null;
+        }
+
+        string readerType = new EntityName(option.UsedBy.Value, "").TypeName;
+        string sectionType = section.Split('.')[0];
+        if (sectionType == readerType)
+        {
+            return null;
+        }
+
+        if (option.UsedBy == EntityType.Client)
+        {
+            return "set it in the [client] section of the configuration file on the client's host";
+        }
+
+        return sectionType == "global" ? null : $"set it in section '{readerType}'";
+    }
+
+    private static bool IsUnknownOsd(EntityName osd, OsdMap map)
+    {
+        OsdId id = new(int.Parse(osd.Id, CultureInfo.InvariantCulture));
+        return map.GetOsd(id) is null;
+    }
+
+    private static bool IsUnknownMonitor(EntityName monitor, MonitorMap monitors)
+    {
+        // While the monitors are still defined by the configuration files, the map does not list them.
+        if (monitors.Version == 0)
+        {
+            return false;
+        }
+
+        return monitors.FindMember(monitor.Id) is null && monitors.FindJoining(monitor.Id) is null;
+    }
 }
