@@ -1,12 +1,10 @@
 using System.CommandLine;
-using Cairn.Admin;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
-using Cairn.Metrics;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
 
@@ -17,8 +15,7 @@ namespace Cairn.BackupService;
 /// </summary>
 internal static class BackupCommandLine
 {
-    /// <summary>The monitors keep eight, of which the last counts the rest.</summary>
-    private const int MaxProblems = 7;
+    private const int MaxConcurrency = 32;
 
     private static readonly Option<string> Conf = ServiceCommand.CreateConfOption();
     private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(BackupAdmin.Client);
@@ -35,12 +32,11 @@ internal static class BackupCommandLine
         HelpName = "ADDRESS:PORT",
     };
 
-    public static RootCommand Build() =>
-        new RootCommand("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics }.RunsService(
-            "cairn-backup",
-            "Cairn.Backup",
-            RunAsync
-        );
+    public static RootCommand Build()
+    {
+        RootCommand root = new("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics };
+        return root.RunsService("cairn-backup", "Cairn.Backup", RunAsync);
+    }
 
     private static async Task RunAsync(
         ParseResult parsed,
@@ -49,77 +45,53 @@ internal static class BackupCommandLine
         CancellationToken stopping
     )
     {
-        int concurrency = parsed.GetValue(Concurrency) is >= 1 and <= 32 and var given
-            ? given
-            : throw new FormatException("--concurrency must be between 1 and 32");
-        HostPort? address = parsed.GetValue(Metrics) is { } text ? HostPort.Parse(text) : null;
+        int concurrency = parsed.GetValue(Concurrency);
+        if (concurrency is < 1 or > MaxConcurrency)
+        {
+            throw new FormatException($"--concurrency must be between 1 and {MaxConcurrency}");
+        }
+
+        string? metricsText = parsed.GetValue(Metrics);
+        HostPort? metricsAddress = metricsText is null ? null : HostPort.Parse(metricsText);
         CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), BackupAdmin.Client) with
         {
             TlsDirectory = parsed.GetValue(Tls),
         };
+
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
-        (IReadOnlyList<BackupStatus> status, long storedBytes) = ([], 0);
-        BackupScheduler scheduler = new(client, await client.OpenPoolAsync(BackupCatalog.PoolName, stopping), time)
+        PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
+        BackupStatusPublisher publisher = new(cluster);
+        BackupScheduler scheduler = new(client, catalogPool, time)
         {
-            OnCompleted = r =>
+            OnCompleted = result =>
             {
-                Interlocked.Add(ref storedBytes, r.StoredBytes);
-                logger.Completed(r.Backup.Volume, r.Backup.Id, r.ReadBytes, r.StoredBytes, r.IsFull, r.IsResumed);
+                publisher.AddStoredBytes(result.StoredBytes);
+                logger.Completed(
+                    result.Backup.Volume,
+                    result.Backup.Id,
+                    result.ReadBytes,
+                    result.StoredBytes,
+                    result.IsFull,
+                    result.IsResumed
+                );
             },
             OnFailed = (what, e) => logger.Deferred(what, e.Message),
         };
         Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new()
         {
-            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(CollectMetrics(status, storedBytes))),
+            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
         };
+
         new SystemdNotifier().Notify(ServiceState.Ready);
         logger.Started();
 
-        // If either fails, the process must exit, so that it is restarted.
-        Task running = scheduler.RunAsync(concurrency, ReportAsync, stopping);
-        await await Task.WhenAny(
-            running,
-            new MetricsEndpoint(address?.Host ?? "", () => address, pages, time, logger).RunAsync(stopping)
-        );
-        await running;
+        Task scheduling = scheduler.RunAsync(concurrency, status => publisher.PublishAsync(status, stopping), stopping);
+        MetricsEndpoint endpoint = new(metricsAddress?.Host ?? "", () => metricsAddress, pages, time, logger);
+        Task servingMetrics = endpoint.RunAsync(stopping);
 
-        async Task ReportAsync(IReadOnlyList<BackupStatus> current)
-        {
-            string[] problems = [.. (status = current).Where(static s => s.IsLate || s.Error != "").Select(Describe)];
-
-            // Only the client follows new keys, CAs and monitors, and records them. A new connection starts from those.
-            await using CairnAdmin admin = new(cluster);
-            await admin.Cluster.ReportProblemsAsync(
-                problems.Length <= MaxProblems
-                    ? problems
-                    : [.. problems[..MaxProblems], $"and {problems.Length - MaxProblems} more"],
-                stopping
-            );
-        }
-    }
-
-    private static string Describe(BackupStatus status) =>
-        $"{status.Volume} (policy {status.Policy}) {(status.Error == "" ? "is late" : $"failed: {status.Error}")}"
-        + (status.LastSuccess is { } last ? $"; its last backup is from {last.UtcDateTime:s}Z" : "");
-
-    private static MetricPage CollectMetrics(IReadOnlyList<BackupStatus> all, long storedBytes)
-    {
-        MetricPage page = new();
-        void AddGauge(string name, string help, Func<BackupStatus, double> get)
-        {
-            MetricFamily family = page.AddGauge($"cairn_backup_{name}", help);
-            all.ToList()
-                .ForEach(s => family.Add(get(s), ("volume", s.Volume), ("policy", s.Policy), ("target", s.Target)));
-        }
-
-        AddGauge("last_success_timestamp_seconds", "When the last backup started, or 0.", s =>
-            s.LastSuccess?.ToUnixTimeSeconds() ?? 0
-        );
-        AddGauge("late", "1 if there has been no backup for two periods.", static s => s.IsLate ? 1 : 0);
-        AddGauge("failed", "1 if the last attempt failed.", static s => s.Error == "" ? 0 : 1);
-        page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.")
-            .Add(storedBytes);
-        ProcessMetrics.AddTo(page, $"backup.{Environment.MachineName}");
-        return page;
+        // If the scheduler or the metrics endpoint fails, the process must exit, so that it is restarted.
+        Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
+        await firstToEnd;
+        await scheduling;
     }
 }
