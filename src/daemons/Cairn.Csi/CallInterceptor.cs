@@ -18,6 +18,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
 
     private static readonly TimeSpan TurnInterval = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>The method of each call in progress, by the subject that the call changes.</summary>
     private readonly ConcurrentDictionary<string, string> _running = [];
 
     /// <summary>Returns the token that is canceled when the call has ended, for whatever reason.</summary>
@@ -29,16 +30,11 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         UnaryServerMethod<TRequest, TResponse> continuation
     )
     {
-        (string method, string? subject) = (Path.GetFileName(context.Method), GetSubject(request));
-        while (subject is { Length: > 0 } && !_running.TryAdd(subject, method))
+        string method = Path.GetFileName(context.Method);
+        string subject = GetSubject(request);
+        if (subject.Length > 0)
         {
-            // Pods that share a volume start at the same time, and would be slowed by the kubelet's backoff.
-            string running = _running.GetValueOrDefault(subject, method);
-            await (
-                request is NodePublishVolumeRequest && running == method
-                    ? Task.Delay(TurnInterval, time, context.CancellationToken)
-                    : throw Error(StatusCode.Aborted, $"another call for {subject} is in progress ({running})")
-            );
+            await ClaimSubjectAsync(subject, method, request, context.CancellationToken);
         }
 
         using TimeoutSource timeout = new(limit, time, context.CancellationToken);
@@ -55,12 +51,14 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
         finally
         {
-            _running.TryRemove(subject ?? "", out _);
+            _running.TryRemove(subject, out _);
         }
     }
 
-    /// <returns>What the call changes, or null if it changes nothing.</returns>
-    private static string? GetSubject(object request) =>
+    /// <summary>
+    /// Returns the name, ID or path of what the call changes, or an empty string if it changes nothing.
+    /// </summary>
+    private static string GetSubject(object request) =>
         request switch
         {
             CreateVolumeRequest r => r.Name,
@@ -77,8 +75,10 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
             NodeUnstageVolumeRequest r => r.VolumeId,
             NodeExpandVolumeRequest r => r.VolumeId,
             NodePublishVolumeRequest r => r.VolumeId,
-            NodeUnpublishVolumeRequest r => r.TargetPath, // It must not wait for a publish, which needs the cluster.
-            _ => null,
+
+            // Unpublishing must not wait for a publish of the same volume, which needs the cluster.
+            NodeUnpublishVolumeRequest r => r.TargetPath,
+            _ => "",
         };
 
     /// <remarks>
@@ -96,7 +96,10 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
             ErrorCode.PermissionDenied => StatusCode.PermissionDenied,
             ErrorCode.LimitExceeded or ErrorCode.QuotaExceeded or ErrorCode.NoSpace => StatusCode.ResourceExhausted,
             ErrorCode.VolumeBusy or ErrorCode.ConcurrentChange => StatusCode.Aborted,
-            ErrorCode.ConfirmationRequired => StatusCode.Aborted, // Another call has just expanded the volume further.
+
+            // This error means that another call has just expanded the volume further.
+            ErrorCode.ConfirmationRequired => StatusCode.Aborted,
+
             ErrorCode.VolumeInUse
             or ErrorCode.VolumeMounted
             or ErrorCode.VolumeFenced
@@ -110,15 +113,47 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
             _ => StatusCode.Unavailable,
         };
 
-    private Status? Translate(Exception e) =>
-        e switch
+    /// <summary>Records this call as the only one that is changing the subject.</summary>
+    /// <exception cref="RpcException">
+    /// Another call is changing the subject, and this one cannot wait for it.
+    /// </exception>
+    private async Task ClaimSubjectAsync(string subject, string method, object request, CancellationToken token)
+    {
+        while (!_running.TryAdd(subject, method))
         {
-            RpcException rpc => rpc.Status,
-            OperationCanceledException => new Status(
-                StatusCode.DeadlineExceeded,
-                $"the call was canceled or took more than {limit.TotalSeconds} s; check 'cairn health'"
-            ),
-            CairnException => new Status(ToStatusCode(AdminException.From(e).Reason), e.Message),
-            _ => CsiCommandLine.IsExpected(e) ? new Status(StatusCode.Internal, e.Message) : null,
-        };
+            // Pods that share a volume start at the same time, and would be slowed by the kubelet's backoff. Their
+            // publish calls therefore wait for each other instead of failing.
+            string runningMethod = _running.GetValueOrDefault(subject, method);
+            bool mayWait = request is NodePublishVolumeRequest && runningMethod == method;
+            if (!mayWait)
+            {
+                throw Error(StatusCode.Aborted, $"another call for {subject} is in progress ({runningMethod})");
+            }
+
+            await Task.Delay(TurnInterval, time, token);
+        }
+    }
+
+    /// <summary>Returns the status to reply with, or null if the exception is a bug.</summary>
+    private Status? Translate(Exception e)
+    {
+        if (e is RpcException rpc)
+        {
+            return rpc.Status;
+        }
+
+        if (e is OperationCanceledException)
+        {
+            string message = $"the call was canceled or took more than {limit.TotalSeconds} s; check 'cairn health'";
+            return new Status(StatusCode.DeadlineExceeded, message);
+        }
+
+        if (e is CairnException)
+        {
+            ErrorCode reason = AdminException.From(e).Reason;
+            return new Status(ToStatusCode(reason), e.Message);
+        }
+
+        return CsiCommandLine.IsExpected(e) ? new Status(StatusCode.Internal, e.Message) : null;
+    }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using Cairn.Admin;
 using Cairn.Client;
 using Cairn.Configuration;
@@ -23,22 +24,27 @@ internal static class CsiCommandLine
         "Configuration file.",
         "/etc/cairn/cairn.conf"
     );
+
     private static readonly Option<string> Name = CreateOption("--name", "Name of the driver.", "csi.cairn.storage");
+
     private static readonly Option<string> Socket = new("--socket")
     {
         Description = "Unix socket to listen on.",
         Required = true,
     };
+
     private static readonly Option<string> Id = new("--id")
     {
         Description = "Authenticate as client.ID.",
         Required = true,
     };
+
     private static readonly Option<string> Prefix = CreateOption(
         "--node-prefix",
         "Prefix of the nodes' client IDs.",
         "k8s-"
     );
+
     private static readonly Option<TimeSpan> Timeout = CreateDuration("--timeout", "Time limit for each call.", "100s");
 
     private static readonly Option<string[]> Pools = new("--pool")
@@ -90,6 +96,7 @@ internal static class CsiCommandLine
             Account,
             Prefix,
         };
+
         Command node = new("node", "Attach and mount volumes for the kubelet, through this node's cairn-nbd.")
         {
             Conf,
@@ -100,6 +107,7 @@ internal static class CsiCommandLine
             Registry,
             FileSystem,
         };
+
         Command enroll = new(
             "enroll",
             "Get this node's key from the controller unless it has one, and print its client ID."
@@ -110,9 +118,11 @@ internal static class CsiCommandLine
             Name,
             Prefix,
         };
+
         SetAction(controller, RunControllerAsync);
         SetAction(node, RunNodeAsync);
         SetAction(enroll, EnrollAsync);
+
         RootCommand root = new("Provide Cairn volumes to Kubernetes through the Container Storage Interface.")
         {
             controller,
@@ -130,115 +140,149 @@ internal static class CsiCommandLine
     private static async Task RunControllerAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
         await using CairnAdmin admin = CreateAdmin(parsed);
-        using KubernetesApi? api = parsed.GetValue(Account) is null ? null : new();
+        string? nodeAccount = parsed.GetValue(Account);
+        using KubernetesApi? api = nodeAccount is null ? null : new();
+
         ClusterVolumes cluster = new(admin);
-        ControllerOptions options = new([.. parsed.GetRequiredValue(Pools).Distinct()], parsed.GetValue(Retention));
+        string[] pools = [.. parsed.GetRequiredValue(Pools).Distinct()];
+        ControllerOptions options = new(pools, parsed.GetValue(Retention));
         CsiSnapshots snapshots = new(cluster, options);
+        ControllerService controller = new(cluster, snapshots, options);
+        GroupControllerService groupController = new(cluster, snapshots);
+
         await using WebApplication server = await ListenAsync(
             parsed,
             parsed.GetRequiredValue(Socket),
             logger,
-            services =>
-                services
-                    .AddSingleton(new ControllerService(cluster, snapshots, options))
-                    .AddSingleton(new GroupControllerService(cluster, snapshots)),
-            static app =>
+            addServices: services => services.AddSingleton(controller).AddSingleton(groupController),
+            mapServices: static app =>
             {
                 app.MapGrpcService<ControllerService>();
                 app.MapGrpcService<GroupControllerService>();
             }
         );
-        await (
-            api is null
-                ? WaitUntilStoppedAsync(stopping)
-                : CreateEnrollment(parsed, api).ServeAsync(admin, parsed.GetValue(Account)!, logger, stopping)
-        );
+
+        if (api is null)
+        {
+            await WaitUntilStoppedAsync(stopping);
+        }
+        else
+        {
+            await CreateEnrollment(parsed, api).ServeAsync(admin, nodeAccount!, logger, stopping);
+        }
     }
 
     private static async Task RunNodeAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
         await using CairnAdmin admin = CreateAdmin(parsed);
-        (string name, string socket) = (
-            parsed.GetRequiredValue(Name),
-            Path.GetFullPath(parsed.GetRequiredValue(Socket))
-        );
-        NodeService node = new(
-            $"client.{parsed.GetValue(Id)}",
-            new ClusterVolumes(admin),
-            new VolumeAttacher(),
-            new FileSystems(parsed.GetRequiredValue(FileSystem), logger),
-            TimeProvider.System
-        );
+        string socket = Path.GetFullPath(parsed.GetRequiredValue(Socket));
+
+        string client = GetClientName(parsed);
+        ClusterVolumes cluster = new(admin);
+        NodeDevices devices = new(client, cluster, new VolumeAttacher(), TimeProvider.System);
+        FileSystems fileSystems = new(parsed.GetRequiredValue(FileSystem), logger);
+        NodeService node = new(client, cluster, devices, fileSystems);
+
         await using WebApplication server = await ListenAsync(
             parsed,
             socket,
             logger,
-            services => services.AddSingleton(node),
-            static app => app.MapGrpcService<NodeService>()
+            addServices: services => services.AddSingleton(node),
+            mapServices: static app => app.MapGrpcService<NodeService>()
         );
 
-        // This comes last, because the kubelet allows about one second for the registration, and then backs off for up
-        // to two minutes.
-        await using WebApplication? registration = parsed.GetValue(Registry) is not { } registry
-            ? null
-            : await ListenAsync(
-                parsed,
-                Path.Combine(registry, $"{name}.sock"),
-                logger,
-                services => services.AddSingleton(new RegistrationService(name, socket, logger)),
-                static app => app.MapGrpcService<RegistrationService>()
-            );
+        // The registration comes last, because the kubelet allows about one second for it, and then backs off for up to
+        // two minutes.
+        await using WebApplication? registration = await ListenForKubeletAsync(parsed, socket, logger);
         await WaitUntilStoppedAsync(stopping);
+    }
+
+    /// <summary>
+    /// Starts the server that announces the driver to the kubelet, or returns null if there is no --registry.
+    /// </summary>
+    private static async Task<WebApplication?> ListenForKubeletAsync(
+        ParseResult parsed,
+        string driverSocket,
+        ILogger logger
+    )
+    {
+        string? registry = parsed.GetValue(Registry);
+        if (registry is null)
+        {
+            return null;
+        }
+
+        string driverName = parsed.GetRequiredValue(Name);
+        RegistrationService registration = new(driverName, driverSocket, logger);
+        return await ListenAsync(
+            parsed,
+            Path.Combine(registry, $"{driverName}.sock"),
+            logger,
+            addServices: services => services.AddSingleton(registration),
+            mapServices: static app => app.MapGrpcService<RegistrationService>()
+        );
     }
 
     private static async Task EnrollAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
-        string client = NodeEnrollment.GetClientName(
-            parsed.GetRequiredValue(Prefix),
-            parsed.GetRequiredValue(NodeName)
-        );
+        string node = parsed.GetRequiredValue(NodeName);
+        string client = NodeEnrollment.GetClientName(parsed.GetRequiredValue(Prefix), node);
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
-        if (!File.Exists(Path.Combine(admin.Auth.TlsDirectory, $"{client}.crt")))
+
+        string tlsDirectory = admin.Auth.TlsDirectory;
+        bool isEnrolled = File.Exists(Path.Combine(tlsDirectory, $"{client}.crt"));
+        if (!isEnrolled)
         {
             using KubernetesApi api = new();
-            await CreateEnrollment(parsed, api)
-                .RequestAsync(parsed.GetRequiredValue(NodeName), admin.Auth.TlsDirectory, stopping);
+            await CreateEnrollment(parsed, api).RequestAsync(node, tlsDirectory, stopping);
         }
 
-        await parsed.InvocationConfiguration.Output.WriteLineAsync(client["client.".Length..]);
+        string clientId = client["client.".Length..];
+        await parsed.InvocationConfiguration.Output.WriteLineAsync(clientId);
     }
+
+    private static string GetClientName(ParseResult parsed) => $"client.{parsed.GetValue(Id)}";
 
     private static NodeEnrollment CreateEnrollment(ParseResult parsed, KubernetesApi api) =>
         new(api, parsed.GetRequiredValue(Name), parsed.GetRequiredValue(Prefix), TimeProvider.System);
 
-    /// <summary>Fails now if the configuration or the key is missing. The cluster itself may be down.</summary>
+    /// <summary>
+    /// Creates the connection to the cluster, which may be down. A missing configuration or key is reported
+    /// immediately.
+    /// </summary>
     private static CairnAdmin CreateAdmin(ParseResult parsed)
     {
-        string client = $"client.{parsed.GetValue(Id)}";
+        string client = GetClientName(parsed);
         CairnAdmin admin = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
+
+        // The identity is loaded only to verify that it can be.
         EntityIdentity.Load(admin.Auth.TlsDirectory, Common.EntityName.Parse(client)).Dispose();
         return admin;
     }
 
+    /// <summary>Starts a server on a Unix socket, with the identity service and the given services.</summary>
     private static async Task<WebApplication> ListenAsync(
         ParseResult parsed,
         string socket,
         ILogger logger,
-        Action<IServiceCollection> add,
-        Action<IEndpointRouteBuilder> map
+        Action<IServiceCollection> addServices,
+        Action<IEndpointRouteBuilder> mapServices
     )
     {
         socket = Path.GetFullPath(socket);
         Directory.CreateDirectory(Path.GetDirectoryName(socket)!);
         File.Delete(socket);
+
         WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket, TimeProvider.System);
         builder.Services.AddSingleton(new CallInterceptor(parsed.GetValue(Timeout), TimeProvider.System, logger));
         builder.Services.AddSingleton(new IdentityService(parsed.GetRequiredValue(Name)));
         builder.Services.AddGrpc(static grpc => grpc.Interceptors.Add<CallInterceptor>());
-        add(builder.Services);
+        addServices(builder.Services);
+
         WebApplication server = builder.Build();
         server.MapGrpcService<IdentityService>();
-        map(server);
+        mapServices(server);
+
         await server.StartAsync();
         logger.Listening(socket);
         return server;
@@ -249,46 +293,52 @@ internal static class CsiCommandLine
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private static void SetAction(Command command, Func<ParseResult, ILogger, CancellationToken, Task> run) =>
-        command.SetAction(
-            async (parsed, stopping) =>
-            {
-                using ILoggerFactory logging = LoggerFactory.Create(static builder =>
-                    DaemonHost.AddLogging(builder, TimeProvider.System)
-                );
-                try
-                {
-                    await run(parsed, logging.CreateLogger("Cairn.Csi"), stopping);
-                    return 0;
-                }
-                catch (Exception e) when (IsExpected(e))
-                {
-                    await parsed.InvocationConfiguration.Error.WriteLineAsync(
-                        AdminException.From(e).Reason.Format($"cairn-csi: {e.Message}")
-                    );
-                    return 1;
-                }
-            }
+        command.SetAction((parsed, stopping) => RunCommandAsync(parsed, run, stopping));
+
+    /// <summary>Runs a command and returns its exit code. A failure that is not a bug is printed as one line.</summary>
+    private static async Task<int> RunCommandAsync(
+        ParseResult parsed,
+        Func<ParseResult, ILogger, CancellationToken, Task> run,
+        CancellationToken stopping
+    )
+    {
+        using ILoggerFactory logging = LoggerFactory.Create(static builder =>
+            DaemonHost.AddLogging(builder, TimeProvider.System)
         );
+        try
+        {
+            await run(parsed, logging.CreateLogger("Cairn.Csi"), stopping);
+            return 0;
+        }
+        catch (Exception e) when (IsExpected(e))
+        {
+            string message = AdminException.From(e).Reason.Format($"cairn-csi: {e.Message}");
+            await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
+            return 1;
+        }
+    }
 
-    private static Option<string> CreateOption(string name, string description, string value) =>
-        new(name) { Description = description, DefaultValueFactory = _ => value };
+    private static Option<string> CreateOption(string name, string description, string defaultValue) =>
+        new(name) { Description = description, DefaultValueFactory = _ => defaultValue };
 
-    private static Option<TimeSpan> CreateDuration(string name, string description, string value) =>
+    private static Option<TimeSpan> CreateDuration(string name, string description, string defaultValue) =>
         new(name)
         {
             Description = description,
-            DefaultValueFactory = _ => QuantityParser.ParseDuration(value)!.Value,
-            CustomParser = result =>
-            {
-                TimeSpan? parsed = QuantityParser.ParseDuration(result.Tokens[0].Value);
-                if (parsed is null)
-                {
-                    result.AddError(
-                        $"Invalid {name} '{result.Tokens[0].Value}': expected a duration such as 30s or 7d."
-                    );
-                }
-
-                return parsed ?? default;
-            },
+            DefaultValueFactory = _ => QuantityParser.ParseDuration(defaultValue)!.Value,
+            CustomParser = result => ParseDuration(result, name),
         };
+
+    private static TimeSpan ParseDuration(ArgumentResult result, string optionName)
+    {
+        string text = result.Tokens[0].Value;
+        TimeSpan? duration = QuantityParser.ParseDuration(text);
+        if (duration is null)
+        {
+            result.AddError($"Invalid {optionName} '{text}': expected a duration such as 30s or 7d.");
+            return default;
+        }
+
+        return duration.Value;
+    }
 }

@@ -11,11 +11,28 @@ internal static class Errors
 
     public static RpcException Refused(string message) => Error(StatusCode.FailedPrecondition, message);
 
-    public static string Require(string value, string field) =>
-        value.Length > 0 ? value : throw Invalid($"{field} is required");
+    /// <summary>Returns the value of a request's field, or throws INVALID_ARGUMENT if it is empty.</summary>
+    public static string Require(string value, string field)
+    {
+        if (value.Length == 0)
+        {
+            throw Invalid($"{field} is required");
+        }
 
-    public static string RequirePath(string value, string field) =>
-        Path.IsPathRooted(Require(value, field)) && !value.Contains('\0', StringComparison.Ordinal)
-            ? value
-            : throw Invalid($"{field} must be an absolute path");
+        return value;
+    }
+
+    /// <summary>
+    /// Returns the value of a request's field, or throws INVALID_ARGUMENT unless it is an absolute path.
+    /// </summary>
+    public static string RequirePath(string value, string field)
+    {
+        Require(value, field);
+        if (!Path.IsPathRooted(value) || value.Contains('\0', StringComparison.Ordinal))
+        {
+            throw Invalid($"{field} must be an absolute path");
+        }
+
+        return value;
+    }
 }

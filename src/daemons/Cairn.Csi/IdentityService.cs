@@ -18,18 +18,16 @@ internal sealed class IdentityService(string name) : Identity.IdentityBase
     public override Task<GetPluginCapabilitiesResponse> GetPluginCapabilities(
         GetPluginCapabilitiesRequest request,
         ServerCallContext context
-    ) =>
-        Task.FromResult(
-            new GetPluginCapabilitiesResponse
-            {
-                Capabilities =
-                {
-                    new PluginCapability { Service = new() { Type = Service.Types.Type.ControllerService } },
-                    new PluginCapability { Service = new() { Type = Service.Types.Type.GroupControllerService } },
-                    new PluginCapability { VolumeExpansion = new() { Type = VolumeExpansion.Types.Type.Online } },
-                },
-            }
-        );
+    )
+    {
+        PluginCapability[] capabilities =
+        [
+            new() { Service = new() { Type = Service.Types.Type.ControllerService } },
+            new() { Service = new() { Type = Service.Types.Type.GroupControllerService } },
+            new() { VolumeExpansion = new() { Type = VolumeExpansion.Types.Type.Online } },
+        ];
+        return Task.FromResult(new GetPluginCapabilitiesResponse { Capabilities = { capabilities } });
+    }
 
     public override Task<ProbeResponse> Probe(ProbeRequest request, ServerCallContext context) =>
         Task.FromResult(new ProbeResponse { Ready = true });

@@ -5,9 +5,13 @@ namespace Cairn.Csi;
 
 /// <summary>A volume capability that the driver supports.</summary>
 /// <param name="FileSystem">"ext4", "xfs", an empty string if either will do, or null for a raw block device.</param>
+/// <param name="IsReadOnly">Whether the volume is only read.</param>
 /// <param name="IsShared">Whether several nodes may use the volume at the same time.</param>
+/// <param name="IsForOnePod">Whether only one pod on the node may use the volume.</param>
 internal sealed record VolumeAccessMode(string? FileSystem, bool IsReadOnly, bool IsShared, bool IsForOnePod)
 {
+    public bool IsRawBlock => FileSystem is null;
+
     /// <summary>The smallest volume on which the file system can be created, with a journal.</summary>
     public long MinBytes =>
         FileSystem switch
@@ -17,28 +21,56 @@ internal sealed record VolumeAccessMode(string? FileSystem, bool IsReadOnly, boo
             _ => 16L << 20,
         };
 
-    public static VolumeAccessMode From(VolumeCapability? capability) =>
-        GetProblem(capability) is { } problem
-            ? throw Invalid(problem)
-            : new(
-                capability!.Mount?.FsType,
-                capability.AccessMode.Mode is Mode.SingleNodeReaderOnly or Mode.MultiNodeReaderOnly,
-                capability.AccessMode.Mode is Mode.MultiNodeReaderOnly or Mode.MultiNodeMultiWriter,
-                capability.AccessMode.Mode is Mode.SingleNodeSingleWriter
-            );
+    /// <summary>Converts a capability, or throws INVALID_ARGUMENT if it is not supported.</summary>
+    public static VolumeAccessMode From(VolumeCapability? capability)
+    {
+        string? problem = GetProblem(capability);
+        if (problem is not null)
+        {
+            throw Invalid(problem);
+        }
+
+        Mode mode = capability!.AccessMode.Mode;
+        return new VolumeAccessMode(
+            FileSystem: capability.Mount?.FsType,
+            IsReadOnly: mode is Mode.SingleNodeReaderOnly or Mode.MultiNodeReaderOnly,
+            IsShared: mode is Mode.MultiNodeReaderOnly or Mode.MultiNodeMultiWriter,
+            IsForOnePod: mode is Mode.SingleNodeSingleWriter
+        );
+    }
 
     /// <returns>Why the capability is not supported, or null if it is.</returns>
-    public static string? GetProblem(VolumeCapability? capability) =>
-        capability switch
+    public static string? GetProblem(VolumeCapability? capability)
+    {
+        if (capability is null || capability.AccessMode is null || !HasAccessType(capability))
         {
-            null or { AccessMode: null } or { Block: null, Mount: null } =>
-                "a volume capability with an access type and mode is required",
-            { Mount.FsType: not ("" or "ext4" or "xfs") } =>
-                $"file system '{capability.Mount.FsType}' is not supported; use ext4 or xfs",
-            { Mount: not null, AccessMode.Mode: Mode.MultiNodeMultiWriter } =>
-                "a file system that is written on several nodes would be destroyed; use ReadWriteOnce, or volumeMode: Block",
-            { AccessMode.Mode: Mode.Unknown or Mode.MultiNodeSingleWriter or < 0 or > Mode.SingleNodeMultiWriter } =>
-                $"access mode {capability.AccessMode.Mode} is not supported",
-            _ => null,
-        };
+            return "a volume capability with an access type and mode is required";
+        }
+
+        Mode mode = capability.AccessMode.Mode;
+        if (capability.Mount is not null)
+        {
+            if (capability.Mount.FsType is not ("" or "ext4" or "xfs"))
+            {
+                return $"file system '{capability.Mount.FsType}' is not supported; use ext4 or xfs";
+            }
+
+            if (mode == Mode.MultiNodeMultiWriter)
+            {
+                return "a file system that is written on several nodes would be destroyed; "
+                    + "use ReadWriteOnce, or volumeMode: Block";
+            }
+        }
+
+        bool isKnownMode = mode is > Mode.Unknown and <= Mode.SingleNodeMultiWriter;
+        if (!isKnownMode || mode == Mode.MultiNodeSingleWriter)
+        {
+            return $"access mode {mode} is not supported";
+        }
+
+        return null;
+    }
+
+    private static bool HasAccessType(VolumeCapability capability) =>
+        capability.Block is not null || capability.Mount is not null;
 }

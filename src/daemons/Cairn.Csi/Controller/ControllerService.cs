@@ -1,3 +1,4 @@
+using Cairn.Admin.Pools;
 using Cairn.Admin.Status;
 using Cairn.Csi.Wire;
 using Cairn.Volumes;
@@ -7,7 +8,10 @@ using Capability = Cairn.Csi.Wire.ControllerServiceCapability.Types.RPC.Types.Ty
 
 namespace Cairn.Csi.Controller;
 
-/// <summary>The CSI calls that manage volumes in the cluster.</summary>
+/// <summary>
+/// The CSI calls that manage volumes in the cluster. The service stores nothing: each call reads the monitors' catalog
+/// to find out what is left to do, so a call that was interrupted can be repeated.
+/// </summary>
 internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots snapshots, ControllerOptions options)
     : Wire.Controller.ControllerBase
 {
@@ -22,7 +26,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// </summary>
     private const string RequestLabel = "csi/request";
 
+    /// <summary>The PersistentVolumeClaim for which the volume was created, as NAMESPACE/NAME.</summary>
     private const string ClaimLabel = "csi/claim";
+
+    private const int MaxLabelLength = 255;
 
     /// <summary>Returns the size that pods see. The LUKS header of an encrypted volume comes on top of it.</summary>
     public static long GetCapacity(VolumeInfo volume) => volume.Size - GetOverhead(volume.Labels);
@@ -30,77 +37,67 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     public override Task<ControllerGetCapabilitiesResponse> ControllerGetCapabilities(
         ControllerGetCapabilitiesRequest request,
         ServerCallContext context
-    ) =>
-        Task.FromResult(
-            new ControllerGetCapabilitiesResponse
+    )
+    {
+        ControllerGetCapabilitiesResponse response = new();
+        foreach (Capability type in Enum.GetValues<Capability>())
+        {
+            if (type != Capability.Unknown)
             {
-                Capabilities =
-                {
-                    from type in Enum.GetValues<Capability>()
-                    where type != Capability.Unknown
-                    select new ControllerServiceCapability { Rpc = new() { Type = type } },
-                },
+                response.Capabilities.Add(new ControllerServiceCapability { Rpc = new() { Type = type } });
             }
-        );
+        }
+
+        return Task.FromResult(response);
+    }
 
     public override async Task<CreateVolumeResponse> CreateVolume(
         CreateVolumeRequest request,
         ServerCallContext context
     )
     {
-        (string name, CancellationToken token) = (CsiId.ToName(Require(request.Name, "name")), GetToken(context));
-        long minBytes = request.VolumeCapabilities.DefaultIfEmpty().Max(static c => VolumeAccessMode.From(c).MinBytes);
-        VolumeSettings settings = VolumeParameters.GetLimits(request.Parameters, request.MutableParameters) with
-        {
-            HasStrictLock = true,
-        };
-        VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(
-            VolumeParameters.GetPool(request.Parameters, options.Pools),
-            token
-        );
+        CancellationToken token = GetToken(context);
+        string name = CsiId.ToName(Require(request.Name, "name"));
+        long minBytes = GetMinBytes(request.VolumeCapabilities);
+        VolumeSettings limits = VolumeParameters.GetLimits(request.Parameters, request.MutableParameters);
+        string poolName = VolumeParameters.GetPool(request.Parameters, options.Pools);
+        VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
         Dictionary<string, string> labels = CreateLabels(request);
-        VolumeInfo volume;
-        try
+
+        // The volume is looked up before its source, because a retry must succeed even if the source has been deleted
+        // in the meantime.
+        VolumeInfo? volume = await FindVolumeAsync(pool, name, token);
+        if (volume is null)
         {
-            // A retry must succeed even if the source has been deleted in the meantime.
-            volume = await pool.GetAsync(name, token);
-        }
-        catch (VolumeNotFoundException)
-        {
+            int overhead = GetOverhead(labels);
             (VolumeSource? source, long sourceBytes) = await FindSourceAsync(
                 request.VolumeContentSource,
-                GetOverhead(labels),
+                overhead,
                 token
             );
-            long size =
-                VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes)) + GetOverhead(labels);
+            long capacity = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
+            VolumeSettings settings = limits with { HasStrictLock = true, Labels = labels };
             try
             {
-                volume = await pool.Provisioning.CreateAsync(
-                    name,
-                    size,
-                    settings with
-                    {
-                        Labels = labels,
-                    },
-                    source,
-                    token
-                );
+                volume = await pool.Provisioning.CreateAsync(name, capacity + overhead, settings, source, token);
             }
             catch (VolumeExistsException)
             {
-                volume = await pool.GetAsync(name, token); // An attempt that timed out has completed after all.
+                // An earlier attempt that timed out has completed after all.
+                volume = await pool.GetAsync(name, token);
             }
         }
 
-        return
-            volume.Labels.GetValueOrDefault(RequestLabel) == labels[RequestLabel]
-            && VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume))
-            ? new() { Volume = ToWire(volume) }
-            : throw Error(
+        bool isSameRequest = volume.Labels.GetValueOrDefault(RequestLabel) == labels[RequestLabel];
+        if (!isSameRequest || !VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume)))
+        {
+            throw Error(
                 StatusCode.AlreadyExists,
                 $"volume {volume} already exists with another size, source or parameters"
             );
+        }
+
+        return new() { Volume = ToWire(volume) };
     }
 
     public override async Task<DeleteVolumeResponse> DeleteVolume(
@@ -109,8 +106,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     )
     {
         CancellationToken token = GetToken(context);
+        CsiId? volumeId = CsiId.Parse(Require(request.VolumeId, "volume_id"));
+
         await cluster.IfExistsAsync(
-            CsiId.Parse(Require(request.VolumeId, "volume_id")),
+            volumeId,
             (pool, id) => pool.Provisioning.RemoveAsync(id.Reference, options.TrashRetention, token),
             token
         );
@@ -122,23 +121,18 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
-        (VolumeAccessMode mode, CancellationToken token) = (
-            VolumeAccessMode.From(request.VolumeCapability),
-            GetToken(context)
-        );
-        VolumePublication publication = new(
-            Require(request.NodeId, "node_id"),
-            request.Readonly || mode.IsReadOnly,
-            mode.IsShared
-        );
-        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(
-            ClusterVolumes.Parse(request.VolumeId, "volume_id"),
-            token
-        );
-        if (publication.HasSeveralWriters && volume is { IsClone: true, Publications: [] })
+        CancellationToken token = GetToken(context);
+        VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
+        string node = Require(request.NodeId, "node_id");
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+
+        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
+        VolumePublication publication = new(node, IsReadOnly: request.Readonly || mode.IsReadOnly, mode.IsShared);
+        if (publication.HasSeveralWriters && volume.IsClone && volume.Publications.Count == 0)
         {
-            // Several writers cannot coordinate their copy-ups. A retry resumes.
-            await pool.Clones.FlattenAsync(volume, null, token);
+            // Several writers cannot coordinate their copy-ups, so the clone is flattened first. If this call times
+            // out, its retry resumes the flattening.
+            await pool.Clones.FlattenAsync(volume, progress: null, token);
         }
 
         await pool.Provisioning.PublishAsync(volume, publication, token);
@@ -151,14 +145,13 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     )
     {
         CancellationToken token = GetToken(context);
+        CsiId? volumeId = CsiId.Parse(Require(request.VolumeId, "volume_id"));
+
+        // A request without a node ID unpublishes the volume from all nodes.
+        string? node = request.NodeId.Length > 0 ? request.NodeId : null;
         await cluster.IfExistsAsync(
-            CsiId.Parse(Require(request.VolumeId, "volume_id")),
-            (pool, id) =>
-                pool.Provisioning.UnpublishAsync(
-                    id.Reference,
-                    request.NodeId.Length > 0 ? request.NodeId : null,
-                    token
-                ),
+            volumeId,
+            (pool, id) => pool.Provisioning.UnpublishAsync(id.Reference, node, token),
             token
         );
         return new();
@@ -169,54 +162,50 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
-        CsiId id =
-            request.VolumeCapabilities.Count > 0
-                ? ClusterVolumes.Parse(request.VolumeId, "volume_id")
-                : throw Invalid("volume_capabilities is required");
+        if (request.VolumeCapabilities.Count == 0)
+        {
+            throw Invalid("volume_capabilities is required");
+        }
+
+        // The volume is fetched only to fail the call if it does not exist.
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
         await cluster.GetAsync(id, GetToken(context));
-        return
-            request.VolumeCapabilities.Select(VolumeAccessMode.GetProblem).OfType<string>().FirstOrDefault()
-                is { } problem
-            ? new() { Message = problem }
-            : new() { Confirmed = new() { VolumeCapabilities = { request.VolumeCapabilities } } };
+
+        foreach (VolumeCapability capability in request.VolumeCapabilities)
+        {
+            string? problem = VolumeAccessMode.GetProblem(capability);
+            if (problem is not null)
+            {
+                return new() { Message = problem };
+            }
+        }
+
+        return new() { Confirmed = new() { VolumeCapabilities = { request.VolumeCapabilities } } };
     }
 
     public override async Task<ListVolumesResponse> ListVolumes(ListVolumesRequest request, ServerCallContext context)
     {
-        List<VolumeInfo> all = [];
-        foreach (string name in options.Pools)
-        {
-            VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(name, GetToken(context));
-            all.AddRange(
-                await pool.ListAsync(GetToken(context))
-                    .Where(static v => v.Labels.ContainsKey(RequestLabel) || v.Publications.Count > 0)
-                    .ToListAsync(GetToken(context))
-            );
-        }
-
-        (VolumeInfo[] page, string next) = GetPage(
+        List<VolumeInfo> all = await ListDriverVolumesAsync(GetToken(context));
+        (VolumeInfo[] page, string nextToken) = GetPage(
             all,
             request.StartingToken,
             request.MaxEntries,
             isSnapshot: false,
-            static v => v
+            static volume => volume
         );
-        return new()
+
+        ListVolumesResponse response = new() { NextToken = nextToken };
+        foreach (VolumeInfo volume in page)
         {
-            NextToken = next,
-            Entries =
+            ListVolumesResponse.Types.Entry entry = new()
             {
-                page.Select(v => new ListVolumesResponse.Types.Entry
-                {
-                    Volume = ToWire(v),
-                    Status = new()
-                    {
-                        PublishedNodeIds = { v.Publications.Select(static p => p.Host) },
-                        VolumeCondition = GetCondition(v),
-                    },
-                }),
-            },
-        };
+                Volume = ToWire(volume),
+                Status = new() { PublishedNodeIds = { GetNodeIds(volume) }, VolumeCondition = GetCondition(volume) },
+            };
+            response.Entries.Add(entry);
+        }
+
+        return response;
     }
 
     public override async Task<ControllerGetVolumeResponse> ControllerGetVolume(
@@ -224,37 +213,38 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
-        (_, VolumeInfo v) = await cluster.GetAsync(
-            ClusterVolumes.Parse(request.VolumeId, "volume_id"),
-            GetToken(context)
-        );
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+        (_, VolumeInfo volume) = await cluster.GetAsync(id, GetToken(context));
         return new()
         {
-            Volume = ToWire(v),
-            Status = new()
-            {
-                PublishedNodeIds = { v.Publications.Select(static p => p.Host) },
-                VolumeCondition = GetCondition(v),
-            },
+            Volume = ToWire(volume),
+            Status = new() { PublishedNodeIds = { GetNodeIds(volume) }, VolumeCondition = GetCondition(volume) },
         };
     }
 
     public override async Task<GetCapacityResponse> GetCapacity(GetCapacityRequest request, ServerCallContext context)
     {
-        string pool = VolumeParameters.GetPool(request.Parameters, options.Pools);
-        SpaceUsage usage = await cluster.Admin.Cluster.GetSpaceUsageAsync(GetToken(context));
+        CancellationToken token = GetToken(context);
+        string poolName = VolumeParameters.GetPool(request.Parameters, options.Pools);
+
+        SpaceUsage clusterUsage = await cluster.Admin.Cluster.GetSpaceUsageAsync(token);
+        PoolUsage? usage = clusterUsage.Pools.FirstOrDefault(p => p.Name == poolName);
         bool isSupported = request.VolumeCapabilities.All(static c => VolumeAccessMode.GetProblem(c) is null);
-        if (usage.Pools.FirstOrDefault(p => isSupported && p.Name == pool) is not { } used)
+        if (usage is null || !isSupported)
         {
             return new();
         }
 
-        ulong quota = (await cluster.Admin.Pools.ListAsync(GetToken(context)))
-            .FirstOrDefault(p => p.Id == used.Id)
-            ?.QuotaMaxBytes
-            ?? 0;
-        ulong left = quota == 0 ? ulong.MaxValue : quota - Math.Min(quota, used.Bytes);
-        return new() { AvailableCapacity = (long)Math.Min(used.AvailableBytes, left) };
+        IReadOnlyList<PoolInfo> pools = await cluster.Admin.Pools.ListAsync(token);
+        ulong quotaBytes = pools.FirstOrDefault(p => p.Id == usage.Id)?.QuotaMaxBytes ?? 0;
+        ulong availableBytes = usage.AvailableBytes;
+        if (quotaBytes > 0)
+        {
+            ulong leftInQuota = quotaBytes - Math.Min(quotaBytes, usage.Bytes);
+            availableBytes = Math.Min(availableBytes, leftInQuota);
+        }
+
+        return new() { AvailableCapacity = (long)availableBytes };
     }
 
     public override async Task<ControllerExpandVolumeResponse> ControllerExpandVolume(
@@ -262,20 +252,24 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         Require(request.VolumeId, "volume_id");
         CapacityRange range = request.CapacityRange ?? throw Invalid("capacity_range is required");
-        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(
-            ClusterVolumes.Parse(request.VolumeId, "volume_id"),
-            GetToken(context)
-        );
-        long size =
-            range.RequiredBytes == 0
-                ? volume.Size
-                : VolumeParameters.GetSize(range, GetCapacity(volume)) + GetOverhead(volume.Labels);
-        volume =
-            size > volume.Size ? await pool.ResizeAsync(volume, size, cancellationToken: GetToken(context)) : volume;
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
 
-        // For a raw block device too, so that the claim shows the new size only once the pod can use it.
+        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
+        if (range.RequiredBytes != 0)
+        {
+            long capacity = VolumeParameters.GetSize(range, minBytes: GetCapacity(volume));
+            long size = capacity + GetOverhead(volume.Labels);
+            if (size > volume.Size)
+            {
+                volume = await pool.ResizeAsync(volume, size, cancellationToken: token);
+            }
+        }
+
+        // Expansion on the node is required even for a raw block device, so that the claim shows the new size only once
+        // the pod can use it.
         return new() { CapacityBytes = GetCapacity(volume), NodeExpansionRequired = true };
     }
 
@@ -284,9 +278,12 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
         VolumeSettings limits = VolumeParameters.GetLimits(new Dictionary<string, string>(), request.MutableParameters);
-        await (await cluster.OpenPoolAsync(id, GetToken(context))).UpdateAsync(id.Reference, limits, GetToken(context));
+
+        VolumePool pool = await cluster.OpenPoolAsync(id, token);
+        await pool.UpdateAsync(id.Reference, limits, token);
         return new();
     }
 
@@ -295,12 +292,14 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         string name = CsiId.ToName(Require(request.Name, "name"));
+
         VolumeSnapshot[] created = await snapshots.CreateAsync(
             name,
             [request.SourceVolumeId],
             request.Parameters,
-            GetToken(context)
+            token
         );
         return new() { Snapshot = snapshots.ToWire(created[0]) };
     }
@@ -310,16 +309,22 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         CsiId? id = CsiId.Parse(Require(request.SnapshotId, "snapshot_id"), isSnapshot: true);
-        if (await snapshots.ListAsync(id, GetToken(context)) is [var snapshot])
+
+        VolumeSnapshot[] found = await snapshots.ListAsync(id, token);
+        if (found is not [VolumeSnapshot snapshot])
         {
-            await (
-                snapshots.GetGroupId(snapshot) is { Length: > 0 } group
-                    ? throw Invalid($"snapshot {snapshot} is part of the group snapshot {group}; delete that instead")
-                    : snapshots.RemoveAsync(id!, GetToken(context))
-            );
+            return new();
         }
 
+        string groupId = snapshots.GetGroupId(snapshot);
+        if (groupId.Length > 0)
+        {
+            throw Invalid($"snapshot {snapshot} is part of the group snapshot {groupId}; delete that instead");
+        }
+
+        await snapshots.RemoveAsync(id!, token);
         return new();
     }
 
@@ -328,63 +333,134 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ServerCallContext context
     )
     {
-        CsiId? source = CsiId.Parse(request.SourceVolumeId);
-        IEnumerable<VolumeSnapshot> all = request switch
-        {
-            { SnapshotId.Length: > 0 } => await snapshots.ListAsync(
-                CsiId.Parse(request.SnapshotId, isSnapshot: true),
-                GetToken(context)
-            ),
-            { SourceVolumeId.Length: > 0 } => await snapshots.ListAsync(source, GetToken(context)),
-            _ => await snapshots.FindAsync("", GetToken(context)),
-        };
-        (VolumeSnapshot[] page, string next) = GetPage(
-            all.Where(s => request.SourceVolumeId.Length == 0 || s.Volume.Id == source?.Volume),
+        IEnumerable<VolumeSnapshot> all = await FindSnapshotsAsync(request, GetToken(context));
+        (VolumeSnapshot[] page, string nextToken) = GetPage(
+            all,
             request.StartingToken,
             request.MaxEntries,
             isSnapshot: true,
-            static s => s.Volume
+            static snapshot => snapshot.Volume
         );
-        return new()
+
+        ListSnapshotsResponse response = new() { NextToken = nextToken };
+        foreach (VolumeSnapshot snapshot in page)
         {
-            NextToken = next,
-            Entries = { page.Select(s => new ListSnapshotsResponse.Types.Entry { Snapshot = snapshots.ToWire(s) }) },
-        };
+            response.Entries.Add(new ListSnapshotsResponse.Types.Entry { Snapshot = snapshots.ToWire(snapshot) });
+        }
+
+        return response;
     }
 
-    private static int GetOverhead(IReadOnlyDictionary<string, string> labels) =>
-        labels.GetValueOrDefault(EncryptedLabel) is { Length: > 0 } ? VolumeEncryption.HeaderBytes : 0;
+    /// <summary>
+    /// Returns the size of the LUKS header if the labels mark the volume as encrypted, and otherwise 0.
+    /// </summary>
+    private static int GetOverhead(IReadOnlyDictionary<string, string> labels)
+    {
+        bool isEncrypted = !string.IsNullOrEmpty(labels.GetValueOrDefault(EncryptedLabel));
+        return isEncrypted ? VolumeEncryption.HeaderBytes : 0;
+    }
+
+    /// <summary>Validates the capabilities, and returns the smallest size that suits all of them.</summary>
+    private static long GetMinBytes(IEnumerable<VolumeCapability> capabilities)
+    {
+        // An empty list becomes one null capability, which is rejected as missing.
+        return capabilities.DefaultIfEmpty().Max(static capability => VolumeAccessMode.From(capability).MinBytes);
+    }
+
+    /// <summary>Returns the ID of the snapshot or volume to clone, or an empty string if there is none.</summary>
+    private static string GetSourceId(VolumeContentSource? source) =>
+        source?.Snapshot?.SnapshotId ?? source?.Volume?.VolumeId ?? "";
 
     private static Dictionary<string, string> CreateLabels(CreateVolumeRequest request)
     {
-        const int MaxLabelLength = 255;
-        string source = request.VolumeContentSource?.Snapshot?.SnapshotId
-            ?? request.VolumeContentSource?.Volume?.VolumeId
-            ?? "";
-        string Get(string key) => request.Parameters.GetValueOrDefault(VolumeParameters.SidecarPrefix + key, "");
-        string claim = $"{Get("pvc/namespace")}/{Get("pvc/name")}".Trim('/');
-        IEnumerable<KeyValuePair<string, string>> parameters = VolumeParameters
-            .GetOwn(request.Parameters)
-            .Concat(VolumeParameters.GetOwn(request.MutableParameters));
+        string sourceId = GetSourceId(request.VolumeContentSource);
         return new()
         {
-            [RequestLabel] = CsiId.Hash(
-                string.Join('\0', parameters.Select(static p => $"{p.Key}={p.Value}").Append(source))
-            ),
-            [SourceLabel] = source,
+            [RequestLabel] = HashRequest(request, sourceId),
+            [SourceLabel] = sourceId,
             [EncryptedLabel] = VolumeParameters.IsEncrypted(request.Parameters) ? "true" : "",
-            [ClaimLabel] = claim[..Math.Min(claim.Length, MaxLabelLength)],
+            [ClaimLabel] = GetClaimName(request),
         };
     }
 
-    private static VolumeCondition GetCondition(VolumeInfo volume) =>
-        volume.Damage.Length > 0 ? new() { Abnormal = true, Message = $"the volume is damaged: {volume.Damage}" }
-        : volume.WaitReason.Length > 0 ? new() { Abnormal = true, Message = $"I/O is blocked: {volume.WaitReason}" }
-        : new() { Message = "ok" };
+    /// <summary>Returns the value for <see cref="RequestLabel"/>, which covers the parameters and the source.</summary>
+    private static string HashRequest(CreateVolumeRequest request, string sourceId)
+    {
+        KeyValuePair<string, string>[] parameters =
+        [
+            .. VolumeParameters.GetOwn(request.Parameters),
+            .. VolumeParameters.GetOwn(request.MutableParameters),
+        ];
+        string[] parts = [.. parameters.Select(static p => $"{p.Key}={p.Value}"), sourceId];
+        return CsiId.Hash(string.Join('\0', parts));
+    }
 
+    private static string GetClaimName(CreateVolumeRequest request)
+    {
+        string claimNamespace = request.Parameters.GetValueOrDefault(
+            VolumeParameters.SidecarPrefix + "pvc/namespace",
+            ""
+        );
+        string claimName = request.Parameters.GetValueOrDefault(VolumeParameters.SidecarPrefix + "pvc/name", "");
+        string claim = $"{claimNamespace}/{claimName}".Trim('/');
+        return claim[..Math.Min(claim.Length, MaxLabelLength)];
+    }
+
+    private static IEnumerable<string> GetNodeIds(VolumeInfo volume) => volume.Publications.Select(static p => p.Host);
+
+    private static VolumeCondition GetCondition(VolumeInfo volume)
+    {
+        if (volume.Damage.Length > 0)
+        {
+            return new() { Abnormal = true, Message = $"the volume is damaged: {volume.Damage}" };
+        }
+
+        if (volume.WaitReason.Length > 0)
+        {
+            return new() { Abnormal = true, Message = $"I/O is blocked: {volume.WaitReason}" };
+        }
+
+        return new() { Message = "ok" };
+    }
+
+    /// <summary>Returns what the volume was cloned from, or null if it was created empty.</summary>
+    private static VolumeContentSource? GetContentSource(VolumeInfo volume)
+    {
+        string? sourceId = volume.Labels.GetValueOrDefault(SourceLabel);
+        if (sourceId is null)
+        {
+            return null;
+        }
+
+        bool isVolumeId = CsiId.Parse(sourceId) is not null;
+        if (isVolumeId)
+        {
+            return new() { Volume = new() { VolumeId = sourceId } };
+        }
+
+        return new() { Snapshot = new() { SnapshotId = sourceId } };
+    }
+
+    /// <returns>Null if the pool has no volume with this name.</returns>
+    private static async Task<VolumeInfo?> FindVolumeAsync(VolumePool pool, string name, CancellationToken token)
+    {
+        try
+        {
+            return await pool.GetAsync(name, token);
+        }
+        catch (VolumeNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Finds the volume or snapshot to clone, and checks that it is encrypted if and only if the clone is.
+    /// </summary>
+    /// <returns>The source and its capacity, or null and 0 if the request has no source.</returns>
     private async Task<(VolumeSource? Source, long Bytes)> FindSourceAsync(
         VolumeContentSource? source,
-        int overhead,
+        int cloneOverhead,
         CancellationToken token
     )
     {
@@ -394,56 +470,121 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
 
         bool isSnapshot = source.Snapshot is not null;
-        CsiId id = ClusterVolumes.Parse(
-            source.Snapshot?.SnapshotId ?? source.Volume?.VolumeId ?? "",
-            "the ID of the source",
-            isSnapshot
-        );
+        CsiId id = ClusterVolumes.Parse(GetSourceId(source), "the ID of the source", isSnapshot);
+        string? snapshotId = isSnapshot ? $"{id.Snapshot}" : null;
+
         VolumePool pool = await cluster.OpenPoolAsync(id, token);
-        VolumeInfo found = isSnapshot
-            ? (await pool.Snapshots.GetAsync(id.Reference, $"{id.Snapshot}", token)).Volume
-            : await pool.GetAsync(id.Reference, token);
-        return GetOverhead(found.Labels) == overhead
-            ? (new VolumeSource(pool, id.Reference, isSnapshot ? $"{id.Snapshot}" : null), GetCapacity(found))
-            : throw Invalid(
-                $"{found} is {(overhead > 0 ? "not " : "")}encrypted, and the storage class of a clone must match its source"
-            );
+        VolumeInfo found;
+        if (snapshotId is null)
+        {
+            found = await pool.GetAsync(id.Reference, token);
+        }
+        else
+        {
+            VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(id.Reference, snapshotId, token);
+            found = snapshot.Volume;
+        }
+
+        if (GetOverhead(found.Labels) != cloneOverhead)
+        {
+            string sourceState = cloneOverhead > 0 ? "not encrypted" : "encrypted";
+            throw Invalid($"{found} is {sourceState}, and the storage class of a clone must match its source");
+        }
+
+        return (new VolumeSource(pool, id.Reference, snapshotId), GetCapacity(found));
+    }
+
+    /// <summary>Lists the volumes in the driver's pools that the driver has created or that are published.</summary>
+    private async Task<List<VolumeInfo>> ListDriverVolumesAsync(CancellationToken token)
+    {
+        List<VolumeInfo> volumes = [];
+        foreach (string poolName in options.Pools)
+        {
+            VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
+            await foreach (VolumeInfo volume in pool.ListAsync(token))
+            {
+                if (volume.Labels.ContainsKey(RequestLabel) || volume.Publications.Count > 0)
+                {
+                    volumes.Add(volume);
+                }
+            }
+        }
+
+        return volumes;
     }
 
     /// <summary>
-    /// The token is the ID of the last entry, so changes between two calls make no other entry appear twice or vanish.
+    /// Finds the snapshots that match the request's snapshot ID and source volume, both of which are optional.
     /// </summary>
+    private async Task<IEnumerable<VolumeSnapshot>> FindSnapshotsAsync(
+        ListSnapshotsRequest request,
+        CancellationToken token
+    )
+    {
+        bool hasSourceFilter = request.SourceVolumeId.Length > 0;
+        CsiId? sourceId = CsiId.Parse(request.SourceVolumeId);
+
+        VolumeSnapshot[] found;
+        if (request.SnapshotId.Length > 0)
+        {
+            CsiId? snapshotId = CsiId.Parse(request.SnapshotId, isSnapshot: true);
+            found = await snapshots.ListAsync(snapshotId, token);
+        }
+        else if (hasSourceFilter)
+        {
+            found = await snapshots.ListAsync(sourceId, token);
+        }
+        else
+        {
+            found = await snapshots.FindAsync(name: "", token);
+        }
+
+        return hasSourceFilter ? found.Where(snapshot => snapshot.Volume.Id == sourceId?.Volume) : found;
+    }
+
+    /// <summary>
+    /// Returns the next page of a listing, in the order of the IDs. The token is the ID of the last entry of the
+    /// previous page, so changes between two calls make no other entry appear twice or vanish.
+    /// </summary>
+    /// <returns>The page, and the token for the next page, which is empty after the last one.</returns>
     private (T[] Page, string NextToken) GetPage<T>(
         IEnumerable<T> all,
-        string token,
-        int max,
+        string startingToken,
+        int maxEntries,
         bool isSnapshot,
         Func<T, VolumeInfo> getInfo
     )
     {
-        if (token.Length > 0 && CsiId.Parse(token, isSnapshot) is null)
+        if (startingToken.Length > 0 && CsiId.Parse(startingToken, isSnapshot) is null)
         {
-            throw Error(StatusCode.Aborted, $"invalid starting_token '{token}'");
+            throw Error(StatusCode.Aborted, $"invalid starting_token '{startingToken}'");
         }
 
-        string GetId(T item) => $"{cluster.GetId(getInfo(item))}";
-        T[] rest =
-        [
-            .. all.Where(item => string.CompareOrdinal(GetId(item), token) > 0).OrderBy(GetId, StringComparer.Ordinal),
-        ];
-        return max < 0 ? throw Invalid("max_entries must not be negative")
-            : max == 0 || max >= rest.Length ? (rest, "")
-            : (rest[..max], GetId(rest[max - 1]));
+        T[] remaining = [.. all.Where(IsAfterToken).OrderBy(GetId, StringComparer.Ordinal)];
+        if (maxEntries < 0)
+        {
+            throw Invalid("max_entries must not be negative");
+        }
+
+        bool isLastPage = maxEntries == 0 || maxEntries >= remaining.Length;
+        if (isLastPage)
+        {
+            return (remaining, "");
+        }
+
+        T[] page = remaining[..maxEntries];
+        return (page, GetId(page[^1]));
+
+        string GetId(T item) => cluster.GetId(getInfo(item)).ToString();
+
+        bool IsAfterToken(T item) => string.CompareOrdinal(GetId(item), startingToken) > 0;
     }
 
     private Wire.Volume ToWire(VolumeInfo volume) =>
         new()
         {
-            VolumeId = $"{cluster.GetId(volume)}",
+            VolumeId = cluster.GetId(volume).ToString(),
             CapacityBytes = GetCapacity(volume),
-            ContentSource =
-                volume.Labels.GetValueOrDefault(SourceLabel) is not { } source ? null
-                : CsiId.Parse(source) is null ? new() { Snapshot = new() { SnapshotId = source } }
-                : new() { Volume = new() { VolumeId = source } },
+            ContentSource = GetContentSource(volume),
         };
 }

@@ -10,7 +10,10 @@ namespace Cairn.Csi.Controller;
 /// </summary>
 internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions options)
 {
-    /// <summary><see cref="CsiId.ToName"/> never returns a name with a colon.</summary>
+    /// <summary>
+    /// The prefix of a group snapshot's name. No single snapshot has it, because <see cref="CsiId.ToName"/> never
+    /// returns a name with a colon.
+    /// </summary>
     public const string GroupPrefix = "group:";
 
     /// <summary>Creates one snapshot of the volumes, unless an earlier call has done so.</summary>
@@ -21,55 +24,41 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         CancellationToken token
     )
     {
-        CsiId[] sources =
-        [
-            .. volumes.DefaultIfEmpty("").Select(static v => ClusterVolumes.Parse(v, "a source volume ID")).Distinct(),
-        ];
-        if (VolumeParameters.GetOwn(parameters).FirstOrDefault().Key is { } unknown)
+        // An empty list becomes one empty ID, which is rejected as missing.
+        IEnumerable<string> sourceIds = volumes.DefaultIfEmpty("");
+        CsiId[] sources = [.. sourceIds.Select(static id => ClusterVolumes.Parse(id, "a source volume ID")).Distinct()];
+
+        string? unknownParameter = VolumeParameters.GetOwn(parameters).Select(static p => p.Key).FirstOrDefault();
+        if (unknownParameter is not null)
         {
-            throw Invalid($"unknown parameter '{unknown}': snapshots have none");
+            throw Invalid($"unknown parameter '{unknownParameter}': snapshots have none");
         }
 
-        if (await FindAsync(name, token) is [_, ..] existing)
+        VolumeSnapshot[] existing = await FindAsync(name, token);
+        if (existing.Length > 0)
         {
-            return existing.Select(s => cluster.GetId(s.Volume) with { Snapshot = 0 }).ToHashSet().SetEquals(sources)
-                ? existing
-                : throw Error(StatusCode.AlreadyExists, $"the name is already used by snapshot {existing[0]}");
+            HashSet<CsiId> existingSources = [.. existing.Select(GetSourceId)];
+            if (!existingSources.SetEquals(sources))
+            {
+                throw Error(StatusCode.AlreadyExists, $"the name is already used by snapshot {existing[0]}");
+            }
+
+            return existing;
         }
 
-        List<(VolumePool, VolumeReference)> targets = [];
-        foreach (CsiId source in sources)
-        {
-            VolumePool pool = await cluster.OpenPoolAsync(source, token);
-            targets.Add(
-                options.Pools.Contains(pool.Name)
-                    ? (pool, source.Reference)
-                    : throw Refused($"pool '{pool.Name}' is not one of the driver's pools")
-            );
-        }
-
-        try
-        {
-            return [.. await VolumeSnapshots.CreateGroupAsync(targets, name, token)];
-        }
-        catch (VolumeExistsException e)
-        {
-            // An attempt that timed out has completed after all. The next one finds it.
-            throw Error(StatusCode.Aborted, e.Message);
-        }
+        return await CreateNewAsync(name, sources, token);
     }
 
+    /// <summary>Finds snapshots by name in all of the driver's pools.</summary>
     /// <param name="name">The name, or an empty string for all named snapshots.</param>
     public async Task<VolumeSnapshot[]> FindAsync(string name, CancellationToken token)
     {
         List<VolumeSnapshot> found = [];
-        foreach (string pool in options.Pools)
+        foreach (string poolName in options.Pools)
         {
-            found.AddRange(
-                await (await cluster.Admin.Volumes.OpenPoolAsync(pool, token))
-                    .Snapshots.ListNamedAsync(name, token)
-                    .ToListAsync(token)
-            );
+            VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
+            List<VolumeSnapshot> inPool = await pool.Snapshots.ListNamedAsync(name, token).ToListAsync(token);
+            found.AddRange(inPool);
         }
 
         return [.. found];
@@ -78,15 +67,29 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
     /// <summary>Lists the snapshot with this ID, or the named snapshots of the volume with this ID.</summary>
     public async Task<VolumeSnapshot[]> ListAsync(CsiId? id, CancellationToken token)
     {
+        if (id is null)
+        {
+            return [];
+        }
+
         IReadOnlyList<VolumeSnapshot> all = [];
-        await cluster.IfExistsAsync(
-            id,
-            async (pool, found) => all = await pool.Snapshots.ListAsync(found.Reference, token),
-            token
-        );
-        return [.. all.Where(s => id!.Snapshot == 0 ? s.Name.Length > 0 : s.Id == id.Snapshot)];
+        await cluster.IfExistsAsync(id, FetchAllAsync, token);
+
+        bool isVolumeId = id.Snapshot == 0;
+        if (isVolumeId)
+        {
+            return [.. all.Where(static snapshot => snapshot.Name.Length > 0)];
+        }
+
+        return [.. all.Where(snapshot => snapshot.Id == id.Snapshot)];
+
+        async Task FetchAllAsync(VolumePool pool, CsiId volume)
+        {
+            all = await pool.Snapshots.ListAsync(volume.Reference, token);
+        }
     }
 
+    /// <summary>Removes a snapshot. It is not an error if it does not exist.</summary>
     public Task RemoveAsync(CsiId id, CancellationToken token) =>
         cluster.IfExistsAsync(
             id,
@@ -94,17 +97,48 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
             token
         );
 
+    /// <summary>Returns the ID of the snapshot's group, or an empty string if it is not part of one.</summary>
     public string GetGroupId(VolumeSnapshot snapshot) =>
         snapshot.Name.StartsWith(GroupPrefix, StringComparison.Ordinal) ? $"{cluster.Admin.Fsid}/{snapshot.Name}" : "";
 
     public Wire.Snapshot ToWire(VolumeSnapshot snapshot) =>
         new()
         {
-            SnapshotId = $"{cluster.GetId(snapshot.Volume)}",
-            SourceVolumeId = $"{cluster.GetId(snapshot.Volume) with { Snapshot = 0 }}",
+            SnapshotId = cluster.GetId(snapshot.Volume).ToString(),
+            SourceVolumeId = GetSourceId(snapshot).ToString(),
             GroupSnapshotId = GetGroupId(snapshot),
             SizeBytes = ControllerService.GetCapacity(snapshot.Volume),
             CreationTime = Timestamp.FromDateTimeOffset(snapshot.Created),
             ReadyToUse = true,
         };
+
+    /// <summary>Returns the ID of the volume that a snapshot was taken of.</summary>
+    private CsiId GetSourceId(VolumeSnapshot snapshot) => cluster.GetId(snapshot.Volume) with { Snapshot = 0 };
+
+    private async Task<VolumeSnapshot[]> CreateNewAsync(string name, CsiId[] sources, CancellationToken token)
+    {
+        List<(VolumePool Pool, VolumeReference Volume)> targets = [];
+        foreach (CsiId source in sources)
+        {
+            VolumePool pool = await cluster.OpenPoolAsync(source, token);
+            if (!options.Pools.Contains(pool.Name))
+            {
+                throw Refused($"pool '{pool.Name}' is not one of the driver's pools");
+            }
+
+            targets.Add((pool, source.Reference));
+        }
+
+        try
+        {
+            IReadOnlyList<VolumeSnapshot> created = await VolumeSnapshots.CreateGroupAsync(targets, name, token);
+            return [.. created];
+        }
+        catch (VolumeExistsException e)
+        {
+            // An earlier attempt that timed out has completed after all. The caller's next attempt will find its
+            // snapshots.
+            throw Error(StatusCode.Aborted, e.Message);
+        }
+    }
 }

@@ -15,26 +15,27 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
     public override Task<GroupControllerGetCapabilitiesResponse> GroupControllerGetCapabilities(
         GroupControllerGetCapabilitiesRequest request,
         ServerCallContext context
-    ) =>
-        Task.FromResult(
-            new GroupControllerGetCapabilitiesResponse
-            {
-                Capabilities = { new GroupControllerServiceCapability { Rpc = new() { Type = Supported } } },
-            }
-        );
+    )
+    {
+        GroupControllerServiceCapability capability = new() { Rpc = new() { Type = Supported } };
+        return Task.FromResult(new GroupControllerGetCapabilitiesResponse { Capabilities = { capability } });
+    }
 
     public override async Task<CreateVolumeGroupSnapshotResponse> CreateVolumeGroupSnapshot(
         CreateVolumeGroupSnapshotRequest request,
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         string name = CsiSnapshots.GroupPrefix + CsiId.ToName(Require(request.Name, "name"));
-        return new()
-        {
-            GroupSnapshot = ToWire(
-                await snapshots.CreateAsync(name, request.SourceVolumeIds, request.Parameters, GetToken(context))
-            ),
-        };
+
+        VolumeSnapshot[] members = await snapshots.CreateAsync(
+            name,
+            request.SourceVolumeIds,
+            request.Parameters,
+            token
+        );
+        return new() { GroupSnapshot = ToWire(members) };
     }
 
     public override async Task<GetVolumeGroupSnapshotResponse> GetVolumeGroupSnapshot(
@@ -43,12 +44,15 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
     )
     {
         VolumeSnapshot[] members = await FindAsync(request.GroupSnapshotId, request.SnapshotIds, GetToken(context));
-        return members.Length > 0 && members.Length >= request.SnapshotIds.Count
-            ? new() { GroupSnapshot = ToWire(members) }
-            : throw Error(
+        if (members.Length == 0 || members.Length < request.SnapshotIds.Count)
+        {
+            throw Error(
                 StatusCode.NotFound,
                 $"group snapshot '{request.GroupSnapshotId}' does not exist or is incomplete"
             );
+        }
+
+        return new() { GroupSnapshot = ToWire(members) };
     }
 
     public override async Task<DeleteVolumeGroupSnapshotResponse> DeleteVolumeGroupSnapshot(
@@ -56,37 +60,51 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
         ServerCallContext context
     )
     {
-        foreach (
-            VolumeSnapshot member in await FindAsync(request.GroupSnapshotId, request.SnapshotIds, GetToken(context))
-        )
+        CancellationToken token = GetToken(context);
+        VolumeSnapshot[] members = await FindAsync(request.GroupSnapshotId, request.SnapshotIds, token);
+        foreach (VolumeSnapshot member in members)
         {
-            await snapshots.RemoveAsync(cluster.GetId(member.Volume), GetToken(context));
+            await snapshots.RemoveAsync(cluster.GetId(member.Volume), token);
         }
 
         return new();
     }
 
+    /// <summary>
+    /// Finds the members of a group snapshot. The result is empty if the ID is malformed or the group does not exist.
+    /// </summary>
     /// <param name="expected">
     /// The members that the caller knows. An interrupted deletion may have removed some of them.
     /// </param>
     private async Task<VolumeSnapshot[]> FindAsync(string id, ICollection<string> expected, CancellationToken token)
     {
+        Require(id, "group_snapshot_id");
+        if (id.Split('/') is not [string fsidText, string name])
+        {
+            return [];
+        }
+
         if (
-            Require(id, "group_snapshot_id").Split('/') is not [var fsid, var name]
-            || !Guid.TryParse(fsid, out Guid parsed)
+            !Guid.TryParse(fsidText, out Guid fsid)
             || !name.StartsWith(CsiSnapshots.GroupPrefix, StringComparison.Ordinal)
         )
         {
             return [];
         }
 
-        VolumeSnapshot[] members =
-            parsed == cluster.Admin.Fsid
-                ? await snapshots.FindAsync(name, token)
-                : throw Refused($"{id} belongs to another cluster");
-        return expected.Count == 0 || members.All(s => expected.Contains($"{cluster.GetId(s.Volume)}"))
-            ? members
-            : throw Invalid($"snapshot_ids does not list all members of group snapshot '{id}'");
+        if (fsid != cluster.Admin.Fsid)
+        {
+            throw Refused($"{id} belongs to another cluster");
+        }
+
+        VolumeSnapshot[] members = await snapshots.FindAsync(name, token);
+        IEnumerable<string> memberIds = members.Select(member => cluster.GetId(member.Volume).ToString());
+        if (expected.Count > 0 && !memberIds.All(expected.Contains))
+        {
+            throw Invalid($"snapshot_ids does not list all members of group snapshot '{id}'");
+        }
+
+        return members;
     }
 
     private VolumeGroupSnapshot ToWire(VolumeSnapshot[] members) =>

@@ -23,29 +23,107 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
     private const int MaxPolls = 120;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ListInterval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ListIntervalAfterFailure = TimeSpan.FromSeconds(10);
 
     private string Signer => $"{driver}/node";
 
     /// <summary>
-    /// A client ID cannot contain dots, and a node name cannot contain underscores or consecutive dots.
+    /// Returns the name of a node's client. An ID that would be too long is shortened and ends with a hash.
     /// </summary>
-    public static string GetClientName(string prefix, string node) =>
-        "client."
-        + (
-            (prefix + node.Replace('.', '_')) switch
-            {
-                { Length: <= MaxIdLength } id => id,
-                var id => $"{id[..(MaxIdLength - 34)]}__{CsiId.Hash(node)}",
-            }
-        );
+    /// <remarks>
+    /// A client ID cannot contain dots, so they become underscores. Different nodes still get different IDs, because a
+    /// node name cannot contain underscores or consecutive dots.
+    /// </remarks>
+    public static string GetClientName(string prefix, string node)
+    {
+        string id = prefix + node.Replace('.', '_');
+        if (id.Length > MaxIdLength)
+        {
+            string suffix = $"__{CsiId.Hash(node)}";
+            id = id[..(MaxIdLength - suffix.Length)] + suffix;
+        }
+
+        return $"client.{id}";
+    }
 
     /// <summary>Generates this node's key, and waits for its certificate.</summary>
     /// <exception cref="IOException">The request was denied or not answered.</exception>
     public async Task RequestAsync(string node, string tlsDirectory, CancellationToken token)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        JsonNode submitted = await api.SendAsync(HttpMethod.Post, path: "", CreateSigningRequest(key), token);
+
+        string certificates = await WaitForCertificatesAsync(GetName(submitted), token);
+        AuthAdmin.SaveIdentity(tlsDirectory, GetClientName(prefix, node), key, certificates);
+    }
+
+    /// <summary>Answers requests until it is stopped.</summary>
+    /// <param name="account">The user name of the node plugin's service account.</param>
+    public async Task ServeAsync(CairnAdmin admin, string account, ILogger logger, CancellationToken stopping)
+    {
+        TimeSpan delay = TimeSpan.Zero;
+        while (!stopping.IsCancellationRequested)
+        {
+            try
+            {
+                await Task.Delay(delay, time, stopping);
+                delay = ListInterval;
+
+                JsonNode[] requests = await ListPendingRequestsAsync(stopping);
+                foreach (JsonNode request in requests)
+                {
+                    await AnswerAsync(admin, request, account, logger, stopping);
+                }
+            }
+            catch (Exception e) when (CsiCommandLine.IsExpected(e))
+            {
+                logger.EnrollmentFailed(e.Message);
+                delay = ListIntervalAfterFailure;
+            }
+            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+            {
+                return;
+            }
+        }
+    }
+
+    private static string GetName(JsonNode request) => (string)request["metadata"]!["name"]!;
+
+    private static string? GetCreationTime(JsonNode request) => (string?)request["metadata"]!["creationTimestamp"];
+
+    /// <summary>Returns the user that the API server has recorded as the submitter.</summary>
+    private static string? GetUser(JsonNode request) => (string?)request["spec"]!["username"];
+
+    /// <summary>Returns the node that the API server has recorded for the submitting pod, or null.</summary>
+    private static string? GetNode(JsonNode request) => (string?)request["spec"]!["extra"]?[NodeNameKey]?[0];
+
+    private static bool IsUnanswered(JsonNode request) => request["status"]?["conditions"] is null;
+
+    private static string Encode(string text) => Convert.ToBase64String(Encoding.UTF8.GetBytes(text));
+
+    private static string Decode(JsonNode bytes) => Encoding.UTF8.GetString(Convert.FromBase64String((string)bytes!));
+
+    private static void AddCondition(JsonNode request, string type, string message)
+    {
+        JsonNode condition = new JsonObject
+        {
+            ["type"] = type,
+            ["status"] = "True",
+            ["reason"] = "CairnController",
+            ["message"] = message,
+        };
+
+        request["status"] ??= new JsonObject();
+        JsonNode status = request["status"]!;
+        status["conditions"] ??= new JsonArray();
+        status["conditions"]!.AsArray().Add(condition);
+    }
+
+    private JsonObject CreateSigningRequest(ECDsa key)
+    {
         string pem = new CertificateRequest("CN=node", key, HashAlgorithmName.SHA256).CreateSigningRequestPem();
-        JsonNode request = new JsonObject
+        return new JsonObject
         {
             ["metadata"] = new JsonObject { ["generateName"] = "cairn-node-" },
             ["spec"] = new JsonObject
@@ -55,21 +133,28 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 ["usages"] = new JsonArray("client auth"),
             },
         };
-        string name = (string)(await api.SendAsync(HttpMethod.Post, "", request, token))["metadata"]!["name"]!;
+    }
+
+    /// <summary>
+    /// Polls a submitted request until the controller has answered it, and returns the certificates in PEM format.
+    /// </summary>
+    private async Task<string> WaitForCertificatesAsync(string name, CancellationToken token)
+    {
         for (int poll = 0; poll < MaxPolls; poll++)
         {
             await Task.Delay(PollInterval, time, token);
-            JsonNode? status = (await api.SendAsync(HttpMethod.Get, $"/{name}", null, token))["status"];
-            if (status?["certificate"] is { } certificates)
+            JsonNode request = await api.SendAsync(HttpMethod.Get, $"/{name}", body: null, token);
+            JsonNode? status = request["status"];
+
+            JsonNode? certificates = status?["certificate"];
+            if (certificates is not null)
             {
-                AuthAdmin.SaveIdentity(tlsDirectory, GetClientName(prefix, node), key, Decode(certificates));
-                return;
+                return Decode(certificates);
             }
 
-            if (
-                status?["conditions"]?.AsArray().FirstOrDefault(static c => (string?)c!["type"] != "Approved") is
-                { } denial
-            )
+            JsonArray? conditions = status?["conditions"]?.AsArray();
+            JsonNode? denial = conditions?.FirstOrDefault(static c => (string?)c!["type"] != "Approved");
+            if (denial is not null)
             {
                 throw new IOException($"the certificate signing request {name} was denied: {denial["message"]}");
             }
@@ -80,73 +165,25 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         );
     }
 
-    /// <summary>Answers requests until it is stopped.</summary>
-    /// <param name="account">The user name of the node plugin's service account.</param>
-    public async Task ServeAsync(CairnAdmin admin, string account, ILogger logger, CancellationToken stopping)
+    /// <summary>Lists the newest request of each node, unless it has already been answered.</summary>
+    private async Task<JsonNode[]> ListPendingRequestsAsync(CancellationToken token)
     {
-        for (TimeSpan delay = TimeSpan.Zero; !stopping.IsCancellationRequested; )
-        {
-            try
-            {
-                await Task.Delay(delay, time, stopping);
-                delay = 2 * PollInterval;
-                JsonNode list = await api.SendAsync(
-                    HttpMethod.Get,
-                    $"?fieldSelector=spec.signerName={Signer}",
-                    null,
-                    stopping
-                );
+        JsonNode list = await api.SendAsync(
+            HttpMethod.Get,
+            $"?fieldSelector=spec.signerName={Signer}",
+            body: null,
+            token
+        );
+        IEnumerable<JsonNode> requests = list["items"]!.AsArray().OfType<JsonNode>();
 
-                // Only a node's newest request still has a pod that waits for it. Answering an older one would revoke
-                // that pod's key.
-                foreach (
-                    JsonNode request in list["items"]!
-                        .AsArray()
-                        .OfType<JsonNode>()
-                        .OrderByDescending(
-                            static r => (string?)r["metadata"]!["creationTimestamp"],
-                            StringComparer.Ordinal
-                        )
-                        .DistinctBy(static r => ((string?)r["spec"]!["username"], GetNode(r)))
-                        .Where(static r => r["status"]?["conditions"] is null)
-                        .ToArray()
-                )
-                {
-                    await AnswerAsync(admin, request, account, logger, stopping);
-                }
-            }
-            catch (Exception e) when (CsiCommandLine.IsExpected(e))
-            {
-                logger.EnrollmentFailed(e.Message);
-                delay = 10 * PollInterval;
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                return;
-            }
-        }
+        // Only a node's newest request still has a pod that waits for it. Answering an older one would revoke that
+        // pod's key.
+        IEnumerable<JsonNode> newestFirst = requests.OrderByDescending(GetCreationTime, StringComparer.Ordinal);
+        IEnumerable<JsonNode> newestPerNode = newestFirst.DistinctBy(static r => (GetUser(r), GetNode(r)));
+        return [.. newestPerNode.Where(IsUnanswered)];
     }
 
-    private static string? GetNode(JsonNode request) => (string?)request["spec"]!["extra"]?[NodeNameKey]?[0];
-
-    private static string Encode(string text) => Convert.ToBase64String(Encoding.UTF8.GetBytes(text));
-
-    private static string Decode(JsonNode bytes) => Encoding.UTF8.GetString(Convert.FromBase64String((string)bytes!));
-
-    private static void AddCondition(JsonNode request, string type, string message) =>
-        ((request["status"] ??= new JsonObject())["conditions"] ??= new JsonArray())
-            .AsArray()
-            .Add(
-                (JsonNode)
-                    new JsonObject
-                    {
-                        ["type"] = type,
-                        ["status"] = "True",
-                        ["reason"] = "CairnController",
-                        ["message"] = message,
-                    }
-            );
-
+    /// <summary>Approves or denies a request, and issues the certificate for an approved one.</summary>
     private async Task AnswerAsync(
         CairnAdmin admin,
         JsonNode request,
@@ -155,38 +192,39 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         CancellationToken token
     )
     {
-        string name = (string)request["metadata"]!["name"]!;
-        string? node = (string?)request["spec"]!["username"] == account ? GetNode(request) : null;
-        AddCondition(
-            request,
-            node is null ? "Denied" : "Approved",
-            node is null
-                ? $"the requester is not a pod of {account}, or Kubernetes is older than 1.30"
-                : $"for node {node}"
-        );
-
-        // The update fails if another controller has been faster, so only one of them issues a certificate.
-        request = await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
+        string name = GetName(request);
+        string? node = GetUser(request) == account ? GetNode(request) : null;
         if (node is null)
         {
+            AddCondition(
+                request,
+                "Denied",
+                $"the requester is not a pod of {account}, or Kubernetes is older than 1.30"
+            );
+            await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
             return;
         }
 
+        // The update fails if another controller has been faster, so only one of them issues a certificate.
+        AddCondition(request, "Approved", $"for node {node}");
+        JsonNode approved = await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
+
         try
         {
-            string pem = Decode(request["spec"]!["request"]!);
+            string pem = Decode(approved["spec"]!["request"]!);
             PublicKey key = CertificateRequest.LoadSigningRequestPem(pem, HashAlgorithmName.SHA256).PublicKey;
-            request["status"]!["certificate"] = Encode(
-                await admin.Auth.IssueVolumeHostAsync(GetClientName(prefix, node), key, token)
-            );
-            logger.NodeEnrolled(GetClientName(prefix, node));
+            string client = GetClientName(prefix, node);
+
+            string certificates = await admin.Auth.IssueVolumeHostAsync(client, key, token);
+            approved["status"]!["certificate"] = Encode(certificates);
+            logger.NodeEnrolled(client);
         }
         catch (Exception e) when (e is CryptographicException or NotSupportedException || CsiCommandLine.IsExpected(e))
         {
             logger.EnrollmentFailed(e.Message);
-            AddCondition(request, "Failed", e.Message);
+            AddCondition(approved, "Failed", e.Message);
         }
 
-        await api.SendAsync(HttpMethod.Put, $"/{name}/status", request, token);
+        await api.SendAsync(HttpMethod.Put, $"/{name}/status", approved, token);
     }
 }

@@ -13,6 +13,9 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     /// </summary>
     private const int XfsInProgressOffset = 126;
 
+    /// <summary>The exit code of blkid if it recognizes nothing on the device.</summary>
+    private const int NothingFoundExitCode = 2;
+
     /// <summary>Creates a file system if the volume holds no data.</summary>
     /// <remarks>
     /// A probe that finds no file system proves nothing: a read may have failed, or the superblock may be damaged. Only
@@ -29,49 +32,34 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         CancellationToken token
     )
     {
-        // Unlike blkid, this fails if the block with the superblocks cannot be read.
-        string inProgress = await Tool.RunAsync(
+        // Unlike blkid, od fails if the block with the superblocks cannot be read, so it runs for any type.
+        string xfsInProgressByte = await Tool.RunAsync(
             ["od", "-An", "-tu1", $"-j{XfsInProgressOffset}", "-N1", device.Device],
             token
         );
-        string? found = await Tool.TryRunAsync(
-            ["blkid", "-p", "-ovalue", "-sTYPE", "-sPTTYPE", device.Device],
-            notFound: 2,
-            token
-        );
-        // The unwritten parts of an encrypted volume read as noise, in which blkid finds an Atari partition table now
-        // and then.
-        found = device.Encrypted is not null && found == "atari" ? null : found;
-        bool isIncomplete = found is null || (found == "xfs" && inProgress != "0" && volume.IsFormatting);
-        if (isIncomplete && device.IsReadOnly)
-        {
-            throw Refused($"volume {volume} has no file system, and none can be created because it is read-only");
-        }
+        string? found = await ProbeTypeAsync(device, token);
 
-        if (isIncomplete && !volume.IsFormatting)
-        {
-            await RequireEmptyAsync(pool, volume, device.Encrypted is null ? 0 : VolumeEncryption.HeaderBytes, token);
-            await pool.Provisioning.SetFormattingAsync(volume, true, token);
-        }
-
-        if (isIncomplete)
+        bool isHalfCreatedXfs = found == "xfs" && xfsInProgressByte != "0" && volume.IsFormatting;
+        if (found is null || isHalfCreatedXfs)
         {
             found = wanted.Length > 0 ? wanted : defaultType;
-            logger.Formatting(found, $"{volume}");
-            string[] options = found == "xfs" ? ["-f", "-K"] : ["-F", "-m0", "-Enodiscard"];
-            await Tool.RunAsync([$"mkfs.{found}", "-q", .. options, device.Device], token);
+            await FormatAsync(pool, volume, device, found, token);
         }
-
-        if ((isIncomplete || volume.IsFormatting) && !device.IsReadOnly)
+        else if (volume.IsFormatting && !device.IsReadOnly)
         {
-            await pool.Provisioning.SetFormattingAsync(volume, false, token);
+            // An earlier call was interrupted after mkfs, before it had cleared the flag.
+            await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
         }
 
-        return found is "ext4" or "xfs" && (wanted.Length == 0 || wanted == found)
-            ? found
-            : throw Refused(
-                $"volume {volume} contains '{found}' instead of {(wanted.Length > 0 ? wanted : "ext4 or xfs")}"
-            );
+        bool isSupported = found is "ext4" or "xfs";
+        bool isWanted = wanted.Length == 0 || wanted == found;
+        if (!isSupported || !isWanted)
+        {
+            string expected = wanted.Length > 0 ? wanted : "ext4 or xfs";
+            throw Refused($"volume {volume} contains '{found}' instead of {expected}");
+        }
+
+        return found;
     }
 
     public static async Task MountAsync(
@@ -82,13 +70,15 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         CancellationToken token
     )
     {
-        // A clone of an XFS file system has the same UUID as its source, which may be mounted on this node too.
-        string[] options =
-        [
-            device.IsReadOnly ? "ro" : "rw",
-            .. type == "xfs" ? ["nouuid"] : Array.Empty<string>(),
-            .. flags,
-        ];
+        List<string> options = [device.IsReadOnly ? "ro" : "rw"];
+        if (type == "xfs")
+        {
+            // A clone of an XFS file system has the same UUID as its source, which may be mounted on this node too.
+            options.Add("nouuid");
+        }
+
+        options.AddRange(flags);
+
         try
         {
             await Tool.RunAsync(["mount", "-t", type, "-o", string.Join(',', options), device.Device, path], token);
@@ -96,31 +86,74 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         catch (IOException e) when (device.IsReadOnly)
         {
             throw Refused(
-                $"{e.Message} If volume {device.Volume} was not unmounted cleanly, its journal must be replayed: mount it read-write once, "
-                    + "or add the mount option norecovery, which may hide its latest changes"
+                $"{e.Message} If volume {device.Volume} was not unmounted cleanly, its journal must be replayed: "
+                    + "mount it read-write once, or add the mount option norecovery, which may hide its latest changes"
             );
         }
     }
 
     /// <summary>Grows a mounted file system to the size of its device, unless it already has that size.</summary>
-    public static Task GrowAsync(VolumeAttachment device, Mount mount, string path, CancellationToken token) =>
-        Tool.RunAsync(mount.FileSystem == "xfs" ? ["xfs_growfs", path] : ["resize2fs", device.Device], token);
+    public static Task GrowAsync(VolumeAttachment device, Mount mount, string path, CancellationToken token)
+    {
+        string[] command = mount.FileSystem == "xfs" ? ["xfs_growfs", path] : ["resize2fs", device.Device];
+        return Tool.RunAsync(command, token);
+    }
 
+    /// <summary>
+    /// Returns the type of the file system or partition table on a device, or null if none is recognized.
+    /// </summary>
+    private static async Task<string?> ProbeTypeAsync(VolumeAttachment device, CancellationToken token)
+    {
+        string[] command = ["blkid", "-p", "-ovalue", "-sTYPE", "-sPTTYPE", device.Device];
+        string? type = await Tool.TryRunAsync(command, notFound: NothingFoundExitCode, token);
+
+        // The unwritten parts of an encrypted volume read as noise, in which blkid occasionally finds an Atari
+        // partition table.
+        bool isNoise = device.Encrypted is not null && type == "atari";
+        return isNoise ? null : type;
+    }
+
+    /// <summary>Throws unless the cluster confirms that the volume has no data from an offset to its end.</summary>
     private static async Task RequireEmptyAsync(VolumePool pool, VolumeInfo volume, long start, CancellationToken token)
     {
         await using Volume content = await pool.OpenAsync(volume, readOnly: true, token);
-        if (
-            await content
-                .MapAsync(start, content.Size - start, token)
-                .AnyAsync(static e => e.IsData, token)
-                .AsTask()
-                .WaitAsync(token)
-        )
+        IAsyncEnumerable<VolumeExtent> extents = content.MapAsync(start, content.Size - start, token);
+        bool hasData = await extents.AnyAsync(static extent => extent.IsData, token).AsTask().WaitAsync(token);
+        if (hasData)
         {
             throw Refused(
                 $"no file system was found on volume {volume}, but it contains data, so it was not formatted; "
-                    + $"if this persists, stop the pod and examine the volume on a host with 'cairn volume attach {volume}'"
+                    + "if this persists, stop the pod and examine the volume on a host "
+                    + $"with 'cairn volume attach {volume}'"
             );
         }
+    }
+
+    /// <summary>Runs mkfs on a volume that is empty, or that is still flagged by an interrupted mkfs.</summary>
+    private async Task FormatAsync(
+        VolumePool pool,
+        VolumeInfo volume,
+        VolumeAttachment device,
+        string type,
+        CancellationToken token
+    )
+    {
+        if (device.IsReadOnly)
+        {
+            throw Refused($"volume {volume} has no file system, and none can be created because it is read-only");
+        }
+
+        if (!volume.IsFormatting)
+        {
+            long dataStart = device.Encrypted is null ? 0 : VolumeEncryption.HeaderBytes;
+            await RequireEmptyAsync(pool, volume, dataStart, token);
+            await pool.Provisioning.SetFormattingAsync(volume, isFormatting: true, token);
+        }
+
+        logger.Formatting(type, $"{volume}");
+        string[] options = type == "xfs" ? ["-f", "-K"] : ["-F", "-m0", "-Enodiscard"];
+        await Tool.RunAsync([$"mkfs.{type}", "-q", .. options, device.Device], token);
+
+        await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
     }
 }

@@ -11,6 +11,10 @@ namespace Cairn.Csi.Node;
 /// </param>
 internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly, bool IsFileSystemReadOnly)
 {
+    /// <summary>The exit code of findmnt if nothing is mounted at the path.</summary>
+    private const int NotMountedExitCode = 1;
+
+    /// <summary>Returns the topmost mount at a path.</summary>
     /// <returns>Null if nothing is mounted there.</returns>
     public static async Task<Mount?> FindAsync(string path, CancellationToken token)
     {
@@ -23,38 +27,61 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
             "--mountpoint",
             path,
         ];
-        if (
-            (await Tool.TryRunAsync(command, notFound: 1, token))?.Split('\n')[^1].Split(' ')
-            is not [var device, var type, .. var options]
-        )
+        string? output = await Tool.TryRunAsync(command, notFound: NotMountedExitCode, token);
+        if (output is null)
         {
             return null;
         }
 
-        bool[] isReadOnly =
-        [
-            .. options.Select(static list => list.Split(',').Any(static option => option is "ro" or "emergency_ro")),
-        ];
-        return type is "devtmpfs" or "tmpfs"
-            ? new Mount(await GetDeviceNumberAsync(path, token), null, isReadOnly[0], false)
-            : new Mount(device, type, isReadOnly[0], isReadOnly[^1]);
+        string lastLine = output.Split('\n')[^1];
+        string[] columns = lastLine.Split(' ');
+        if (columns is not [string device, string type, ..])
+        {
+            return null;
+        }
+
+        // A bound device node appears as a mount of the file system that contains the node.
+        bool isReadOnly = HasReadOnlyOption(columns[2]);
+        if (type is "devtmpfs" or "tmpfs")
+        {
+            string boundDevice = await GetDeviceNumberAsync(path, token);
+            return new Mount(boundDevice, FileSystem: null, isReadOnly, IsFileSystemReadOnly: false);
+        }
+
+        return new Mount(device, type, isReadOnly, IsFileSystemReadOnly: HasReadOnlyOption(columns[^1]));
     }
 
     /// <summary>Counts the paths at which a device, or the file system on it, is mounted.</summary>
+    /// <param name="node">The path of the device node, such as /dev/nbd0.</param>
     public static async Task<int> CountAsync(string node, CancellationToken token)
     {
         string device = await GetDeviceNumberAsync(node, token);
-        // A pod can bind a directory named "nbd0" of its own volume.
-        string holder = await Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", node], token);
+
+        // The name does not identify a bound device node, because a pod can bind a directory named "nbd0" of its own
+        // volume. The mount must also come from the file system that contains the node.
+        string containingDevice = await Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", node], token);
         string all = await Tool.RunAsync(["findmnt", "--raw", "--noheadings", "--output=MAJ:MIN,FSROOT,TARGET"], token);
-        return all.Split('\n')
-            .Distinct()
-            .Count(line =>
-                line.Split(' ') is [var number, var root, _]
-                && (number == device || (number == holder && $"/dev{root}" == node))
-            );
+
+        int count = 0;
+        foreach (string line in all.Split('\n').Distinct())
+        {
+            if (line.Split(' ') is not [string mountedDevice, string root, _])
+            {
+                continue;
+            }
+
+            bool isFileSystemMount = mountedDevice == device;
+            bool isBoundNode = mountedDevice == containingDevice && $"/dev{root}" == node;
+            if (isFileSystemMount || isBoundNode)
+            {
+                count++;
+            }
+        }
+
+        return count;
     }
 
+    /// <summary>Returns the number of the device that a device node stands for, as MAJOR:MINOR.</summary>
     public static Task<string> GetDeviceNumberAsync(string node, CancellationToken token) =>
         Tool.RunAsync(["stat", "--dereference", "--format=%Hr:%Lr", node], token);
 
@@ -63,11 +90,19 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     /// </summary>
     public static async Task RemoveAsync(string path, CancellationToken token)
     {
-        while (
-            await Tool.TryRunAsync(["findmnt", "--output=TARGET", "--mountpoint", path], notFound: 1, token) is not null
-        )
+        while (await IsMountPointAsync(path, token))
         {
             await Tool.RunAsync(["umount", path], token);
         }
     }
+
+    private static async Task<bool> IsMountPointAsync(string path, CancellationToken token)
+    {
+        string[] command = ["findmnt", "--output=TARGET", "--mountpoint", path];
+        string? output = await Tool.TryRunAsync(command, notFound: NotMountedExitCode, token);
+        return output is not null;
+    }
+
+    private static bool HasReadOnlyOption(string options) =>
+        options.Split(',').Any(static option => option is "ro" or "emergency_ro");
 }

@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Text;
+using Cairn.Csi.Controller;
 using Cairn.Csi.Wire;
 using Cairn.Linux;
 using Cairn.Volumes;
@@ -11,96 +11,84 @@ using Unit = Cairn.Csi.Wire.VolumeUsage.Types.Unit;
 namespace Cairn.Csi.Node;
 
 /// <summary>
-/// The CSI calls that make volumes available on this node. Their reverses do not need the cluster, so pods can be
-/// stopped during an outage.
+/// The CSI calls that make volumes available on this node. Staging attaches a volume and mounts its file system once
+/// for the node, and publishing binds that mount, or the raw device, to a pod's path. Unpublishing and unstaging do not
+/// need the cluster, so pods can be stopped during an outage.
 /// </summary>
 /// <param name="client">The name of this node's client, which is also its node ID.</param>
-internal sealed class NodeService(
-    string client,
-    ClusterVolumes cluster,
-    VolumeAttacher attacher,
-    FileSystems fileSystems,
-    TimeProvider time
-) : Wire.Node.NodeBase
+internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDevices devices, FileSystems fileSystems)
+    : Wire.Node.NodeBase
 {
-    private const string PassphraseKey = "passphrase";
-
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
-
     public override Task<NodeGetInfoResponse> NodeGetInfo(NodeGetInfoRequest request, ServerCallContext context) =>
         Task.FromResult(new NodeGetInfoResponse { NodeId = client });
 
     public override Task<NodeGetCapabilitiesResponse> NodeGetCapabilities(
         NodeGetCapabilitiesRequest request,
         ServerCallContext context
-    ) =>
-        Task.FromResult(
-            new NodeGetCapabilitiesResponse
+    )
+    {
+        NodeGetCapabilitiesResponse response = new();
+        foreach (Capability type in Enum.GetValues<Capability>())
+        {
+            if (type is not (Capability.Unknown or Capability.VolumeMountGroup))
             {
-                Capabilities =
-                {
-                    from type in Enum.GetValues<Capability>()
-                    where type is not (Capability.Unknown or Capability.VolumeMountGroup)
-                    select new NodeServiceCapability { Rpc = new() { Type = type } },
-                },
+                response.Capabilities.Add(new NodeServiceCapability { Rpc = new() { Type = type } });
             }
-        );
+        }
+
+        return Task.FromResult(response);
+    }
 
     public override async Task<NodeStageVolumeResponse> NodeStageVolume(
         NodeStageVolumeRequest request,
         ServerCallContext context
     )
     {
-        (string path, CancellationToken token) = (
-            RequirePath(request.StagingTargetPath, "staging_target_path"),
-            GetToken(context)
-        );
+        CancellationToken token = GetToken(context);
+        string path = RequirePath(request.StagingTargetPath, "staging_target_path");
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
-        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
-        VolumePublication publication = volume.Publications.FirstOrDefault(p => p.Host == client)
-            ?? throw Refused($"volume {volume} is not published to {client}");
-        if (mode.FileSystem is not null && publication.HasSeveralWriters)
-        {
-            throw Refused($"volume {volume} is published for writing on several nodes, so it cannot be mounted");
-        }
 
-        VolumeAttachment device = await AttachAsync(id, pool, volume, publication, request, token);
+        (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
+        VolumePublication publication = GetPublication(volume, mode);
+        VolumeAttachment device = await devices.AttachAsync(id, pool, volume, publication, request, token);
         if (mode.FileSystem is null)
         {
-            // What the pod writes must not be taken for the remains of an interrupted mkfs.
-            bool isFlagged = volume.IsFormatting && !device.IsReadOnly;
-            await (isFlagged ? pool.Provisioning.SetFormattingAsync(volume, false, token) : Task.CompletedTask);
+            // What the pod writes to a raw block device must not be taken for the remains of an interrupted mkfs.
+            if (volume.IsFormatting && !device.IsReadOnly)
+            {
+                await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
+            }
+
             return new();
         }
 
-        bool isMounted = await Mount.FindAsync(path, token) is not null;
+        bool wasMounted = await Mount.FindAsync(path, token) is not null;
         try
         {
-            if (!isMounted)
+            if (!wasMounted)
             {
                 string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, mode.FileSystem, token);
                 Directory.CreateDirectory(path);
                 await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
             }
 
-            if (
-                await FindMountAsync(device, path, token) is not { } mount
-                || (mode.FileSystem != "" && mode.FileSystem != mount.FileSystem)
-            )
-            {
-                throw Error(StatusCode.AlreadyExists, $"another volume or type of file system is mounted at {path}");
-            }
+            Mount mount = await GetStagedMountAsync(device, path, mode.FileSystem, token);
 
             // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
-            bool mayGrow = volume.Labels.ContainsKey(Controller.ControllerService.SourceLabel) && !mount.IsReadOnly;
-            await (mayGrow ? FileSystems.GrowAsync(device, mount, path, token) : Task.CompletedTask);
+            bool hasSource = volume.Labels.ContainsKey(ControllerService.SourceLabel);
+            if (hasSource && !mount.IsReadOnly)
+            {
+                await FileSystems.GrowAsync(device, mount, path, token);
+            }
+
             return new();
         }
-        catch (Exception) when (!isMounted && !token.IsCancellationRequested)
+        catch (Exception) when (!wasMounted && !token.IsCancellationRequested)
         {
-            // The kubelet does not unstage a volume after a definite failure. The original error is the one that helps.
-            await UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // The kubelet does not unstage a volume after a definite failure. If the cleanup fails too, the original
+            // error is the more useful one.
+            await devices.UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
     }
@@ -111,7 +99,9 @@ internal sealed class NodeService(
     )
     {
         string path = RequirePath(request.StagingTargetPath, "staging_target_path");
-        await UnstageAsync(ClusterVolumes.Parse(request.VolumeId, "volume_id"), path, GetToken(context));
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+
+        await devices.UnstageAsync(id, path, GetToken(context));
         return new();
     }
 
@@ -120,35 +110,23 @@ internal sealed class NodeService(
         ServerCallContext context
     )
     {
-        (string target, CancellationToken token) = (RequirePath(request.TargetPath, "target_path"), GetToken(context));
+        CancellationToken token = GetToken(context);
+        string target = RequirePath(request.TargetPath, "target_path");
         VolumeAccessMode mode = VolumeAccessMode.From(request.VolumeCapability);
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
-        string staging = request.StagingTargetPath is { Length: > 0 } given
-            ? given
-            : throw Refused("staging_target_path is missing");
-
-        // The kubelet considers a volume staged even if it has been on another node since. The page cache would then be
-        // stale.
-        await NodeStageVolume(
-            new()
-            {
-                VolumeId = request.VolumeId,
-                StagingTargetPath = staging,
-                VolumeCapability = request.VolumeCapability,
-                Secrets = { request.Secrets },
-            },
-            context
-        );
-
-        VolumeAttachment? device = await FindDeviceAsync(id, token);
-        Mount? staged = device is null || mode.FileSystem is null ? null : await FindMountAsync(device, staging, token);
-        if (device is null || (mode.FileSystem is not null && staged is null))
+        string stagingPath = request.StagingTargetPath;
+        if (stagingPath.Length == 0)
         {
-            throw Refused($"volume {id} is not staged at '{staging}'");
+            throw Refused("staging_target_path is missing");
         }
 
-        bool isReadOnly = request.Readonly || mode.IsReadOnly || staged?.IsReadOnly == true;
-        if (mode.FileSystem is null && isReadOnly && !device.IsReadOnly)
+        // The volume is staged again, because the kubelet considers it staged even if it has been on another node
+        // since. The page cache would then be stale.
+        await NodeStageVolume(ToStageRequest(request), context);
+        (VolumeAttachment device, Mount? stagedMount) = await FindStagedAsync(id, mode, stagingPath, token);
+
+        bool isReadOnly = request.Readonly || mode.IsReadOnly || stagedMount?.IsReadOnly == true;
+        if (mode.IsRawBlock && isReadOnly && !device.IsReadOnly)
         {
             // The kernel allows writes through a device node even on a read-only mount.
             throw Refused(
@@ -156,30 +134,29 @@ internal sealed class NodeService(
             );
         }
 
-        if (await Mount.FindAsync(target, token) is not null)
+        bool isTargetMounted = await Mount.FindAsync(target, token) is not null;
+        if (isTargetMounted)
         {
-            return
-                await FindMountAsync(device, target, token) is { } mount
-                && (mount.IsReadOnly == isReadOnly || device.IsReadOnly)
-                ? new()
-                : throw Error(
-                    StatusCode.AlreadyExists,
-                    $"another volume is mounted at {target}, or this one in another mode"
-                );
+            await RequireAlreadyPublishedAsync(device, target, isReadOnly, token);
+            return new();
         }
 
-        if (mode.IsForOnePod && await Mount.CountAsync(device.Device, token) > (mode.FileSystem is null ? 0 : 1))
+        if (mode.IsForOnePod)
         {
-            throw Refused($"volume {device.Volume} is already used by another pod on this node");
+            await RequireNoOtherPodAsync(device, mode, token);
         }
 
-        Directory.CreateDirectory(mode.FileSystem is null ? Path.GetDirectoryName(target)! : target);
-        if (mode.FileSystem is null && !Path.Exists(target))
+        if (mode.IsRawBlock)
         {
-            File.Create(target).Dispose();
+            CreateFileIfMissing(target);
+            BindMount.Create(device.Device, target, isReadOnly);
+        }
+        else
+        {
+            Directory.CreateDirectory(target);
+            BindMount.Create(stagingPath, target, isReadOnly);
         }
 
-        BindMount.Create(mode.FileSystem is null ? device.Device : staging, target, isReadOnly);
         return new();
     }
 
@@ -188,10 +165,12 @@ internal sealed class NodeService(
         ServerCallContext context
     )
     {
+        CancellationToken token = GetToken(context);
         Require(request.VolumeId, "volume_id");
         string target = RequirePath(request.TargetPath, "target_path");
-        await Mount.RemoveAsync(target, GetToken(context));
-        await Tool.RunAsync(["rm", "--force", "--dir", target], GetToken(context));
+
+        await Mount.RemoveAsync(target, token);
+        await Tool.RunAsync(["rm", "--force", "--dir", target], token);
         return new();
     }
 
@@ -200,31 +179,33 @@ internal sealed class NodeService(
         ServerCallContext context
     )
     {
-        (VolumeAttachment device, Mount mount) = await FindPublishedAsync(
-            request.VolumeId,
-            request.VolumePath,
-            GetToken(context)
-        );
+        CancellationToken token = GetToken(context);
+        (VolumeAttachment device, Mount mount) = await FindPublishedAsync(request.VolumeId, request.VolumePath, token);
+
         NodeGetVolumeStatsResponse stats = new();
-        string problem =
-            device.Problem.Length > 0 ? $"volume {device.Volume}: {device.Problem}"
-            : mount.IsFileSystemReadOnly && !device.IsReadOnly
-                ? "the file system has become read-only; check the node's kernel log"
-            : "";
+        string problem = GetProblem(device, mount);
         try
         {
-            stats.Usage.AddRange(
-                mount.FileSystem is null
-                    ? [new VolumeUsage { Unit = Unit.Bytes, Total = device.Size }]
-                    : await GetUsageAsync(request.VolumePath, GetToken(context))
-            );
+            if (mount.FileSystem is null)
+            {
+                stats.Usage.Add(new VolumeUsage { Unit = Unit.Bytes, Total = device.Size });
+            }
+            else
+            {
+                VolumeUsage[] usage = await GetUsageAsync(request.VolumePath, token);
+                stats.Usage.AddRange(usage);
+            }
         }
         catch (IOException e)
         {
-            problem = problem.Length > 0 ? problem : e.Message;
+            if (problem.Length == 0)
+            {
+                problem = e.Message;
+            }
         }
 
-        stats.VolumeCondition = new() { Abnormal = problem.Length > 0, Message = problem.Length > 0 ? problem : "ok" };
+        bool isAbnormal = problem.Length > 0;
+        stats.VolumeCondition = new() { Abnormal = isAbnormal, Message = isAbnormal ? problem : "ok" };
         return stats;
     }
 
@@ -233,176 +214,214 @@ internal sealed class NodeService(
         ServerCallContext context
     )
     {
-        (long required, CancellationToken token) = (request.CapacityRange?.RequiredBytes ?? 0, GetToken(context));
+        CancellationToken token = GetToken(context);
+        long requiredBytes = request.CapacityRange?.RequiredBytes ?? 0;
         (VolumeAttachment device, Mount mount) = await FindPublishedAsync(request.VolumeId, request.VolumePath, token);
-        long size = (await cluster.GetAsync(CsiId.Parse(request.VolumeId)!, token)).Volume.Size;
-        if (size < required)
+
+        CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
+        (_, VolumeInfo volume) = await cluster.GetAsync(id, token);
+        if (volume.Size < requiredBytes)
         {
             throw Error(
                 StatusCode.OutOfRange,
-                $"volume {device.Volume} has only {size} bytes; the controller has not expanded it yet"
+                $"volume {device.Volume} has only {volume.Size} bytes; the controller has not expanded it yet"
             );
         }
 
-        // cairn-nbd learns the new size from its next heartbeat.
-        while ((device.Encrypted ?? device).Size < size)
+        VolumeAttachment grown = await devices.GrowAsync(id, device, volume.Size, token);
+        if (mount.FileSystem is not null)
         {
-            await Task.Delay(PollInterval, time, token);
-            device = await FindDeviceAsync(CsiId.Parse(request.VolumeId)!, token)
-                ?? throw Refused("the volume has been detached");
+            // The staging path is preferred, because the pod's mount may be read-only.
+            string path = request.StagingTargetPath.Length > 0 ? request.StagingTargetPath : request.VolumePath;
+            await FileSystems.GrowAsync(grown, mount, path, token);
         }
 
-        device = await VolumeAttacher.GrowAsync(device, token);
-
-        // The pod's mount may be read-only.
-        string path = request.StagingTargetPath.Length > 0 ? request.StagingTargetPath : request.VolumePath;
-        await (mount.FileSystem is null ? Task.CompletedTask : FileSystems.GrowAsync(device, mount, path, token));
-        return new() { CapacityBytes = device.Size };
+        return new() { CapacityBytes = grown.Size };
     }
 
+    private static NodeStageVolumeRequest ToStageRequest(NodePublishVolumeRequest request) =>
+        new()
+        {
+            VolumeId = request.VolumeId,
+            StagingTargetPath = request.StagingTargetPath,
+            VolumeCapability = request.VolumeCapability,
+            Secrets = { request.Secrets },
+        };
+
+    /// <summary>Creates the empty file to which a device node is bound.</summary>
+    private static void CreateFileIfMissing(string path)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+        if (!Path.Exists(path))
+        {
+            File.Create(path).Dispose();
+        }
+    }
+
+    /// <summary>Describes what is wrong with a published volume, or returns an empty string.</summary>
+    private static string GetProblem(VolumeAttachment device, Mount mount)
+    {
+        if (device.Problem.Length > 0)
+        {
+            return $"volume {device.Volume}: {device.Problem}";
+        }
+
+        if (mount.IsFileSystemReadOnly && !device.IsReadOnly)
+        {
+            return "the file system has become read-only; check the node's kernel log";
+        }
+
+        return "";
+    }
+
+    /// <summary>Returns the usage of the file system at a path, in bytes and in inodes.</summary>
     private static async Task<VolumeUsage[]> GetUsageAsync(string path, CancellationToken token)
     {
         string output = await Tool.RunAsync(["stat", "--file-system", "--format=%S %b %f %a %c %d", path], token);
-        long[] n = [.. output.Split(' ').Select(static text => long.Parse(text, CultureInfo.InvariantCulture))];
-        return
-        [
-            new()
-            {
-                Unit = Unit.Bytes,
-                Total = n[0] * n[1],
-                Used = n[0] * (n[1] - n[2]),
-                Available = n[0] * n[3],
-            },
-            new()
-            {
-                Unit = Unit.Inodes,
-                Total = n[4],
-                Used = n[4] - n[5],
-                Available = n[5],
-            },
-        ];
+        long[] fields = [.. output.Split(' ').Select(static text => long.Parse(text, CultureInfo.InvariantCulture))];
+        long blockSize = fields[0];
+        long totalBlocks = fields[1];
+        long freeBlocks = fields[2];
+        long availableBlocks = fields[3];
+        long totalInodes = fields[4];
+        long freeInodes = fields[5];
+
+        VolumeUsage bytes = new()
+        {
+            Unit = Unit.Bytes,
+            Total = blockSize * totalBlocks,
+            Used = blockSize * (totalBlocks - freeBlocks),
+            Available = blockSize * availableBlocks,
+        };
+        VolumeUsage inodes = new()
+        {
+            Unit = Unit.Inodes,
+            Total = totalInodes,
+            Used = totalInodes - freeInodes,
+            Available = freeInodes,
+        };
+        return [bytes, inodes];
     }
 
     /// <returns>Null unless this device is mounted at the path.</returns>
-    private static async Task<Mount?> FindMountAsync(VolumeAttachment device, string path, CancellationToken token) =>
-        await Mount.FindAsync(path, token) is { } mount
-        && mount.Device == await Mount.GetDeviceNumberAsync(device.Device, token)
-            ? mount
-            : null;
-
-    private static bool IsFenced(VolumeAttachment device) =>
-        device.ProblemCode == ErrorCode.VolumeFenced.GetName()
-        || device.ProblemCode == ErrorCode.VolumeMounted.GetName();
-
-    private async Task<VolumeAttachment?> FindDeviceAsync(CsiId id, CancellationToken token) =>
-        (await attacher.ListAsync(token)).FirstOrDefault(d =>
-            d.Id == id.Volume && !d.Volume.Contains('@', StringComparison.Ordinal)
-        );
-
-    /// <summary>
-    /// If the monitors do not list the device, waits until cairn-nbd has found out whether it has been fenced.
-    /// </summary>
-    private async Task<VolumeAttachment?> FindSettledDeviceAsync(CsiId id, CancellationToken token)
+    private static async Task<Mount?> FindMountAsync(VolumeAttachment device, string path, CancellationToken token)
     {
-        while (await FindDeviceAsync(id, token) is { } device)
+        Mount? mount = await Mount.FindAsync(path, token);
+        if (mount is null)
         {
-            if (IsFenced(device) || (await cluster.GetAsync(id, token)).Volume.Users.Any(u => u.Entity == client))
-            {
-                return device;
-            }
-
-            await Task.Delay(PollInterval, time, token);
+            return null;
         }
 
-        return null;
+        string deviceNumber = await Mount.GetDeviceNumberAsync(device.Device, token);
+        return mount.Device == deviceNumber ? mount : null;
     }
 
+    /// <summary>
+    /// Returns the mount at the staging path. It must be of this device, and of the wanted type if there is one.
+    /// </summary>
+    private static async Task<Mount> GetStagedMountAsync(
+        VolumeAttachment device,
+        string path,
+        string wantedType,
+        CancellationToken token
+    )
+    {
+        Mount? mount = await FindMountAsync(device, path, token);
+        bool hasWantedType = wantedType == "" || wantedType == mount?.FileSystem;
+        if (mount is null || !hasWantedType)
+        {
+            throw Error(StatusCode.AlreadyExists, $"another volume or type of file system is mounted at {path}");
+        }
+
+        return mount;
+    }
+
+    /// <summary>Throws unless the mount at the target is the one that the publish call would have created.</summary>
+    private static async Task RequireAlreadyPublishedAsync(
+        VolumeAttachment device,
+        string target,
+        bool isReadOnly,
+        CancellationToken token
+    )
+    {
+        Mount? mount = await FindMountAsync(device, target, token);
+        bool hasWantedMode = mount?.IsReadOnly == isReadOnly || device.IsReadOnly;
+        if (mount is null || !hasWantedMode)
+        {
+            throw Error(
+                StatusCode.AlreadyExists,
+                $"another volume is mounted at {target}, or this one in another mode"
+            );
+        }
+    }
+
+    private static async Task RequireNoOtherPodAsync(
+        VolumeAttachment device,
+        VolumeAccessMode mode,
+        CancellationToken token
+    )
+    {
+        // A file system is mounted once at the staging path. Any other mount belongs to a pod.
+        int stagingMounts = mode.IsRawBlock ? 0 : 1;
+        int mounts = await Mount.CountAsync(device.Device, token);
+        if (mounts > stagingMounts)
+        {
+            throw Refused($"volume {device.Volume} is already used by another pod on this node");
+        }
+    }
+
+    /// <summary>Returns the volume's publication to this node, which must allow the access mode.</summary>
+    private VolumePublication GetPublication(VolumeInfo volume, VolumeAccessMode mode)
+    {
+        VolumePublication? publication = volume.Publications.FirstOrDefault(p => p.Host == client);
+        if (publication is null)
+        {
+            throw Refused($"volume {volume} is not published to {client}");
+        }
+
+        if (!mode.IsRawBlock && publication.HasSeveralWriters)
+        {
+            throw Refused($"volume {volume} is published for writing on several nodes, so it cannot be mounted");
+        }
+
+        return publication;
+    }
+
+    /// <summary>Returns a staged volume's device and mount. The mount is null for a raw block device.</summary>
+    private async Task<(VolumeAttachment Device, Mount? Mount)> FindStagedAsync(
+        CsiId id,
+        VolumeAccessMode mode,
+        string stagingPath,
+        CancellationToken token
+    )
+    {
+        VolumeAttachment device = await devices.FindAsync(id, token) ?? throw CreateNotStagedError();
+        if (mode.IsRawBlock)
+        {
+            return (device, null);
+        }
+
+        Mount mount = await FindMountAsync(device, stagingPath, token) ?? throw CreateNotStagedError();
+        return (device, mount);
+
+        RpcException CreateNotStagedError() => Refused($"volume {id} is not staged at '{stagingPath}'");
+    }
+
+    /// <summary>Returns a volume's device and its mount at a path, or throws NOT_FOUND.</summary>
     private async Task<(VolumeAttachment Device, Mount Mount)> FindPublishedAsync(
-        string volume,
+        string volumeId,
         string path,
         CancellationToken token
     )
     {
         Require(path, "volume_path");
-        return
-            await FindDeviceAsync(ClusterVolumes.Parse(volume, "volume_id"), token) is { } device
-            && await FindMountAsync(device, path, token) is { } mount
-            ? (device, mount)
-            : throw Error(StatusCode.NotFound, $"volume {volume} is not mounted at {path}");
-    }
+        CsiId id = ClusterVolumes.Parse(volumeId, "volume_id");
 
-    private async Task<VolumeAttachment> AttachAsync(
-        CsiId id,
-        VolumePool pool,
-        VolumeInfo volume,
-        VolumePublication publication,
-        NodeStageVolumeRequest request,
-        CancellationToken token
-    )
-    {
-        VolumeAttachment? old = await FindSettledDeviceAsync(id, token);
-        if (old is not null && (old.IsReadOnly != publication.IsReadOnly || IsFenced(old)))
-        {
-            await UnstageAsync(id, request.StagingTargetPath, token);
-            old = null;
-        }
+        VolumeAttachment device = await devices.FindAsync(id, token) ?? throw CreateNotMountedError();
+        Mount mount = await FindMountAsync(device, path, token) ?? throw CreateNotMountedError();
+        return (device, mount);
 
-        // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects
-        // otherwise.
-        bool isEncrypted =
-            request.Secrets.Count > 0 || volume.Labels.ContainsKey(Controller.ControllerService.EncryptedLabel);
-        byte[]? passphrase =
-            !isEncrypted || old?.Encrypted is not null ? null
-            : request.Secrets.TryGetValue(PassphraseKey, out string? text) ? Encoding.UTF8.GetBytes(text)
-            : throw Invalid(
-                $"volume {volume} needs a Secret with the key '{PassphraseKey}'; its storage class must name that as both the node stage "
-                    + "secret and the node publish secret"
-            );
-        if (passphrase is not null && !publication.IsReadOnly)
-        {
-            await using Volumes.Volume content = await (
-                publication.HasSeveralWriters
-                    ? pool.OpenSharedAsync(volume, token)
-                    : pool.OpenAsync(volume, false, token)
-            );
-            await content.FormatLuksAsync(passphrase, token);
-        }
-
-        VolumeAttachOptions options = new()
-        {
-            IsReadOnly = publication.IsReadOnly,
-            IsShared = publication.HasSeveralWriters,
-            Passphrase = passphrase,
-        };
-        VolumeAttachment device = await attacher.AttachAsync($"{volume}", options, token);
-        return device.Id == volume.Id
-            ? device
-            : throw Error(StatusCode.Aborted, $"volume {volume} has just been renamed");
-    }
-
-    /// <summary>
-    /// Returns only when the device no longer exists, because the volume may be given to another node next.
-    /// </summary>
-    private async Task UnstageAsync(CsiId id, string path, CancellationToken token)
-    {
-        await Mount.RemoveAsync(path, token);
-        if (
-            await FindDeviceAsync(id, token) is { } device
-            && (device.Encrypted is not null || device.ProblemCode != ErrorCode.VolumeMounted.GetName())
-        )
-        {
-            // A bind mount of a device node does not keep the device open, and would give its pod the next volume with
-            // that number. The kubelet keeps it open with a loop device, but only while it knows of the pod.
-            await (
-                await Mount.CountAsync(device.Device, token) == 0
-                    ? attacher.RemoveAsync(device, token)
-                    : throw Refused($"volume {device.Volume} is still used by a pod on this node")
-            );
-        }
-
-        while (await FindDeviceAsync(id, token) is not null)
-        {
-            await Task.Delay(PollInterval, time, token);
-        }
+        RpcException CreateNotMountedError() =>
+            Error(StatusCode.NotFound, $"volume {volumeId} is not mounted at {path}");
     }
 }

@@ -10,16 +10,17 @@ namespace Cairn.Csi.Node;
 /// <param name="socket">The driver's socket. Its path must be the same for the kubelet.</param>
 internal sealed class RegistrationService(string name, string socket, ILogger logger) : Registration.RegistrationBase
 {
-    public override Task<PluginInfo> GetInfo(InfoRequest request, ServerCallContext context) =>
-        Task.FromResult(
-            new PluginInfo
-            {
-                Type = "CSIPlugin",
-                Name = name,
-                Endpoint = socket,
-                SupportedVersions = { "1.0.0" },
-            }
-        );
+    public override Task<PluginInfo> GetInfo(InfoRequest request, ServerCallContext context)
+    {
+        PluginInfo info = new()
+        {
+            Type = "CSIPlugin",
+            Name = name,
+            Endpoint = socket,
+            SupportedVersions = { "1.0.0" },
+        };
+        return Task.FromResult(info);
+    }
 
     public override Task<RegistrationStatusResponse> NotifyRegistrationStatus(
         RegistrationStatus request,
