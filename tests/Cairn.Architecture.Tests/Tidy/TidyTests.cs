@@ -4,7 +4,9 @@ namespace Cairn.Architecture.Tests.Tidy;
 /// <remarks>Based on TigerBeetle's <c>src/tidy.zig</c>.</remarks>
 public sealed class TidyTests
 {
-    /// <summary>The limit from .editorconfig. Longer lines are hard to read.</summary>
+    /// <summary>
+    /// The formatter breaks code at 120 columns. This limit is for what it cannot break, such as string literals.
+    /// </summary>
     private const int MaxColumns = 140;
 
     [Fact]
