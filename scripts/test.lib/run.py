@@ -31,6 +31,7 @@ PURE_TESTS = [
 IO_TESTS = [f"Cairn.{name}.Tests" for name in ["Messaging", "Nbd", "Osd", "Store"]]
 TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
 NATIVE_BUILD = "native executable"
+FORMAT_CHECK = "formatting"
 LOW_PRIORITY = ["nice", "-n", "10"]
 IDLE_PRIORITY = ["nice", "-n", "19"]
 # The in-process tests use the setting of collect_garbage_rarely in lib.sh. Real daemons would inherit it from the process tests.
@@ -143,6 +144,19 @@ def build_native(compiled_at, is_soak):
     return result
 
 
+def check_formatting():
+    result = execute(FORMAT_CHECK, IDLE_PRIORITY + [ROOT / "scripts/format", "--check"], ROOT)
+    print_result(result)
+    return result
+
+
+def run_when_idle():
+    """Runs the steps that never wait for real time. They use the CPU time that the other steps leave."""
+    results = run_in_host(PURE_TESTS, IDLE_PRIORITY)
+    results.append(check_formatting())
+    return results
+
+
 def get_report(name):
     return LOGS / f"{name}.xml"
 
@@ -232,12 +246,12 @@ def build_and_run(options):
         if process_tests:
             native_build = pool.submit(build_native, compiled_at, options.soak)
 
-        pure_run = None
+        idle_run = None
         in_process_tests = [name for name in names if name not in PROCESS_TESTS]
         if not is_complete_run(options):
             results = run_separately(in_process_tests, options)
         else:
-            pure_run = pool.submit(run_in_host, PURE_TESTS, IDLE_PRIORITY)
+            idle_run = pool.submit(run_when_idle)
             io_run = pool.submit(run_in_host, IO_TESTS)
             results = run_in_host([name for name in in_process_tests if name not in PURE_TESTS + IO_TESTS])
             results += io_run.result()
@@ -247,8 +261,8 @@ def build_and_run(options):
             results.append(native_build.result())
             if native_build.result().exit_code == 0:
                 results += run_separately(process_tests, options)
-        if pure_run:
-            results += pure_run.result()
+        if idle_run:
+            results += idle_run.result()
     return results
 
 
@@ -315,7 +329,8 @@ def main():
     problems += [describe_failure(test) for test in tests if test.get("result") == "Fail"]
     problems += [f"{result.name} exited with code {result.exit_code}: see {result.log}" for result in results if result.exit_code != 0]
     if is_complete_run(options):
-        problems += [f"{result.name} ran no tests" for result in results if result.name != NATIVE_BUILD and not result.tests]
+        projects = [result for result in results if result.name not in (NATIVE_BUILD, FORMAT_CHECK)]
+        problems += [f"{project.name} ran no tests" for project in projects if not project.tests]
     for problem in problems:
         print(f"FAILED: {problem}")
 
