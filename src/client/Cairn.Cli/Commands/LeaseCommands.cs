@@ -12,6 +12,8 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn notify`, `cairn lock`, and `cairn watch` for an object.</summary>
 internal static class LeaseCommands
 {
+    private const int MaxReplyBytes = 4096;
+
     public static Command Notify =>
         Define(
             "notify",
@@ -20,133 +22,31 @@ internal static class LeaseCommands
             Text("message", "Text to send.").Optional(),
             Duration("--timeout", "How long to wait for the replies. Default: 30s.", "30s"),
             Pool,
-            async (cli, name, message, timeout, open) =>
-            {
-                NotifyResult result = await (await open()).Pool.NotifyAsync(
-                    name,
-                    Encoding.UTF8.GetBytes(message ?? ""),
-                    CheckLease(timeout),
-                    cli.Token
-                );
-                cli.HasFailed = result.TimedOut.Count > 0;
-                await cli.Show<IReadOnlyList<WatcherView>>(
-                    [
-                        .. result.Replies.Select(static r => ToView(r.Watcher, ToText(r.Payload))),
-                        .. result.TimedOut.Select(static w => ToView(w, null)),
-                    ],
-                    static all =>
-                        all.Count == 0
-                            ? ["no watchers"]
-                            : TextTable.Format("ID|ENTITY|REPLY", all, w =>
-                                [w.Id, w.Entity, PrintableText.Sanitize(w.Reply ?? "(timed out)")]
-                            )
-                );
-            }
+            NotifyAsync
         );
 
     public static Command Lock =>
-        Group(
-            "lock",
-            "Manage locks on objects.",
-            Define(
-                "acquire",
-                "Hold a lock until interrupted, or while a command runs. The command is killed if the lock is lost.",
-                Name,
-                Texts("command", "Program and arguments, after --. Its exit status is returned.").Optional(),
-                Options,
-                Flag("--no-wait", "Fail instead of waiting if the lock is held."),
-                Pool,
-                async (cli, name, command, options, noWait, open) =>
-                {
-                    PoolContext pool = (await open()).Pool;
-                    await using IObjectLock held = !noWait
-                        ? await pool.LockAsync(name, options, cli.Token)
-                        : await pool.TryLockAsync(name, options, cli.Token)
-                            ?? throw new CairnException(
-                                CairnStatus.Locked,
-                                $"'{name}' is locked; run 'cairn lock ls' to see the holders"
-                            );
-                    if (command is [])
-                    {
-                        LockInfo info = (await pool.ListLocksAsync(name, cli.Token)).FirstOrDefault(l =>
-                            l.Id == held.Id
-                        ) ?? throw new LockLostException("the lock was broken");
-                        await cli.Show(ToView(info), static l => [$"acquired lock {l.Id}"]);
-                    }
+        Group("lock", "Manage locks on objects.", DefineAcquire(), DefineList(), DefineBreak());
 
-                    cli.ExitStatus = await LockedCommandRunner.RunAsync(held, command!, cli.Token);
-                }
-            ),
-            Define("ls", "List the holders of an object's locks.", Name, Pool, async (cli, name, open) =>
-                await cli.Show<IReadOnlyList<LockView>>(
-                    [.. (await (await open()).Pool.ListLocksAsync(name, cli.Token)).Select(ToView)],
-                    static all =>
-                        TextTable.Format("ID|NAME|MODE|ENTITY|DESCRIPTION", all, l =>
-                            [
-                                l.Id,
-                                PrintableText.Sanitize(l.Name),
-                                l.Shared ? "shared" : "exclusive",
-                                l.Entity,
-                                PrintableText.Sanitize(l.Description),
-                            ]
-                        )
-                )
-            ),
-            Define(
-                "break",
-                "End another client's lock. Its guarded writes fail at once.",
-                Name,
-                Value("id", "Lock ID from 'cairn lock ls'.", static text =>
-                    ulong.TryParse(text, NumberStyles.AllowHexSpecifier, null, out ulong id)
-                        ? id
-                        : throw Invalid("lock ID", text, "hex digits")
-                ),
-                Pool,
-                async (cli, name, id, open) =>
-                    await cli.Show(
-                        await (await open()).Pool.BreakLockAsync(name, id, cli.Token)
-                            ? new MessageView($"broke lock {id:x16}")
-                            : throw new AdminException(ErrorCode.NotFound, $"'{name}' has no lock {id:x16}"),
-                        static m => [m.Message]
-                    )
-            )
-        );
-
-    /// <summary>
-    /// The parameters of `cairn watch` for an object. Their value watches it, or is null if none is named.
-    /// </summary>
-    public static Parameter<Func<Task>?> Watch
+    /// <summary>The parameters of `cairn watch` for an object. Their value is null if none of them is given.</summary>
+    public static Parameter<ObjectWatchRequest?> Watch
     {
         get
         {
             var name = Text("name", "Show and acknowledge the notifications of this object instead.").Optional();
-            var (pool, nspace) = (
-                Text("--pool -p", "The object's pool."),
-                Text("--namespace -N", "The object's namespace.")
+            var pool = Text("--pool -p", "The object's pool.");
+            var nspace = Text("--namespace -N", "The object's namespace.");
+            var reply = Text("--reply TEXT", "Reply to each notification.");
+            var list = Flag("--list", "List the object's watchers and exit.");
+            return Combine([name, pool, nspace, reply, list], cli =>
+                CreateWatchRequest(name.Get(cli), pool.Get(cli), nspace.Get(cli), reply.Get(cli), list.Get(cli))
             );
-            var (reply, list) = (
-                Text("--reply TEXT", "Reply to each notification."),
-                Flag("--list", "List the object's watchers and exit.")
-            );
-            return Combine<Func<Task>?>([name, pool, nspace, reply, list], cli => (name.Get(cli), pool.Get(cli)) switch
-                {
-                    (null, null) when !list.Get(cli) && (nspace.Get(cli) ?? reply.Get(cli)) is null => null,
-                    ({ } watched, { } poolName) => async () =>
-                        await WatchAsync(
-                            cli,
-                            (await cli.Admin.OpenFilesAsync(poolName, nspace.Get(cli) ?? "", cli.Token)).Pool,
-                            watched,
-                            list.Get(cli),
-                            Encoding.UTF8.GetBytes(reply.Get(cli) ?? "")
-                        ),
-                    _ => throw Usage("to watch an object, specify both its name and --pool"),
-                });
         }
     }
 
     private static Parameter<string> Name => Text("name", "Object name.");
 
-    private static Parameter<Func<Task<FileTransfer>>> Pool => ObjectCommands.Pool(null, null);
+    private static Parameter<PoolSelection> Pool => PoolSelection.Options();
 
     private static Parameter<LockOptions> Options
     {
@@ -166,54 +66,259 @@ internal static class LeaseCommands
         }
     }
 
-    private static async Task WatchAsync(Invocation cli, PoolContext pool, string name, bool list, byte[] reply)
+    /// <summary>
+    /// Prints and acknowledges the notifications of an object until interrupted, or lists its watchers.
+    /// </summary>
+    public static async Task WatchAsync(Invocation cli, ObjectWatchRequest request)
     {
-        if (list)
+        FileTransfer files = await cli.Admin.OpenFilesAsync(request.Pool, request.Namespace, cli.Token);
+        if (request.ListWatchers)
         {
-            await cli.Show<IReadOnlyList<WatcherView>>(
-                [.. (await pool.ListWatchersAsync(name, cli.Token)).Select(static w => ToView(w, null))],
-                static all => TextTable.Format("ID|ENTITY|CLIENT", all, w => [w.Id, w.Entity, w.Client])
-            );
+            await ListWatchersAsync(cli, files.Pool, request.Name);
             return;
         }
 
-        _ = reply.Length <= 4096 ? 0 : throw Usage("the reply is longer than 4 KiB");
-        await using IObjectWatch watch = await pool.WatchAsync(name, cancellationToken: cli.Token);
-        cli.Notify($"watching '{PrintableText.Sanitize(name)}'");
+        byte[] reply = Encoding.UTF8.GetBytes(request.Reply);
+        if (reply.Length > MaxReplyBytes)
+        {
+            throw Usage("the reply is longer than 4 KiB");
+        }
+
+        await using IObjectWatch watch = await files.Pool.WatchAsync(request.Name, cancellationToken: cli.Token);
+        cli.Notify($"watching '{PrintableText.Sanitize(request.Name)}'");
+
         await foreach (WatchEvent next in watch.WithCancellation(cli.Token))
         {
-            await cli.Show(new NotificationView(next.IsMissed, next.Sender, ToText(next.Payload)), static n =>
-                [n.Missed ? "notifications may have been missed" : $"{n.Sender}: {PrintableText.Sanitize(n.Message)}"]
-            );
+            NotificationView notification = new(next.IsMissed, next.Sender, ToText(next.Payload));
+            await cli.Show(notification, FormatNotification);
             next.Acknowledge(reply);
         }
     }
 
-    private static TimeSpan CheckLease(TimeSpan time) =>
-        time >= TimeSpan.FromSeconds(1) && time <= TimeSpan.FromDays(1)
-            ? time
-            : throw Usage("the time must be between 1s and 1d");
+    private static ObjectWatchRequest? CreateWatchRequest(
+        string? name,
+        string? pool,
+        string? nspace,
+        string? reply,
+        bool list
+    )
+    {
+        if (name is not null && pool is not null)
+        {
+            return new ObjectWatchRequest(name, pool, nspace ?? "", reply ?? "", list);
+        }
+
+        bool hasObjectArgument = name is not null || pool is not null || nspace is not null || reply is not null;
+        if (hasObjectArgument || list)
+        {
+            throw Usage("to watch an object, specify both its name and --pool");
+        }
+
+        return null;
+    }
+
+    private static IEnumerable<string> FormatNotification(NotificationView notification)
+    {
+        if (notification.Missed)
+        {
+            return ["notifications may have been missed"];
+        }
+
+        return [$"{notification.Sender}: {PrintableText.Sanitize(notification.Message)}"];
+    }
+
+    private static async Task ListWatchersAsync(Invocation cli, PoolContext pool, string name)
+    {
+        IReadOnlyList<WatcherInfo> watchers = await pool.ListWatchersAsync(name, cli.Token);
+        IReadOnlyList<WatcherView> views = [.. watchers.Select(static watcher => ToView(watcher, reply: null))];
+        await cli.Show(views, FormatWatchers);
+    }
+
+    private static IEnumerable<string> FormatWatchers(IReadOnlyList<WatcherView> watchers) =>
+        TextTable.Format("ID|ENTITY|CLIENT", watchers, static watcher => [watcher.Id, watcher.Entity, watcher.Client]);
+
+    private static async Task NotifyAsync(
+        Invocation cli,
+        string name,
+        string? message,
+        TimeSpan timeout,
+        PoolSelection selection
+    )
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        byte[] payload = Encoding.UTF8.GetBytes(message ?? "");
+        NotifyResult result = await files.Pool.NotifyAsync(name, payload, CheckLease(timeout), cli.Token);
+        cli.HasFailed = result.TimedOut.Count > 0;
+
+        IReadOnlyList<WatcherView> watchers =
+        [
+            .. result.Replies.Select(static reply => ToView(reply.Watcher, ToText(reply.Payload))),
+            .. result.TimedOut.Select(static watcher => ToView(watcher, reply: null)),
+        ];
+        await cli.Show(watchers, FormatReplies);
+    }
+
+    private static IEnumerable<string> FormatReplies(IReadOnlyList<WatcherView> watchers)
+    {
+        if (watchers.Count == 0)
+        {
+            return ["no watchers"];
+        }
+
+        return TextTable.Format("ID|ENTITY|REPLY", watchers, static watcher =>
+            [watcher.Id, watcher.Entity, PrintableText.Sanitize(watcher.Reply ?? "(timed out)")]
+        );
+    }
+
+    private static Command DefineAcquire() =>
+        Define(
+            "acquire",
+            "Hold a lock until interrupted, or while a command runs. The command is killed if the lock is lost.",
+            Name,
+            Texts("command", "Program and arguments, after --. Its exit status is returned.").Optional(),
+            Options,
+            Flag("--no-wait", "Fail instead of waiting if the lock is held."),
+            Pool,
+            RunWithLockAsync
+        );
+
+    /// <summary>Holds a lock while a program runs, or until interrupted if no program is given.</summary>
+    private static async Task RunWithLockAsync(
+        Invocation cli,
+        string name,
+        string[]? command,
+        LockOptions options,
+        bool noWait,
+        PoolSelection selection
+    )
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        PoolContext pool = files.Pool;
+        await using IObjectLock held = noWait
+            ? await LockOrFailAsync(pool, name, options, cli.Token)
+            : await pool.LockAsync(name, options, cli.Token);
+
+        if (command is [])
+        {
+            await ShowAcquiredLockAsync(cli, pool, name, held);
+        }
+
+        cli.ExitStatus = await LockedCommandRunner.RunAsync(held, command!, cli.Token);
+    }
+
+    private static async Task<IObjectLock> LockOrFailAsync(
+        PoolContext pool,
+        string name,
+        LockOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        IObjectLock? held = await pool.TryLockAsync(name, options, cancellationToken);
+        if (held is null)
+        {
+            throw new CairnException(CairnStatus.Locked, $"'{name}' is locked; run 'cairn lock ls' to see the holders");
+        }
+
+        return held;
+    }
+
+    private static async Task ShowAcquiredLockAsync(Invocation cli, PoolContext pool, string name, IObjectLock held)
+    {
+        IReadOnlyList<LockInfo> locks = await pool.ListLocksAsync(name, cli.Token);
+        LockInfo? ownLock = locks.FirstOrDefault(info => info.Id == held.Id);
+        if (ownLock is null)
+        {
+            throw new LockLostException("the lock was broken");
+        }
+
+        await cli.Show(ToView(ownLock), static view => [$"acquired lock {view.Id}"]);
+    }
+
+    private static Command DefineList() =>
+        Define("ls", "List the holders of an object's locks.", Name, Pool, ListLocksAsync);
+
+    private static async Task ListLocksAsync(Invocation cli, string name, PoolSelection selection)
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        IReadOnlyList<LockInfo> locks = await files.Pool.ListLocksAsync(name, cli.Token);
+        IReadOnlyList<LockView> views = [.. locks.Select(ToView)];
+        await cli.Show(views, FormatLocks);
+    }
+
+    private static IEnumerable<string> FormatLocks(IReadOnlyList<LockView> locks) =>
+        TextTable.Format("ID|NAME|MODE|ENTITY|DESCRIPTION", locks, static view =>
+            [
+                view.Id,
+                PrintableText.Sanitize(view.Name),
+                view.Shared ? "shared" : "exclusive",
+                view.Entity,
+                PrintableText.Sanitize(view.Description),
+            ]
+        );
+
+    private static Command DefineBreak() =>
+        Define(
+            "break",
+            "End another client's lock. Its guarded writes fail at once.",
+            Name,
+            Value("id", "Lock ID from 'cairn lock ls'.", ParseLockId),
+            Pool,
+            BreakLockAsync
+        );
+
+    private static async Task BreakLockAsync(Invocation cli, string name, ulong id, PoolSelection selection)
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        bool wasBroken = await files.Pool.BreakLockAsync(name, id, cli.Token);
+        if (!wasBroken)
+        {
+            throw new AdminException(ErrorCode.NotFound, $"'{name}' has no lock {id:x16}");
+        }
+
+        await VolumeCommands.Show(cli, $"broke lock {id:x16}");
+    }
+
+    private static ulong ParseLockId(string text)
+    {
+        if (!ulong.TryParse(text, NumberStyles.AllowHexSpecifier, provider: null, out ulong id))
+        {
+            throw Invalid("lock ID", text, "hex digits");
+        }
+
+        return id;
+    }
+
+    /// <summary>Validates a lease or a notification timeout, and returns it.</summary>
+    private static TimeSpan CheckLease(TimeSpan time)
+    {
+        if (time < TimeSpan.FromSeconds(1) || time > TimeSpan.FromDays(1))
+        {
+            throw Usage("the time must be between 1s and 1d");
+        }
+
+        return time;
+    }
 
     private static string ToText(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
 
-    private static LockView ToView(LockInfo l) =>
+    private static LockView ToView(LockInfo info) =>
         new(
-            $"{l.Id:x16}",
-            l.Name,
-            l.Shared,
-            l.Tag,
-            l.Entity,
-            $"{l.ClientId:x16}",
-            l.Description,
-            Math.Max(0, l.Lease.TotalSeconds),
-            l.FencingToken.ToString()
+            $"{info.Id:x16}",
+            info.Name,
+            info.Shared,
+            info.Tag,
+            info.Entity,
+            $"{info.ClientId:x16}",
+            info.Description,
+            Math.Max(0, info.Lease.TotalSeconds),
+            info.FencingToken.ToString()
         );
 
-    private static WatcherView ToView(WatcherInfo w, string? reply) =>
-        new($"{w.Id:x16}", w.Entity, $"{w.ClientId:x16}", reply);
+    private static WatcherView ToView(WatcherInfo watcher, string? reply) =>
+        new($"{watcher.Id:x16}", watcher.Entity, $"{watcher.ClientId:x16}", reply);
 }
 
-/// <param name="LeaseSeconds">0 if it never expires.</param>
+/// <param name="LeaseSeconds">The duration of the lease, or 0 if the lock never expires.</param>
 internal sealed record LockView(
     string Id,
     string Name,
@@ -226,7 +331,7 @@ internal sealed record LockView(
     string FencingToken
 );
 
-/// <param name="Reply">Null if there is none.</param>
+/// <param name="Reply">The watcher's reply to a notification, or null if there is none.</param>
 internal sealed record WatcherView(string Id, string Entity, string Client, string? Reply);
 
 internal sealed record NotificationView(bool Missed, string Sender, string Message);

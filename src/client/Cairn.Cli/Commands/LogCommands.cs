@@ -14,18 +14,7 @@ internal static class LogCommands
             "Show the cluster log of administrative commands, OSD changes and health changes.",
             Filter,
             Flag("--follow", "Show new entries as they arrive, until interrupted."),
-            (cli, filter, follow) =>
-                follow && filter.Until is not null
-                    ? throw Usage("--follow and --until cannot be used together")
-                    : RunUntilInterruptedAsync(cli, follow, async () =>
-                    {
-                        await foreach (LogRecord record in cli.Admin.Cluster.ReadLogAsync(filter, follow, cli.Token))
-                        {
-                            await cli.Show(record, static r =>
-                                [$"{FormatTimestamp(r.UnixMs)} {PrintableText.Sanitize(Format(r))}"]
-                            );
-                        }
-                    })
+            ShowLogAsync
         );
 
     public static Command Watch =>
@@ -34,61 +23,11 @@ internal static class LogCommands
             "Show cluster events as they happen, or the notifications of an object, until interrupted.",
             Value<uint>("--last -n", "Number of recent events to show before streaming new ones.").Default(10),
             LeaseCommands.Watch,
-            (cli, last, watchObject) =>
-                RunUntilInterruptedAsync(
-                    cli,
-                    true,
-                    watchObject
-                        ?? (
-                            () =>
-                                cli.Admin.Cluster.WatchAsync(
-                                    e =>
-                                        cli.Show(e, static e =>
-                                            [$"{FormatTimestamp(e.UnixMs)} {FormatSeverity(e.Severity)} {e.Message}"]
-                                        ),
-                                    last,
-                                    cli.Token
-                                )
-                        )
-                )
+            WatchAsync
         );
 
     public static Command Crash =>
-        Group(
-            "crash",
-            "Manage daemon crash reports.",
-            Define("ls", "List crash reports, oldest first.", cli =>
-                cli.ShowAsync(cli.Admin.Cluster.ListCrashesAsync(cli.Token), static all =>
-                    TextTable.Format("ID|>COUNT|ARCHIVED|REASON", all, c =>
-                        [c.Id, c.Times, c.Archived ? "yes" : "no", c.Reason]
-                    )
-                )
-            ),
-            Define(
-                "info",
-                "Show the details of a crash report.",
-                Text("id", "Crash ID from 'cairn crash ls', for example osd.3-20261222-111238."),
-                async (cli, id) =>
-                    await cli.Show(
-                        (await cli.Admin.Cluster.ListCrashesAsync(cli.Token)).FirstOrDefault(c => c.Id == id)
-                            ?? throw new AdminException(
-                                ErrorCode.NotFound,
-                                $"crash report '{id}' does not exist; run 'cairn crash ls' to list the reports"
-                            ),
-                        static crash => Format(crash).Select(static line => PrintableText.Sanitize(line.TrimEnd('\r')))
-                    )
-            ),
-            Define(
-                "archive",
-                "Archive crash reports, so that they no longer raise a health warning.",
-                Texts("id", "Crash IDs from 'cairn crash ls'.").Optional(),
-                Flag("--all", "Archive all crash reports."),
-                (cli, ids, all) =>
-                    all == ids!.Length > 0
-                        ? throw Usage("specify either crash IDs or --all")
-                        : cli.ShowAsync(cli.Admin.Cluster.ArchiveCrashesAsync(ids, cli.Token))
-            )
-        );
+        Group("crash", "Manage daemon crash reports.", DefineCrashList(), DefineCrashInfo(), DefineCrashArchive());
 
     private static Parameter<LogFilter> Filter
     {
@@ -128,63 +67,233 @@ internal static class LogCommands
         }
     }
 
+    /// <summary>
+    /// Returns a label of three characters, which is blank for OK so that the following text stays aligned.
+    /// </summary>
     public static string FormatSeverity(HealthStatus severity) =>
-        severity == HealthStatus.Ok ? "   "
-        : severity == HealthStatus.Warning ? "WRN"
-        : "ERR";
+        severity switch
+        {
+            HealthStatus.Ok => "   ",
+            HealthStatus.Warning => "WRN",
+            _ => "ERR",
+        };
 
-    private static Parameter<DateTimeOffset?> Time(string name, string description) =>
-        Value<DateTimeOffset?>($"{name} TIME", description, static text =>
-            PastTimeParser.ParseLenient(text, TimeProvider.System.GetLocalNow())
-            ?? throw Invalid("time", text, "a value such as \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\"")
-        );
-
-    private static async Task RunUntilInterruptedAsync(Invocation cli, bool isEndless, Func<Task> run)
+    private static async Task ShowLogAsync(Invocation cli, LogFilter filter, bool follow)
     {
+        if (follow && filter.Until is not null)
+        {
+            throw Usage("--follow and --until cannot be used together");
+        }
+
         try
         {
-            await run();
+            await foreach (LogRecord record in cli.Admin.Cluster.ReadLogAsync(filter, follow, cli.Token))
+            {
+                await cli.Show(record, FormatRecord);
+            }
         }
-        catch (Exception) when (isEndless && cli.Token.IsCancellationRequested)
+        catch (Exception) when (follow && cli.Token.IsCancellationRequested)
         {
             // An interrupt is the normal way to exit.
         }
     }
 
-    private static string Format(LogRecord record) =>
-        record switch
+    private static async Task WatchAsync(Invocation cli, uint recentEvents, ObjectWatchRequest? objectWatch)
+    {
+        try
         {
-            { Command: { } c } => $"    {c.Entity}{(c.Via.Length > 0 ? $" via {c.Via}" : "")}"
-                + $"{(c.Address.Length > 0 ? $" ({c.Address})" : "")}: {c.CommandLine}",
-            { Osd: { } o } =>
-                $"{(o.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced ? "WRN" : "   ")} osd.{o.Id} "
-                    + $"{Invocation.GetName(o.Change)}{(o.Host.Length > 0 ? $" on {o.Host}" : "")}: {o.Reason}",
-            { Health: { Severity: HealthStatus.Ok, OmittedEpisodes: > 0 } h } => $"OK  {h.Code}: {FormatGap(h)}",
-            { Health: { } h } => (
-                h.Severity == HealthStatus.Ok
-                    ? $"OK  {h.Code} cleared after {FormatDuration(TimeSpan.FromMilliseconds(record.UnixMs - h.SinceUnixMs))}"
-                    : $"{FormatSeverity(h.Severity)} {h.Code}"
-            )
-                + $": {h.Summary}{(h.Flapping ? " (flapping; not every occurrence is logged)" : "")}"
-                + (h.Severity != HealthStatus.Ok && h.Flapping ? $", since {FormatTimestamp(h.SinceUnixMs)}" : "")
-                + (h.OmittedEpisodes > 0 ? $"; {FormatGap(h)}" : ""),
-            _ => "    (record written by a newer release)",
-        };
+            if (objectWatch is not null)
+            {
+                await LeaseCommands.WatchAsync(cli, objectWatch);
+            }
+            else
+            {
+                await cli.Admin.Cluster.WatchAsync(info => cli.Show(info, FormatEvent), recentEvents, cli.Token);
+            }
+        }
+        catch (Exception) when (cli.Token.IsCancellationRequested)
+        {
+            // An interrupt is the normal way to exit.
+        }
+    }
+
+    private static Command DefineCrashList() =>
+        Define("ls", "List crash reports, oldest first.", cli =>
+            cli.ShowAsync(cli.Admin.Cluster.ListCrashesAsync(cli.Token), FormatCrashes)
+        );
+
+    private static Command DefineCrashInfo() =>
+        Define(
+            "info",
+            "Show the details of a crash report.",
+            Text("id", "Crash ID from 'cairn crash ls', for example osd.3-20261222-111238."),
+            ShowCrashAsync
+        );
+
+    private static async Task ShowCrashAsync(Invocation cli, string id)
+    {
+        IReadOnlyList<CrashInfo> crashes = await cli.Admin.Cluster.ListCrashesAsync(cli.Token);
+        CrashInfo? crash = crashes.FirstOrDefault(candidate => candidate.Id == id);
+        if (crash is null)
+        {
+            throw new AdminException(
+                ErrorCode.NotFound,
+                $"crash report '{id}' does not exist; run 'cairn crash ls' to list the reports"
+            );
+        }
+
+        await cli.Show(crash, FormatCrash);
+    }
+
+    private static Command DefineCrashArchive() =>
+        Define(
+            "archive",
+            "Archive crash reports, so that they no longer raise a health warning.",
+            Texts("id", "Crash IDs from 'cairn crash ls'.").Optional(),
+            Flag("--all", "Archive all crash reports."),
+            ArchiveCrashesAsync
+        );
+
+    private static Task ArchiveCrashesAsync(Invocation cli, string[]? ids, bool all)
+    {
+        bool hasIds = ids!.Length > 0;
+        if (hasIds == all)
+        {
+            throw Usage("specify either crash IDs or --all");
+        }
+
+        return cli.ShowAsync(cli.Admin.Cluster.ArchiveCrashesAsync(ids, cli.Token));
+    }
+
+    private static Parameter<DateTimeOffset?> Time(string name, string description) =>
+        Value($"{name} TIME", description, ParseTime);
+
+    private static DateTimeOffset? ParseTime(string text)
+    {
+        DateTimeOffset? time = PastTimeParser.ParseLenient(text, TimeProvider.System.GetLocalNow());
+        if (time is null)
+        {
+            throw Invalid("time", text, "a value such as \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\"");
+        }
+
+        return time;
+    }
+
+    private static IEnumerable<string> FormatEvent(EventInfo info) =>
+        [$"{FormatTimestamp(info.UnixMs)} {FormatSeverity(info.Severity)} {info.Message}"];
+
+    private static IEnumerable<string> FormatRecord(LogRecord record)
+    {
+        string content = PrintableText.Sanitize(FormatContent(record));
+        return [$"{FormatTimestamp(record.UnixMs)} {content}"];
+    }
+
+    private static string FormatContent(LogRecord record)
+    {
+        if (record.Command is not null)
+        {
+            return FormatCommand(record.Command);
+        }
+
+        if (record.Osd is not null)
+        {
+            return FormatOsdChange(record.Osd);
+        }
+
+        if (record.Health is not null)
+        {
+            return FormatHealthChange(record.Health, record.UnixMs);
+        }
+
+        return "    (record written by a newer release)";
+    }
+
+    private static string FormatCommand(LoggedCommand command)
+    {
+        string via = command.Via.Length > 0 ? $" via {command.Via}" : "";
+        string address = command.Address.Length > 0 ? $" ({command.Address})" : "";
+        return $"    {command.Entity}{via}{address}: {command.CommandLine}";
+    }
+
+    private static string FormatOsdChange(LoggedOsdChange osd)
+    {
+        bool isWarning = osd.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced;
+        string severity = FormatSeverity(isWarning ? HealthStatus.Warning : HealthStatus.Ok);
+        string host = osd.Host.Length > 0 ? $" on {osd.Host}" : "";
+        return $"{severity} osd.{osd.Id} {Invocation.GetName(osd.Change)}{host}: {osd.Reason}";
+    }
+
+    private static string FormatHealthChange(LoggedHealthChange check, long loggedUnixMs)
+    {
+        if (check.Severity == HealthStatus.Ok)
+        {
+            return FormatClearedCheck(check, loggedUnixMs);
+        }
+
+        string line = $"{FormatSeverity(check.Severity)} {check.Code}: {FormatSummary(check)}";
+        if (check.Flapping)
+        {
+            line += $", since {FormatTimestamp(check.SinceUnixMs)}";
+        }
+
+        if (check.OmittedEpisodes > 0)
+        {
+            line += $"; {FormatGap(check)}";
+        }
+
+        return line;
+    }
+
+    private static string FormatClearedCheck(LoggedHealthChange check, long loggedUnixMs)
+    {
+        if (check.OmittedEpisodes > 0)
+        {
+            return $"OK  {check.Code}: {FormatGap(check)}";
+        }
+
+        TimeSpan duration = TimeSpan.FromMilliseconds(loggedUnixMs - check.SinceUnixMs);
+        return $"OK  {check.Code} cleared after {FormatDuration(duration)}: {FormatSummary(check)}";
+    }
+
+    private static string FormatSummary(LoggedHealthChange check) =>
+        check.Flapping ? $"{check.Summary} (flapping; not every occurrence is logged)" : check.Summary;
 
     private static string FormatGap(LoggedHealthChange check) =>
         $"omitted {check.OmittedEpisodes} short episode(s) since {FormatTimestamp(check.OmittedSinceUnixMs)}";
 
-    private static IEnumerable<string> Format(CrashInfo crash) =>
+    private static IEnumerable<string> FormatCrashes(IReadOnlyList<CrashInfo> crashes) =>
+        TextTable.Format("ID|>COUNT|ARCHIVED|REASON", crashes, static crash =>
+            [crash.Id, crash.Times, crash.Archived ? "yes" : "no", crash.Reason]
+        );
+
+    private static IEnumerable<string> FormatCrash(CrashInfo crash)
+    {
+        static string Indent(string line) => $"    {line}";
+
+        string repeats = crash.Times > 1 ? $" (latest of {crash.Times} occurrences)" : "";
+        List<string> lines =
         [
-            $"{crash.Daemon} {crash.Version} at "
-                + $"{FormatTimestamp(crash.UnixMs)}{(crash.Times > 1 ? $" (latest of {crash.Times} occurrences)" : "")}",
+            $"{crash.Daemon} {crash.Version} at {FormatTimestamp(crash.UnixMs)}{repeats}",
             crash.Reason,
-            .. crash.Stack.Length > 0
-                ? crash.Stack.Split('\n').Select(static line => $"    {line}").Prepend("exception:")
-                : [],
-            crash.Log.Count > 0
-                ? "recent log lines:"
-                : $"for recent log lines, run this on the daemon's host: journalctl -u cairn-{crash.Daemon.Replace('.', '@')}",
-            .. crash.Log.Select(static line => $"    {line}"),
         ];
+
+        if (crash.Stack.Length > 0)
+        {
+            lines.Add("exception:");
+            lines.AddRange(crash.Stack.Split('\n').Select(Indent));
+        }
+
+        if (crash.Log.Count > 0)
+        {
+            lines.Add("recent log lines:");
+            lines.AddRange(crash.Log.Select(Indent));
+        }
+        else
+        {
+            string unit = crash.Daemon.Replace('.', '@');
+            lines.Add($"for recent log lines, run this on the daemon's host: journalctl -u cairn-{unit}");
+        }
+
+        return lines.Select(static line => PrintableText.Sanitize(line.TrimEnd('\r')));
+    }
 }

@@ -22,29 +22,8 @@ internal static class ObjectCommands
                 "--striped",
                 "Store files larger than 4 MiB as striped objects. Files larger than 90 MiB are always striped."
             ),
-            Pool(Prefix, InFlight),
-            async (cli, path, name, recursive, striped, open) =>
-            {
-                name = (recursive, name) switch
-                {
-                    (true, not null) => throw Usage(
-                        "an object name cannot be given with -r, because objects are named after their files; use --prefix to add a prefix"
-                    ),
-                    (false, null) when path == "-" => throw Usage(
-                        "an object name is required when reading from standard input"
-                    ),
-                    _ => name ?? Path.GetFileName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))),
-                };
-
-                // The file is opened first, so that a missing one is reported without contacting the cluster.
-                await using Stream? source = recursive ? null : FileTransfer.OpenSource(path);
-                FileTransfer files = await open() with { IsStriped = striped };
-                await TransferAsync(cli, "uploaded", name, count =>
-                    source is null
-                        ? files.UploadTreeAsync(path, count, cli.Token)
-                        : files.UploadAsync(source, name, keepMode: path != "-", count, cli.Token)
-                );
-            }
+            PoolSelection.Options(Prefix, InFlight),
+            PutAsync
         );
 
     public static Command Get =>
@@ -61,27 +40,8 @@ internal static class ObjectCommands
                 "--recursive -r",
                 "Download all objects, or those whose names start with --prefix, into a directory tree."
             ),
-            Pool(Prefix, InFlight),
-            async (cli, name, path, recursive, open) =>
-            {
-                FileTransfer files =
-                    recursive && path is not null
-                        ? throw Usage("-r takes exactly one argument: the destination directory")
-                        : await open();
-                string directory = recursive ? ParseLocalPath(name) : "";
-                path ??= Path.GetFileName(files.Prefix + name);
-                await (
-                    recursive
-                        ? TransferAsync(cli, "downloaded", name, count =>
-                            files.DownloadTreeAsync(directory, count, cli.Token)
-                        )
-                    : StandardOutput.IsStandardOutputPath(path)
-                        ? files.DownloadAsync(name, new StandardOutput(), cli.Token)
-                    : TransferAsync(cli, "downloaded", name, count =>
-                        files.DownloadFileAsync(name, path, count, cli.Token)
-                    )
-                );
-            }
+            PoolSelection.Options(Prefix, InFlight),
+            GetAsync
         );
 
     public static Command List =>
@@ -91,28 +51,11 @@ internal static class ObjectCommands
             Flag("--long -l", "Show the mode, size and modification time."),
             Flag(
                 "--all",
-                "List objects in all namespaces as NAMESPACE<tab>NAME, including the underlying objects of striped objects."
+                "List objects in all namespaces as NAMESPACE<tab>NAME, "
+                    + "including the underlying objects of striped objects."
             ),
-            Pool(Prefix, null),
-            async (cli, detail, all, open) =>
-            {
-                IAsyncEnumerable<StoredFile> found = (await open()).ListAsync(detail, all, cli.Token);
-                if (cli.IsJson)
-                {
-                    await cli.Show<IReadOnlyList<StoredFile>>(await found.ToListAsync(cli.Token), static _ => []);
-                    return;
-                }
-
-                // Names are printed in the form that the other commands accept. A tab within a name is escaped.
-                await foreach (StoredFile f in found)
-                {
-                    cli.Output.WriteLine(
-                        (detail ? $"{f.Mode ?? "-", 6}  {f.Size, 14}  {FormatTimestamp(f.ModifiedUnixMs ?? 0)}  " : "")
-                            + (all ? PrintableText.Sanitize(f.Namespace) + "\t" : "")
-                            + PrintableText.Sanitize(f.Name)
-                    );
-                }
-            }
+            PoolSelection.Options(Prefix),
+            ListAsync
         );
 
     public static Command Stat =>
@@ -120,92 +63,201 @@ internal static class ObjectCommands
             "stat",
             "Show an object's size, modification time and attributes.",
             Text("name", "Object name."),
-            Pool(null, null),
-            async (cli, name, open) =>
-            {
-                FileTransfer files = await open();
-                await cli.ShowAsync(files.StatAsync(name, cli.Token), f =>
-                    new[]
-                    {
-                        $"{f.Name} in pool {files.Pool.PoolName}{(f.Namespace.Length == 0 ? "" : $", namespace {f.Namespace}")}",
-                        $"  size     {f.Size} bytes{(f.Objects > 1 ? $", striped over {f.Objects} objects" : "")}",
-                        $"  modified {FormatTimestamp(f.ModifiedUnixMs ?? 0)}",
-                        $"  version  {f.Version}",
-                        f.Xattrs is [_, ..]
-                            ? $"  xattrs   {string.Join(' ', f.Xattrs)}{(f.Mode is null ? "" : $" (file mode {f.Mode})")}"
-                            : null,
-                    }.OfType<string>()
-                );
-            }
+            PoolSelection.Options(),
+            StatAsync
         );
-
-    public static Command Remove()
-    {
-        Parameter<string> prefix = Prefix;
-        return Define(
-            "rm",
-            "Remove objects.",
-            Texts("name", "Object names.").Optional(),
-            Flag("--recursive -r", "Remove all objects whose names start with --prefix."),
-            Pool(prefix, InFlight),
-            async (cli, given, recursive, open) =>
-            {
-                if (recursive ? prefix.Get(cli).Length == 0 || given!.Length > 0 : given!.Length == 0)
-                {
-                    throw Usage("specify one or more object names, or use -r with a nonempty --prefix");
-                }
-
-                (int removed, IReadOnlyCollection<string> missing) = await (await open()).RemoveAsync(
-                    recursive ? null : given,
-                    cli.Token
-                );
-                await cli.Show(new RemoveResultView(removed), _ => [$"removed {Pluralize(removed, "object")}"]);
-                _ =
-                    missing.Count == 0
-                        ? 0
-                        : throw new AdminException(ErrorCode.ObjectNotFound, string.Join("; ", missing));
-            }
-        );
-    }
 
     private static Parameter<string> Prefix =>
         Text(
                 "--prefix",
-                "Object name prefix. With -r, the prefix is prepended to each file's path on upload and stripped on download."
+                "Object name prefix. "
+                    + "With -r, the prefix is prepended to each file's path on upload and stripped on download."
             )
             .Default("");
 
     private static Parameter<int> InFlight =>
-        Integer("--in-flight", "Number of files to process concurrently.", 24, 1, 256);
+        Integer("--in-flight", "Number of files to process concurrently.", defaultValue: 24, min: 1, max: 256);
 
-    /// <summary>Creates the options that select a pool. Their value opens it.</summary>
-    public static Parameter<Func<Task<FileTransfer>>> Pool(Parameter<string>? prefix, Parameter<int>? inFlight)
+    public static Command Remove() =>
+        Define(
+            "rm",
+            "Remove objects.",
+            Texts("name", "Object names.").Optional(),
+            Flag("--recursive -r", "Remove all objects whose names start with --prefix."),
+            PoolSelection.Options(Prefix, InFlight),
+            RemoveAsync
+        );
+
+    private static async Task PutAsync(
+        Invocation cli,
+        string path,
+        string? name,
+        bool recursive,
+        bool striped,
+        PoolSelection selection
+    )
     {
-        var (pool, nspace) = (
-            Text("--pool -p", "Pool name.").Required(),
-            Text("--namespace -N", "Namespace within the pool.").Default("")
-        );
-        return Combine<Func<Task<FileTransfer>>>(
-            [.. new Parameter?[] { pool, nspace, prefix, inFlight }.OfType<Parameter>()],
-            cli =>
-                async () =>
-                    await cli.Admin.OpenFilesAsync(pool.Get(cli), nspace.Get(cli), cli.Token) with
-                    {
-                        Prefix = prefix?.Get(cli) ?? "",
-                        InFlight = inFlight?.Get(cli) ?? 1,
-                    }
-        );
+        if (recursive && name is not null)
+        {
+            throw Usage(
+                "an object name cannot be given with -r, because objects are named after their files; "
+                    + "use --prefix to add a prefix"
+            );
+        }
+
+        bool isStandardInput = path == "-";
+        if (!recursive && name is null && isStandardInput)
+        {
+            throw Usage("an object name is required when reading from standard input");
+        }
+
+        name ??= GetLastComponent(path);
+
+        // The file is opened first, so that a missing one is reported without contacting the cluster.
+        await using Stream? source = recursive ? null : FileTransfer.OpenSource(path);
+        FileTransfer opened = await selection.OpenAsync(cli);
+        FileTransfer files = opened with { IsStriped = striped };
+
+        if (source is null)
+        {
+            await TransferAsync(cli, "uploaded", name, count => files.UploadTreeAsync(path, count, cli.Token));
+        }
+        else
+        {
+            await TransferAsync(cli, "uploaded", name, count =>
+                files.UploadAsync(source, name, keepMode: !isStandardInput, count, cli.Token)
+            );
+        }
     }
 
-    private static Task TransferAsync(
+    /// <summary>Returns the name of a file or directory, even if its path is "." or ends with a slash.</summary>
+    private static string GetLastComponent(string path)
+    {
+        string fullPath = Path.GetFullPath(path);
+        return Path.GetFileName(Path.TrimEndingDirectorySeparator(fullPath));
+    }
+
+    private static async Task GetAsync(
+        Invocation cli,
+        string name,
+        string? path,
+        bool recursive,
+        PoolSelection selection
+    )
+    {
+        if (recursive && path is not null)
+        {
+            throw Usage("-r takes exactly one argument: the destination directory");
+        }
+
+        FileTransfer files = await selection.OpenAsync(cli);
+        if (recursive)
+        {
+            // With -r, the first argument is the destination directory instead of an object name.
+            string directory = ParseLocalPath(name);
+            await TransferAsync(cli, "downloaded", name, count => files.DownloadTreeAsync(directory, count, cli.Token));
+            return;
+        }
+
+        path ??= Path.GetFileName(files.Prefix + name);
+        if (StandardOutput.IsStandardOutputPath(path))
+        {
+            await files.DownloadAsync(name, new StandardOutput(), cli.Token);
+            return;
+        }
+
+        await TransferAsync(cli, "downloaded", name, count => files.DownloadFileAsync(name, path, count, cli.Token));
+    }
+
+    private static async Task ListAsync(Invocation cli, bool detail, bool allNamespaces, PoolSelection selection)
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        IAsyncEnumerable<StoredFile> found = files.ListAsync(detail, allNamespaces, cli.Token);
+        if (cli.IsJson)
+        {
+            IReadOnlyList<StoredFile> list = await found.ToListAsync(cli.Token);
+            await cli.Show(list, static _ => []);
+            return;
+        }
+
+        // Names are printed in the form that the other commands accept. A tab within a name is escaped.
+        await foreach (StoredFile file in found)
+        {
+            string details = detail ? FormatDetails(file) : "";
+            string nspace = allNamespaces ? PrintableText.Sanitize(file.Namespace) + "\t" : "";
+            cli.Output.WriteLine(details + nspace + PrintableText.Sanitize(file.Name));
+        }
+    }
+
+    private static string FormatDetails(StoredFile file)
+    {
+        string mode = file.Mode ?? "-";
+        string modified = FormatTimestamp(file.ModifiedUnixMs ?? 0);
+        return $"{mode, 6}  {file.Size, 14}  {modified}  ";
+    }
+
+    private static async Task StatAsync(Invocation cli, string name, PoolSelection selection)
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        StoredFile file = await files.StatAsync(name, cli.Token);
+        await cli.Show(file, _ => FormatStat(file, files.Pool.PoolName));
+    }
+
+    private static IEnumerable<string> FormatStat(StoredFile file, string pool)
+    {
+        string nspace = file.Namespace.Length == 0 ? "" : $", namespace {file.Namespace}";
+        string striping = file.Objects > 1 ? $", striped over {file.Objects} objects" : "";
+        List<string> lines =
+        [
+            $"{file.Name} in pool {pool}{nspace}",
+            $"  size     {file.Size} bytes{striping}",
+            $"  modified {FormatTimestamp(file.ModifiedUnixMs ?? 0)}",
+            $"  version  {file.Version}",
+        ];
+
+        if (file.Xattrs is { Length: > 0 })
+        {
+            string mode = file.Mode is null ? "" : $" (file mode {file.Mode})";
+            lines.Add($"  xattrs   {string.Join(' ', file.Xattrs)}{mode}");
+        }
+
+        return lines;
+    }
+
+    private static async Task RemoveAsync(Invocation cli, string[]? names, bool recursive, PoolSelection selection)
+    {
+        bool hasNames = names!.Length > 0;
+        bool hasOnlyPrefix = selection.Prefix.Length > 0 && !hasNames;
+        bool isValid = recursive ? hasOnlyPrefix : hasNames;
+        if (!isValid)
+        {
+            throw Usage("specify one or more object names, or use -r with a nonempty --prefix");
+        }
+
+        FileTransfer files = await selection.OpenAsync(cli);
+
+        // Null selects all objects that have the prefix.
+        string[]? selected = recursive ? null : names;
+        (int removed, IReadOnlyCollection<string> missing) = await files.RemoveAsync(selected, cli.Token);
+        await cli.Show(new RemoveResultView(removed), _ => [$"removed {Pluralize(removed, "object")}"]);
+
+        if (missing.Count > 0)
+        {
+            throw new AdminException(ErrorCode.ObjectNotFound, string.Join("; ", missing));
+        }
+    }
+
+    /// <summary>Runs a transfer with a progress bar, and prints a summary that starts with the verb.</summary>
+    private static async Task TransferAsync(
         Invocation cli,
         string verb,
         string title,
         Func<TransferCounter, Task> transfer
-    ) =>
-        cli.ShowAsync(TransferProgress.RunAsync(cli, title, transfer), moved =>
-            [$"{verb} {moved.Files} file(s), {moved.Throughput}"]
-        );
+    )
+    {
+        TransferView moved = await TransferProgress.RunAsync(cli, title, transfer);
+        await cli.Show(moved, _ => [$"{verb} {moved.Files} file(s), {moved.Throughput}"]);
+    }
 }
 
 internal sealed record RemoveResultView(int Removed);

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Status;
 using Cairn.Cli.Shell;
@@ -7,13 +9,17 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn pg` and `cairn scrub`.</summary>
 internal static class PgCommands
 {
+    /// <summary>The value of a position in a set that has no OSD.</summary>
+    private const int NoOsd = int.MaxValue;
+
     public static Command Scrub =>
         Define(
             "scrub",
             "Scrub PGs to check that their replicas are consistent, and wait for the result.",
             Texts(
                     "target",
-                    "Pools, PGs or OSDs (osd.3) to scrub. Specifying an OSD selects all PGs stored on that OSD. Default: all PGs."
+                    "Pools, PGs or OSDs (osd.3) to scrub. "
+                        + "Specifying an OSD selects all PGs stored on that OSD. Default: all PGs."
                 )
                 .Optional(),
             Flag(
@@ -22,29 +28,7 @@ internal static class PgCommands
             ),
             Flag("--repair", "Repair inconsistent replicas from the authoritative copy. Implies --deep."),
             Duration("--timeout", "Maximum time to wait for the scrubs to finish. Default: 1h.", "1h"),
-            async (cli, targets, deep, repair, timeout) =>
-            {
-                ScrubDepth depth =
-                    repair ? ScrubDepth.Repair
-                    : deep ? ScrubDepth.Deep
-                    : ScrubDepth.Shallow;
-                ScrubResult result = await cli.Admin.Pgs.ScrubAsync(targets!, depth, timeout, cli.Token);
-                cli.HasFailed = result.Errors > 0;
-                await cli.Show(result, r =>
-                    [
-                        $"{(r.Deep ? "deep-scrubbed" : "scrubbed")} {r.Pgs} PG(s) in {FormatDuration(TimeSpan.FromSeconds(r.Seconds))}: "
-                            + (r.Errors == 0 ? "no errors" : $"{r.Errors} error(s)"),
-                        .. r.Inconsistent.Select(pg =>
-                            $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects"
-                            + (
-                                repair
-                                    ? ". Those without a good copy must be rewritten or removed; for the others, repeat the repair"
-                                    : $", or 'cairn scrub --repair {pg}' to repair them from the authoritative copy"
-                            )
-                        ),
-                    ]
-                );
-            }
+            ScrubAsync
         );
 
     private static Parameter<string> Pg => Text("pg", "PG ID in the form POOL-ID.PG-NUMBER, for example 1.2f.");
@@ -53,144 +37,238 @@ internal static class PgCommands
         Group(
             "pg",
             "Inspect and manage placement groups.",
-            Define("stat", "Show the number of PGs in each state.", async cli =>
-            {
-                (_, _, _, OsdCounts osds, DataSummary d, _, _) = await cli.Admin.Cluster.GetStatusAsync(cli.Token);
-                PgSummaryView summary = new(
-                    osds.Epoch,
-                    d.Pgs,
-                    d.PgStates,
-                    d.Objects,
-                    d.Bytes,
-                    d.UsedBytes,
-                    d.AvailableBytes,
-                    d.CapacityBytes,
-                    d.ObjectCopies,
-                    d.ObjectsDegraded,
-                    d.ObjectsMisplaced,
-                    d.ObjectsUnfound
-                );
-                await cli.Show(summary, _ => [Format(d)]);
-            }),
-            Define(
-                "dump",
-                "List PGs and their statistics.",
-                Texts("pg", "Show only these PGs.").Optional(),
-                Text("--pool -p", "Show only the PGs of this pool."),
-                Texts(
-                    "--state",
-                    "Show only PGs in this state, such as degraded or peering. If repeated, PGs must be in all the given states."
-                ),
-                Text("--osd", "Show only PGs whose up or acting set includes this OSD (3 or osd.3)."),
-                (cli, pgs, pool, states, osd) =>
-                    cli.ShowAsync(cli.Admin.Pgs.ListAsync(pgs, pool, states, osd, cli.Token), static all =>
-                        TextTable.Format(
-                            "PG|>OBJECTS|>DEGRADED|>MISPLACED|>UNFOUND|>BYTES|>LOG|STATE|VERSION|REPORTED|UP|ACTING|DEEP SCRUB",
-                            all,
-                            static p =>
-                                [
-                                    p.Pgid,
-                                    p.Objects,
-                                    p.Degraded,
-                                    p.Misplaced,
-                                    p.Unfound,
-                                    p.Bytes,
-                                    p.LogEntries,
-                                    p.State,
-                                    p.Version,
-                                    $"e{p.ReportedEpoch}",
-                                    FormatSet(p.Up, p.UpPrimary),
-                                    FormatSet(p.Acting, p.ActingPrimary),
-                                    FormatTimestamp(p.LastDeepScrubUnixMs),
-                                ]
-                        )
-                    )
-            ),
-            Define("map", "Show the OSDs that a PG maps to.", Pg, (cli, pg) =>
-                cli.ShowAsync(cli.Admin.Pgs.MapAsync(pg, cli.Token), static p => [$"e{p.Epoch} {Format(p)}"])
-            ),
-            Define("query", "Show the detailed state of a PG as JSON, as reported by its primary.", Pg, (cli, pg) =>
-                cli.ShowAsync(cli.Admin.Pgs.QueryAsync(pg, cli.Token), static state =>
-                    [System.Text.Json.Nodes.JsonObject.Create(state)!.ToJsonString(Invocation.IndentedJson)]
-                )
-            ),
-            Define(
-                "list-inconsistent",
-                "List the objects that scrubs found to be inconsistent, with the affected OSDs and errors.",
-                Text("pg", "PG ID, for example 1.2f. 'cairn health detail' and 'cairn scrub' list inconsistent PGs."),
-                (cli, pg) => cli.ShowAsync(cli.Admin.Pgs.ListInconsistentAsync(pg, cli.Token), Format)
-            ),
-            Define(
-                "mark-unfound-lost",
-                "Mark a PG's unfound objects as lost, so that blocked requests can proceed. "
-                    + "An object is unfound if no running OSD has its latest version.",
-                Text("pg", "PG ID, for example 1.2f. 'cairn pg query' lists its unfound objects."),
-                Text(
-                        "how",
-                        "Action to take: revert (roll back to the newest surviving version, if any) or delete (remove the objects)."
-                    )
-                    .OneOf("revert", "delete"),
-                Confirm("Confirm that the latest writes to the unfound objects are permanently lost."),
-                async (cli, pg, how, confirm) =>
-                    await cli.Show(
-                        new MarkUnfoundLostView(
-                            pg,
-                            await cli.Admin.Pgs.MarkUnfoundLostAsync(pg, how == "delete", confirm, cli.Token)
-                        ),
-                        r =>
-                            [
-                                r.Objects == 0
-                                    ? $"pg {pg} has no unfound objects"
-                                    : $"marked {r.Objects} unfound object(s) in pg {pg} as lost",
-                            ]
-                    )
-            )
+            DefineStat(),
+            DefineDump(),
+            DefineMap(),
+            DefineQuery(),
+            DefineListInconsistent(),
+            DefineMarkUnfoundLost()
         );
 
-    public static string Format(PgPlacement p) =>
-        $"pg {p.Pgid} -> up {FormatSet(p.Up, p.UpPrimary)} acting {FormatSet(p.Acting, p.ActingPrimary)}";
+    public static string Format(PgPlacement placement)
+    {
+        string up = FormatSet(placement.Up, placement.UpPrimary);
+        string acting = FormatSet(placement.Acting, placement.ActingPrimary);
+        return $"pg {placement.Pgid} -> up {up} acting {acting}";
+    }
+
+    private static async Task ScrubAsync(Invocation cli, string[]? targets, bool deep, bool repair, TimeSpan timeout)
+    {
+        ScrubDepth depth = ScrubDepth.Shallow;
+        if (repair)
+        {
+            depth = ScrubDepth.Repair;
+        }
+        else if (deep)
+        {
+            depth = ScrubDepth.Deep;
+        }
+
+        ScrubResult result = await cli.Admin.Pgs.ScrubAsync(targets!, depth, timeout, cli.Token);
+        cli.HasFailed = result.Errors > 0;
+        await cli.Show(result, _ => FormatScrubResult(result, depth));
+    }
+
+    private static IEnumerable<string> FormatScrubResult(ScrubResult result, ScrubDepth depth)
+    {
+        string verb = result.Deep ? "deep-scrubbed" : "scrubbed";
+        string duration = FormatDuration(TimeSpan.FromSeconds(result.Seconds));
+        string errors = result.Errors == 0 ? "no errors" : $"{result.Errors} error(s)";
+        yield return $"{verb} {result.Pgs} PG(s) in {duration}: {errors}";
+
+        foreach (string pg in result.Inconsistent)
+        {
+            string advice =
+                depth == ScrubDepth.Repair
+                    ? ". Those without a good copy must be rewritten or removed; for the others, repeat the repair"
+                    : $", or 'cairn scrub --repair {pg}' to repair them from the authoritative copy";
+            yield return $"  {pg} is inconsistent: run 'cairn pg list-inconsistent {pg}' to list the objects{advice}";
+        }
+    }
+
+    private static Command DefineStat() => Define("stat", "Show the number of PGs in each state.", ShowSummaryAsync);
+
+    private static async Task ShowSummaryAsync(Invocation cli)
+    {
+        ClusterStatus status = await cli.Admin.Cluster.GetStatusAsync(cli.Token);
+        DataSummary data = status.Data;
+        PgSummaryView summary = new(
+            status.Osds.Epoch,
+            data.Pgs,
+            data.PgStates,
+            data.Objects,
+            data.Bytes,
+            data.UsedBytes,
+            data.AvailableBytes,
+            data.CapacityBytes,
+            data.ObjectCopies,
+            data.ObjectsDegraded,
+            data.ObjectsMisplaced,
+            data.ObjectsUnfound
+        );
+        await cli.Show(summary, _ => [FormatSummary(data)]);
+    }
+
+    private static string FormatSummary(DataSummary data)
+    {
+        IEnumerable<string> stateCounts = data.PgStates.Select(static state => $"{state.Value} {state.Key}");
+        string states = string.Join(", ", stateCounts.DefaultIfEmpty("none"));
+        string usage =
+            $"{FormatBytes(data.Bytes)} data, {FormatBytes(data.UsedBytes)} used, "
+            + $"{FormatBytes(data.AvailableBytes)} / {FormatBytes(data.CapacityBytes)} avail";
+
+        string degraded = FormatShare(data.ObjectsDegraded, data.ObjectCopies, "degraded");
+        string misplaced = FormatShare(data.ObjectsMisplaced, data.ObjectCopies, "misplaced");
+        string unfound = FormatShare(data.ObjectsUnfound, data.Objects, "unfound");
+        return $"{data.Pgs} pgs: {states}; {usage}{degraded}{misplaced}{unfound}";
+    }
+
+    private static string FormatShare(ulong count, ulong total, string condition) =>
+        count == 0 ? "" : $"; {count}/{total} objects {condition} ({FormatPercent(count, total)}%)";
+
+    private static Command DefineDump() =>
+        Define(
+            "dump",
+            "List PGs and their statistics.",
+            Texts("pg", "Show only these PGs.").Optional(),
+            Text("--pool -p", "Show only the PGs of this pool."),
+            Texts(
+                "--state",
+                "Show only PGs in this state, such as degraded or peering. "
+                    + "If repeated, PGs must be in all the given states."
+            ),
+            Text("--osd", "Show only PGs whose up or acting set includes this OSD (3 or osd.3)."),
+            DumpAsync
+        );
+
+    private static async Task DumpAsync(Invocation cli, string[]? pgs, string? pool, string[] states, string? osd)
+    {
+        IReadOnlyList<PgReport> reports = await cli.Admin.Pgs.ListAsync(pgs, pool, states, osd, cli.Token);
+        await cli.Show(reports, FormatReports);
+    }
+
+    private static IEnumerable<string> FormatReports(IReadOnlyList<PgReport> reports)
+    {
+        const string Header =
+            "PG|>OBJECTS|>DEGRADED|>MISPLACED|>UNFOUND|>BYTES|>LOG|STATE|VERSION|REPORTED|UP|ACTING|DEEP SCRUB";
+        return TextTable.Format(Header, reports, static pg =>
+            [
+                pg.Pgid,
+                pg.Objects,
+                pg.Degraded,
+                pg.Misplaced,
+                pg.Unfound,
+                pg.Bytes,
+                pg.LogEntries,
+                pg.State,
+                pg.Version,
+                $"e{pg.ReportedEpoch}",
+                FormatSet(pg.Up, pg.UpPrimary),
+                FormatSet(pg.Acting, pg.ActingPrimary),
+                FormatTimestamp(pg.LastDeepScrubUnixMs),
+            ]
+        );
+    }
+
+    private static Command DefineMap() => Define("map", "Show the OSDs that a PG maps to.", Pg, MapAsync);
+
+    private static async Task MapAsync(Invocation cli, string pg)
+    {
+        PgPlacement placement = await cli.Admin.Pgs.MapAsync(pg, cli.Token);
+        await cli.Show(placement, _ => [$"e{placement.Epoch} {Format(placement)}"]);
+    }
+
+    private static Command DefineQuery() =>
+        Define("query", "Show the detailed state of a PG as JSON, as reported by its primary.", Pg, QueryAsync);
+
+    private static async Task QueryAsync(Invocation cli, string pg)
+    {
+        JsonElement state = await cli.Admin.Pgs.QueryAsync(pg, cli.Token);
+        await cli.Show(state, _ => [JsonObject.Create(state)!.ToJsonString(Invocation.IndentedJson)]);
+    }
+
+    private static Command DefineListInconsistent() =>
+        Define(
+            "list-inconsistent",
+            "List the objects that scrubs found to be inconsistent, with the affected OSDs and errors.",
+            Text("pg", "PG ID, for example 1.2f. 'cairn health detail' and 'cairn scrub' list inconsistent PGs."),
+            (cli, pg) => cli.ShowAsync(cli.Admin.Pgs.ListInconsistentAsync(pg, cli.Token), FormatInconsistentPg)
+        );
+
+    private static IEnumerable<string> FormatInconsistentPg(InconsistentPg pg)
+    {
+        List<string> lines = [];
+        if (pg.Objects.Count > 0)
+        {
+            lines.AddRange(FormatBadReplicas(pg.Objects));
+        }
+
+        long listed = pg.Objects.Sum(static info => (long)info.Copies.Count);
+        long unlisted = pg.Errors - listed;
+        if (unlisted > 0)
+        {
+            lines.Add(
+                $"details are unavailable for {unlisted} more inconsistent replica(s); "
+                    + $"run 'cairn scrub --deep {pg.Pgid}' to list them"
+            );
+        }
+
+        if (lines.Count == 0)
+        {
+            lines.Add($"no inconsistent objects have been found in pg {pg.Pgid}");
+        }
+
+        return lines;
+    }
+
+    private static IEnumerable<string> FormatBadReplicas(IReadOnlyList<InconsistentObjectInfo> objects)
+    {
+        List<object?[]> rows = [];
+        foreach (InconsistentObjectInfo info in objects)
+        {
+            string goodCopy = info.GoodOsd is null ? "" : $"osd.{info.GoodOsd}";
+            foreach (BadReplica copy in info.Copies)
+            {
+                rows.Add([info.Name, info.Namespace, $"osd.{copy.Osd}", string.Join(',', copy.Errors), goodCopy]);
+            }
+        }
+
+        return TextTable.Format("OBJECT|NAMESPACE|BAD COPY|ERRORS|GOOD COPY", rows, static cells => cells);
+    }
+
+    private static Command DefineMarkUnfoundLost() =>
+        Define(
+            "mark-unfound-lost",
+            "Mark a PG's unfound objects as lost, so that blocked requests can proceed. "
+                + "An object is unfound if no running OSD has its latest version.",
+            Text("pg", "PG ID, for example 1.2f. 'cairn pg query' lists its unfound objects."),
+            Text(
+                    "how",
+                    "Action to take: revert (roll back to the newest surviving version, "
+                        + "if any) or delete (remove the objects)."
+                )
+                .OneOf("revert", "delete"),
+            Confirm("Confirm that the latest writes to the unfound objects are permanently lost."),
+            MarkUnfoundLostAsync
+        );
+
+    private static async Task MarkUnfoundLostAsync(Invocation cli, string pg, string how, bool confirm)
+    {
+        bool delete = how == "delete";
+        uint objects = await cli.Admin.Pgs.MarkUnfoundLostAsync(pg, delete, confirm, cli.Token);
+
+        string message =
+            objects == 0 ? $"pg {pg} has no unfound objects" : $"marked {objects} unfound object(s) in pg {pg} as lost";
+        await cli.Show(new MarkUnfoundLostView(pg, objects), _ => [message]);
+    }
 
     /// <summary>
     /// Formats a set of OSDs and its primary as Ceph does: [1,3,0]p1. An empty position is printed as NONE.
     /// </summary>
-    private static string FormatSet(int[] osds, int primary) =>
-        $"[{string.Join(',', osds.Select(static o => o == int.MaxValue ? "NONE" : $"{o}"))}]p{primary}";
-
-    private static string Format(DataSummary d)
+    private static string FormatSet(int[] osds, int primary)
     {
-        static string Ratio(ulong part, ulong total, string what) =>
-            part == 0 ? "" : $"; {part}/{total} objects {what} ({FormatPercent(part, total)}%)";
-        return $"{d.Pgs} pgs: {string.Join(", ", d.PgStates.Select(static s => $"{s.Value} {s.Key}").DefaultIfEmpty("none"))}; "
-            + $"{FormatBytes(d.Bytes)} data, {FormatBytes(d.UsedBytes)} used, {FormatBytes(d.AvailableBytes)} / "
-            + $"{FormatBytes(d.CapacityBytes)} avail"
-            + Ratio(d.ObjectsDegraded, d.ObjectCopies, "degraded")
-            + Ratio(d.ObjectsMisplaced, d.ObjectCopies, "misplaced")
-            + Ratio(d.ObjectsUnfound, d.Objects, "unfound");
-    }
-
-    private static IEnumerable<string> Format(InconsistentPg pg)
-    {
-        long unlisted = pg.Errors - pg.Objects.Sum(static o => (long)o.Copies.Count);
-        IEnumerable<string> table =
-            pg.Objects.Count == 0
-                ? []
-                : TextTable.Format(
-                    "OBJECT|NAMESPACE|BAD COPY|ERRORS|GOOD COPY",
-                    pg.Objects.SelectMany(static o => o.Copies, static (o, copy) => (o, copy)),
-                    static r =>
-                        [
-                            r.o.Name,
-                            r.o.Namespace,
-                            $"osd.{r.copy.Osd}",
-                            string.Join(',', r.copy.Errors),
-                            r.o.GoodOsd is { } g ? $"osd.{g}" : "",
-                        ]
-                );
-        return unlisted > 0
-            ? table.Append(
-                $"details are unavailable for {unlisted} more inconsistent replica(s); run 'cairn scrub --deep {pg.Pgid}' to list them"
-            )
-            : table.DefaultIfEmpty($"no inconsistent objects have been found in pg {pg.Pgid}");
+        IEnumerable<string> positions = osds.Select(static osd => osd == NoOsd ? "NONE" : $"{osd}");
+        return $"[{string.Join(',', positions)}]p{primary}";
     }
 }
 

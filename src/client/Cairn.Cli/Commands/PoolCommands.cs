@@ -6,98 +6,132 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn pool`.</summary>
 internal static class PoolCommands
 {
+    private const int MaxStripeUnit = 1 << 30;
+
     public static Command Create() =>
         Group(
             "pool",
             "Manage pools.",
-            Define(
-                "create",
-                "Create a pool.",
-                PoolName,
-                Layout(),
-                Force("Create the pool even if there are too few OSDs to place all replicas."),
-                (cli, name, layout, force) => cli.ShowAsync(cli.Admin.Pools.CreateAsync(name, layout, force, cli.Token))
-            ),
-            Define(
-                "ls",
-                "List pools.",
-                Flag("--long -l", "Show each pool's size, PG count and CRUSH rule."),
-                (cli, detail) =>
-                    cli.ShowAsync(cli.Admin.Pools.ListAsync(cli.Token), pools =>
-                        pools.Select(p => detail ? Format(p) : p.Name)
-                    )
-            ),
-            Define(
-                "rm",
-                "Remove a pool and all its objects.",
-                PoolName,
-                Text("confirm-pool", "Pool name, repeated to confirm that all its objects will be deleted."),
-                Confirm("Remove the pool even if it contains objects or volumes."),
-                Force(
-                    "Remove the pool even if it has open volumes. I/O to those volumes fails. Implies --yes-i-really-mean-it."
-                ),
-                (cli, name, again, confirm, force) =>
-                    cli.ShowAsync(cli.Admin.Pools.RemoveAsync(name, again, confirm, force, cli.Token))
-            ),
-            Define(
-                "rename",
-                "Rename a pool.",
-                PoolName,
-                Text("new-name", "New name of the pool."),
-                Confirm(
-                    "Proceed even if clients lose access to open volumes, because their capabilities have only the old name."
-                ),
-                (cli, name, newName, confirm) =>
-                    cli.ShowAsync(cli.Admin.Pools.RenameAsync(name, newName, confirm, cli.Token))
-            ),
-            Define(
-                "set",
-                "Change a pool setting.",
-                PoolName,
-                Text("setting", $"Pool setting: one of {string.Join(", ", PoolAdmin.SettingNames)}."),
-                Text("value", "New value. Sizes and durations can have units, such as 10GiB or 12h."),
-                Force(
-                    "Allow a pool size of 1, a size that does not fit, or a min_size that some PGs do not currently reach."
-                ),
-                (cli, pool, setting, value, force) =>
-                    cli.ShowAsync(cli.Admin.Pools.SetAsync(pool, setting, value, force, cli.Token))
-            ),
-            Define(
-                "get",
-                "Show pool settings.",
-                PoolName,
-                Text("setting", "Pool setting to show, or 'all'.").Default("all"),
-                (cli, pool, setting) =>
-                    cli.ShowAsync(
-                        cli.Admin.Pools.GetSettingsAsync(pool, setting == "all" ? null : setting, cli.Token),
-                        all => all.Select(s => $"{s.Key}: {s.Value}")
-                    )
-            ),
-            Define(
-                "autoscale-status",
-                "Show each pool's target PG count and how the PG autoscaler calculated that target.",
-                cli =>
-                    cli.ShowAsync(cli.Admin.Pools.GetAutoscalePlansAsync(cli.Token), static pools =>
-                        [
-                            .. TextTable.Format("POOL|MODE|>STORED|>PGS|>TARGET|REASON", pools, static p =>
-                                [p.Pool, p.Mode, FormatBytes(p.Bytes), p.PgNum, p.Goal, p.Reason]
-                            ),
-                            .. pools
-                                .Where(static p => p.Next > p.PgNum)
-                                .Select(static p =>
-                                    p.BlockedBy.Length == 0
-                                        ? $"pool '{p.Pool}' will be scaled up to {p.Next} PGs"
-                                        : $"pool '{p.Pool}' cannot be scaled to {p.Next} PGs yet: {p.BlockedBy}"
-                                ),
-                        ]
-                    )
-            )
+            DefineCreate(),
+            DefineList(),
+            DefineRemove(),
+            DefineRename(),
+            DefineSet(),
+            DefineGet(),
+            DefineAutoscaleStatus()
         );
 
-    public static string Format(PoolInfo p) =>
-        $"pool {p.Id} '{p.Name}' {p.Type} size {p.Size} min_size {p.MinSize} crush_rule {p.CrushRule} pg_num {p.PgNum} pgp_num {p.PgpNum} "
-        + (p.DataShards > 0 ? $"profile {p.DataShards}+{p.Size - p.DataShards} stripe_unit {p.StripeUnitBytes} " : "")
-        + $"flags {p.Flags}";
+    public static string Format(PoolInfo pool)
+    {
+        string erasure = "";
+        if (pool.DataShards > 0)
+        {
+            long parityShards = pool.Size - pool.DataShards;
+            erasure = $"profile {pool.DataShards}+{parityShards} stripe_unit {pool.StripeUnitBytes} ";
+        }
+
+        return $"pool {pool.Id} '{pool.Name}' {pool.Type} size {pool.Size} min_size {pool.MinSize} "
+            + $"crush_rule {pool.CrushRule} pg_num {pool.PgNum} pgp_num {pool.PgpNum} {erasure}flags {pool.Flags}";
+    }
+
+    private static Command DefineCreate() =>
+        Define(
+            "create",
+            "Create a pool.",
+            PoolName,
+            Layout(),
+            Force("Create the pool even if there are too few OSDs to place all replicas."),
+            (cli, name, layout, force) => cli.ShowAsync(cli.Admin.Pools.CreateAsync(name, layout, force, cli.Token))
+        );
+
+    private static Command DefineList() =>
+        Define("ls", "List pools.", Flag("--long -l", "Show each pool's size, PG count and CRUSH rule."), ListAsync);
+
+    private static async Task ListAsync(Invocation cli, bool detail)
+    {
+        IReadOnlyList<PoolInfo> pools = await cli.Admin.Pools.ListAsync(cli.Token);
+        await cli.Show(pools, _ => pools.Select(pool => detail ? Format(pool) : pool.Name));
+    }
+
+    private static Command DefineRemove() =>
+        Define(
+            "rm",
+            "Remove a pool and all its objects.",
+            PoolName,
+            Text("confirm-pool", "Pool name, repeated to confirm that all its objects will be deleted."),
+            Confirm("Remove the pool even if it contains objects or volumes."),
+            Force(
+                "Remove the pool even if it has open volumes. I/O to those volumes fails. "
+                    + "Implies --yes-i-really-mean-it."
+            ),
+            (cli, name, again, confirm, force) =>
+                cli.ShowAsync(cli.Admin.Pools.RemoveAsync(name, again, confirm, force, cli.Token))
+        );
+
+    private static Command DefineRename() =>
+        Define(
+            "rename",
+            "Rename a pool.",
+            PoolName,
+            Text("new-name", "New name of the pool."),
+            Confirm(
+                "Proceed even if clients lose access to open volumes, "
+                    + "because their capabilities have only the old name."
+            ),
+            (cli, name, newName, confirm) =>
+                cli.ShowAsync(cli.Admin.Pools.RenameAsync(name, newName, confirm, cli.Token))
+        );
+
+    private static Command DefineSet() =>
+        Define(
+            "set",
+            "Change a pool setting.",
+            PoolName,
+            Text("setting", $"Pool setting: one of {string.Join(", ", PoolAdmin.SettingNames)}."),
+            Text("value", "New value. Sizes and durations can have units, such as 10GiB or 12h."),
+            Force(
+                "Allow a pool size of 1, a size that does not fit, or a min_size that some PGs do not currently reach."
+            ),
+            (cli, pool, setting, value, force) =>
+                cli.ShowAsync(cli.Admin.Pools.SetAsync(pool, setting, value, force, cli.Token))
+        );
+
+    private static Command DefineGet() =>
+        Define(
+            "get",
+            "Show pool settings.",
+            PoolName,
+            Text("setting", "Pool setting to show, or 'all'.").Default("all"),
+            ShowSettingsAsync
+        );
+
+    private static async Task ShowSettingsAsync(Invocation cli, string pool, string setting)
+    {
+        string? filter = setting == "all" ? null : setting;
+        IReadOnlyDictionary<string, string> settings = await cli.Admin.Pools.GetSettingsAsync(pool, filter, cli.Token);
+        await cli.Show(settings, static all => all.Select(static entry => $"{entry.Key}: {entry.Value}"));
+    }
+
+    private static Command DefineAutoscaleStatus() =>
+        Define(
+            "autoscale-status",
+            "Show each pool's target PG count and how the PG autoscaler calculated that target.",
+            cli => cli.ShowAsync(cli.Admin.Pools.GetAutoscalePlansAsync(cli.Token), FormatAutoscalePlans)
+        );
+
+    private static IEnumerable<string> FormatAutoscalePlans(IReadOnlyList<AutoscalePlan> plans)
+    {
+        IEnumerable<string> table = TextTable.Format("POOL|MODE|>STORED|>PGS|>TARGET|REASON", plans, static plan =>
+            [plan.Pool, plan.Mode, FormatBytes(plan.Bytes), plan.PgNum, plan.Goal, plan.Reason]
+        );
+        IEnumerable<AutoscalePlan> growing = plans.Where(static plan => plan.Next > plan.PgNum);
+        return [.. table, .. growing.Select(FormatNextStep)];
+    }
+
+    private static string FormatNextStep(AutoscalePlan plan) =>
+        plan.BlockedBy.Length == 0
+            ? $"pool '{plan.Pool}' will be scaled up to {plan.Next} PGs"
+            : $"pool '{plan.Pool}' cannot be scaled to {plan.Next} PGs yet: {plan.BlockedBy}";
 
     private static Parameter<PoolLayout> Layout()
     {
@@ -111,10 +145,23 @@ internal static class PoolCommands
         );
         Parameter<int?> minSize = Value<int?>(
             "--min-size",
-            "Minimum number of OSDs that a PG needs to serve I/O. Default: half the size, rounded up, or K+1 (K if M is 1)."
+            "Minimum number of OSDs that a PG needs to serve I/O. "
+                + "Default: half the size, rounded up, or K+1 (K if M is 1)."
         );
         Parameter<string> rule = Text("--rule", "CRUSH rule name.");
-        Parameter<ErasureProfile?> erasure = Value<ErasureProfile?>(
+        Parameter<ErasureProfile?> erasure = Erasure();
+
+        return Combine([pgs, size, minSize, rule, erasure], cli =>
+        {
+            PoolLayout layout = new(pgs.Get(cli), size.Get(cli), minSize.Get(cli), rule.Get(cli));
+            return layout with { Erasure = erasure.Get(cli) };
+        });
+    }
+
+    /// <summary>Creates the options of an erasure-coded pool. Their value is null for a replicated pool.</summary>
+    private static Parameter<ErasureProfile?> Erasure()
+    {
+        Parameter<ErasureProfile?> profile = Value<ErasureProfile?>(
             "--erasure K+M",
             "Store K data shards and M parity shards instead of replicas, such as 4+2.",
             ErasureProfile.Parse
@@ -122,28 +169,30 @@ internal static class PoolCommands
         Parameter<int?> unit = Value<int?>(
             "--unit BYTES",
             "Stripe unit of an erasure-coded pool. Default: 16KiB.",
-            static text => (int)Math.Clamp(ParseBytes(text), 1, 1 << 30)
+            static text => (int)Math.Clamp(ParseBytes(text), 1, MaxStripeUnit)
         );
         Parameter<string> domain = Text(
             "--failure-domain TYPE",
             "Type of bucket that holds at most one shard. Default: host."
         );
-        return Combine([pgs, size, minSize, rule, erasure, unit, domain], cli => new PoolLayout(
-            pgs.Get(cli),
-            size.Get(cli),
-            minSize.Get(cli),
-            rule.Get(cli)
-        )
+
+        return Combine([profile, unit, domain], cli =>
+            CompleteProfile(profile.Get(cli), unit.Get(cli), domain.Get(cli))
+        );
+    }
+
+    private static ErasureProfile? CompleteProfile(ErasureProfile? profile, int? unitBytes, string? failureDomain)
+    {
+        if (profile is not null)
         {
-            Erasure =
-                erasure.Get(cli) is { } profile
-                    ? profile with
-                    {
-                        UnitBytes = unit.Get(cli),
-                        FailureDomain = domain.Get(cli),
-                    }
-                : unit.Get(cli) is null && string.IsNullOrEmpty(domain.Get(cli)) ? null
-                : throw Usage("--unit and --failure-domain require --erasure"),
-        });
+            return profile with { UnitBytes = unitBytes, FailureDomain = failureDomain };
+        }
+
+        if (unitBytes is not null || !string.IsNullOrEmpty(failureDomain))
+        {
+            throw Usage("--unit and --failure-domain require --erasure");
+        }
+
+        return null;
     }
 }

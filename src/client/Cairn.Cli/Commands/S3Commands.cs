@@ -1,3 +1,5 @@
+using System.Globalization;
+using System.Text;
 using Cairn.Admin.S3;
 using Cairn.Cli.Shell;
 
@@ -51,173 +53,232 @@ internal static class S3Commands
         Group(
             "s3",
             "Manage the users, keys and quotas of the S3 gateway.",
-            Define(
-                "setup",
-                "Create the pools and the client for the S3 gateway, and its certificate for this host. Can be repeated.",
-                Text(
-                    "--data-pool POOL",
-                    "Existing pool, which can be erasure-coded, for the data of new buckets. Initially a new pool s3-data."
-                ),
-                LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
-                (cli, pool, directory) =>
-                    cli.ShowAsync(cli.Admin.S3.SetUpAsync(pool, directory, cli.Token), static s =>
-                        [
-                            $"new buckets store their index in pool {s.IndexPool}, and their data in pool {s.DataPool}",
-                            $"the certificate of {s.Client} is in {s.TlsDirectory}",
-                        ]
-                    )
-            ),
-            CreateUser(),
-            Group(
-                "key",
-                "Manage access keys.",
-                Define("create", "Add an access key to a user, and print it.", UserName, (cli, user) =>
-                    cli.ShowAsync(cli.Admin.S3.AddKeyAsync(user, null, cli.Token), FormatCredentials)
-                ),
-                Define(
-                    "import",
-                    "Add an access key from another system. Its secret is read from standard input.",
-                    UserName,
-                    Text("key", "The access key."),
-                    (cli, user, key) =>
-                        cli.ShowAsync(
-                            cli.Admin.S3.AddKeyAsync(
-                                user,
-                                (
-                                    key,
-                                    System.Text.Encoding.UTF8.GetString(EncryptionCommands.ReadKey("-")).TrimEnd('\n')
-                                ),
-                                cli.Token
-                            ),
-                            static added => [$"added the access key {added.AccessKey}"]
-                        )
-                ),
-                Define("rm", "Remove an access key.", UserName, Text("key", "The access key."), (cli, user, key) =>
-                    cli.ShowAsync(cli.Admin.S3.RemoveKeyAsync(user, key, cli.Token), _ =>
-                        [$"removed the access key {key}"]
-                    )
-                )
-            ),
-            Group(
-                "quota",
-                "Replace a quota. Without a limit, the quota is removed.",
-                Define("user", "Limit all buckets of a user together.", UserName, Quota, (cli, user, quota) =>
-                    cli.ShowAsync(cli.Admin.S3.SetUserQuotaAsync(user, quota, cli.Token), q =>
-                        [$"quota of user {user}: {FormatQuota(q)}"]
-                    )
-                ),
-                Define(
-                    "bucket",
-                    "Limit a bucket.",
-                    Text("bucket", "Name of the bucket."),
-                    Quota,
-                    (cli, bucket, quota) =>
-                        cli.ShowAsync(cli.Admin.S3.SetBucketQuotaAsync(bucket, quota, cli.Token), q =>
-                            [$"quota of bucket {bucket}: {FormatQuota(q)}"]
-                        )
-                )
-            ),
-            Define(
-                "buckets",
-                "List the buckets with their usage.",
-                Text("--user NAME", "List only the buckets of this user."),
-                (cli, user) =>
-                    cli.ShowAsync(cli.Admin.S3.ListBucketsAsync(user, cli.Token), static buckets =>
-                        TextTable.Format("BUCKET|OWNER|VERSIONING|>OBJECTS|>SIZE|QUOTA", buckets, static b =>
-                            [b.Name, b.Owner, b.Versioning, b.Objects, FormatBytes(b.Bytes), FormatQuota(b.Quota)]
-                        )
-                    )
-            ),
-            Define("usage", "Show the usage of each user.", cli =>
-                cli.ShowAsync(cli.Admin.S3.GetUsageAsync(cli.Token), static users =>
-                    TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|QUOTA", users, static u =>
-                        [u.User, u.Buckets, u.Objects, FormatBytes(u.Bytes), FormatQuota(u.Quota)]
-                    )
-                )
-            ),
-            Define(
-                "uploads",
-                "List the open multipart uploads of a bucket.",
-                Text("bucket", "Name of the bucket."),
-                (cli, bucket) =>
-                    cli.ShowAsync(cli.Admin.S3.ListUploadsAsync(bucket, cli.Token), static uploads =>
-                        TextTable.Format("KEY|ID|USER|STARTED|>PARTS|>SIZE", uploads, static u =>
-                            [u.Key, u.Id, u.Initiator, $"{u.Started:u}", u.Parts, FormatBytes(u.Bytes)]
-                        )
-                    )
-            )
+            DefineSetup(),
+            DefineUserGroup(),
+            DefineKeyGroup(),
+            DefineQuotaGroup(),
+            DefineBuckets(),
+            DefineUsage(),
+            DefineUploads()
         );
 
     /// <summary>Formats credentials so that a shell can evaluate them.</summary>
     public static string[] FormatCredentials(S3Credentials key) =>
         [$"export AWS_ACCESS_KEY_ID={key.AccessKey}", $"export AWS_SECRET_ACCESS_KEY={key.SecretKey}"];
 
-    private static Command CreateUser() =>
+    private static Command DefineSetup() =>
+        Define(
+            "setup",
+            "Create the pools and the client for the S3 gateway, and its certificate for this host. Can be repeated.",
+            Text(
+                "--data-pool POOL",
+                "Existing pool, which can be erasure-coded, for the data of new buckets. Initially a new pool s3-data."
+            ),
+            LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
+            (cli, pool, directory) => cli.ShowAsync(cli.Admin.S3.SetUpAsync(pool, directory, cli.Token), FormatSetup)
+        );
+
+    private static Command DefineUserGroup() =>
         Group(
             "user",
             "Manage S3 users.",
-            Define(
-                "create",
-                "Create a user, and print its access key. The secret cannot be shown again.",
-                UserName,
-                Settings,
-                Flag(
-                    "--reuse-name",
-                    "Accept the name of a removed user, whose rights in ACLs and policies the new one gets."
-                ),
-                (cli, name, settings, reuse) =>
-                    cli.ShowAsync(cli.Admin.S3.CreateUserAsync(name, settings, reuse, cli.Token), FormatCredentials)
-            ),
-            Define("ls", "List the users and their access keys.", cli =>
-                cli.ShowAsync(cli.Admin.S3.ListUsersAsync(cli.Token), FormatUsers)
-            ),
-            Define("set", "Change a user.", UserName, Settings, SetUserAsync),
-            Define("suspend", "Block a user's keys and buckets.", UserName, (cli, name) =>
-                SetUserAsync(cli, name, new(IsSuspended: true))
-            ),
-            Define("resume", "Unblock a suspended user.", UserName, (cli, name) =>
-                SetUserAsync(cli, name, new(IsSuspended: false))
-            ),
-            Define("rm", "Remove a user who owns no buckets.", UserName, (cli, name) =>
-                cli.ShowAsync(cli.Admin.S3.RemoveUserAsync(name, cli.Token), static user =>
-                    [$"removed the user {user.Name}"]
-                )
-            )
+            DefineUserCreate(),
+            DefineUserList(),
+            DefineUserSet(),
+            DefineUserSuspend(),
+            DefineUserResume(),
+            DefineUserRemove()
         );
+
+    private static Command DefineUserCreate() =>
+        Define(
+            "create",
+            "Create a user, and print its access key. The secret cannot be shown again.",
+            UserName,
+            Settings,
+            Flag(
+                "--reuse-name",
+                "Accept the name of a removed user, whose rights in ACLs and policies the new one gets."
+            ),
+            (cli, name, settings, reuse) =>
+                cli.ShowAsync(cli.Admin.S3.CreateUserAsync(name, settings, reuse, cli.Token), FormatCredentials)
+        );
+
+    private static Command DefineUserList() =>
+        Define("ls", "List the users and their access keys.", cli =>
+            cli.ShowAsync(cli.Admin.S3.ListUsersAsync(cli.Token), FormatUsers)
+        );
+
+    private static Command DefineUserSet() => Define("set", "Change a user.", UserName, Settings, SetUserAsync);
+
+    private static Command DefineUserSuspend() =>
+        Define("suspend", "Block a user's keys and buckets.", UserName, (cli, name) =>
+            SetUserAsync(cli, name, new S3UserSettings(IsSuspended: true))
+        );
+
+    private static Command DefineUserResume() =>
+        Define("resume", "Unblock a suspended user.", UserName, (cli, name) =>
+            SetUserAsync(cli, name, new S3UserSettings(IsSuspended: false))
+        );
+
+    private static Command DefineUserRemove() =>
+        Define("rm", "Remove a user who owns no buckets.", UserName, RemoveUserAsync);
+
+    private static async Task RemoveUserAsync(Invocation cli, string name)
+    {
+        S3User user = await cli.Admin.S3.RemoveUserAsync(name, cli.Token);
+        await cli.Show(user, _ => [$"removed the user {user.Name}"]);
+    }
 
     private static Task SetUserAsync(Invocation cli, string name, S3UserSettings settings) =>
         cli.ShowAsync(cli.Admin.S3.SetUserAsync(name, settings, cli.Token), static user => FormatUsers([user]));
 
-    private static IEnumerable<string> FormatUsers(IReadOnlyList<S3User> users) =>
-        TextTable.Format(UserHeader, users, static u =>
+    private static Command DefineKeyGroup() =>
+        Group("key", "Manage access keys.", DefineKeyCreate(), DefineKeyImport(), DefineKeyRemove());
+
+    private static Command DefineKeyCreate() =>
+        Define("create", "Add an access key to a user, and print it.", UserName, (cli, user) =>
+            cli.ShowAsync(cli.Admin.S3.AddKeyAsync(user, existing: null, cli.Token), FormatCredentials)
+        );
+
+    private static Command DefineKeyImport() =>
+        Define(
+            "import",
+            "Add an access key from another system. Its secret is read from standard input.",
+            UserName,
+            Text("key", "The access key."),
+            ImportKeyAsync
+        );
+
+    private static async Task ImportKeyAsync(Invocation cli, string user, string accessKey)
+    {
+        S3Admin s3 = cli.Admin.S3;
+        byte[] input = EncryptionCommands.ReadKey("-");
+        string secretKey = Encoding.UTF8.GetString(input).TrimEnd('\n');
+
+        S3Credentials added = await s3.AddKeyAsync(user, (accessKey, secretKey), cli.Token);
+        await cli.Show(added, _ => [$"added the access key {added.AccessKey}"]);
+    }
+
+    private static Command DefineKeyRemove() =>
+        Define("rm", "Remove an access key.", UserName, Text("key", "The access key."), RemoveKeyAsync);
+
+    private static Task RemoveKeyAsync(Invocation cli, string user, string key) =>
+        cli.ShowAsync(cli.Admin.S3.RemoveKeyAsync(user, key, cli.Token), _ => [$"removed the access key {key}"]);
+
+    private static Command DefineQuotaGroup() =>
+        Group(
+            "quota",
+            "Replace a quota. Without a limit, the quota is removed.",
+            DefineUserQuota(),
+            DefineBucketQuota()
+        );
+
+    private static Command DefineUserQuota() =>
+        Define("user", "Limit all buckets of a user together.", UserName, Quota, SetUserQuotaAsync);
+
+    private static async Task SetUserQuotaAsync(Invocation cli, string user, S3Quota quota)
+    {
+        S3Quota applied = await cli.Admin.S3.SetUserQuotaAsync(user, quota, cli.Token);
+        await cli.Show(applied, _ => [$"quota of user {user}: {FormatQuota(applied)}"]);
+    }
+
+    private static Command DefineBucketQuota() =>
+        Define("bucket", "Limit a bucket.", Text("bucket", "Name of the bucket."), Quota, SetBucketQuotaAsync);
+
+    private static async Task SetBucketQuotaAsync(Invocation cli, string bucket, S3Quota quota)
+    {
+        S3Quota applied = await cli.Admin.S3.SetBucketQuotaAsync(bucket, quota, cli.Token);
+        await cli.Show(applied, _ => [$"quota of bucket {bucket}: {FormatQuota(applied)}"]);
+    }
+
+    private static Command DefineBuckets() =>
+        Define(
+            "buckets",
+            "List the buckets with their usage.",
+            Text("--user NAME", "List only the buckets of this user."),
+            (cli, user) => cli.ShowAsync(cli.Admin.S3.ListBucketsAsync(user, cli.Token), FormatBuckets)
+        );
+
+    private static Command DefineUsage() =>
+        Define("usage", "Show the usage of each user.", cli =>
+            cli.ShowAsync(cli.Admin.S3.GetUsageAsync(cli.Token), FormatUsage)
+        );
+
+    private static Command DefineUploads() =>
+        Define(
+            "uploads",
+            "List the open multipart uploads of a bucket.",
+            Text("bucket", "Name of the bucket."),
+            (cli, bucket) => cli.ShowAsync(cli.Admin.S3.ListUploadsAsync(bucket, cli.Token), FormatUploads)
+        );
+
+    private static IEnumerable<string> FormatSetup(S3Setup setup) =>
+        [
+            $"new buckets store their index in pool {setup.IndexPool}, and their data in pool {setup.DataPool}",
+            $"the certificate of {setup.Client} is in {setup.TlsDirectory}",
+        ];
+
+    private static IEnumerable<string> FormatBuckets(IReadOnlyList<S3BucketInfo> buckets) =>
+        TextTable.Format("BUCKET|OWNER|VERSIONING|>OBJECTS|>SIZE|QUOTA", buckets, static bucket =>
             [
-                u.Name,
-                u.DisplayName,
-                u.Email,
-                u.IsSuspended ? "suspended" : "active",
-                $"{u.Buckets}/{u.MaxBuckets}",
-                string.Join(' ', u.AccessKeys),
+                bucket.Name,
+                bucket.Owner,
+                bucket.Versioning,
+                bucket.Objects,
+                FormatBytes(bucket.Bytes),
+                FormatQuota(bucket.Quota),
             ]
         );
 
-    private static string FormatQuota(S3Quota quota) =>
-        string.Join(
-            ", ",
-            (
-                (string?[])
-                    [
-                        quota.MaxBytes is { } bytes ? FormatBytes(bytes) : null,
-                        quota.MaxObjects is { } count ? $"{count} objects" : null,
-                    ]
-            )
-                .OfType<string>()
-                .DefaultIfEmpty("none")
+    private static IEnumerable<string> FormatUsage(IReadOnlyList<S3UserUsage> users) =>
+        TextTable.Format("USER|>BUCKETS|>OBJECTS|>SIZE|QUOTA", users, static usage =>
+            [usage.User, usage.Buckets, usage.Objects, FormatBytes(usage.Bytes), FormatQuota(usage.Quota)]
         );
 
-    private static Parameter<long?> Count(string usage, string description, long max) =>
-        Value<long?>(usage, description, text =>
-            long.TryParse(text, System.Globalization.NumberStyles.None, null, out long number) && number <= max
-                ? number
-                : throw Invalid("number", text, "an integer that is not negative")
+    private static IEnumerable<string> FormatUploads(IReadOnlyList<S3UploadInfo> uploads) =>
+        TextTable.Format("KEY|ID|USER|STARTED|>PARTS|>SIZE", uploads, static upload =>
+            [upload.Key, upload.Id, upload.Initiator, $"{upload.Started:u}", upload.Parts, FormatBytes(upload.Bytes)]
         );
+
+    private static IEnumerable<string> FormatUsers(IReadOnlyList<S3User> users) =>
+        TextTable.Format(UserHeader, users, static user =>
+            [
+                user.Name,
+                user.DisplayName,
+                user.Email,
+                user.IsSuspended ? "suspended" : "active",
+                $"{user.Buckets}/{user.MaxBuckets}",
+                string.Join(' ', user.AccessKeys),
+            ]
+        );
+
+    private static string FormatQuota(S3Quota quota)
+    {
+        List<string> limits = [];
+        if (quota.MaxBytes is not null)
+        {
+            limits.Add(FormatBytes(quota.MaxBytes.Value));
+        }
+
+        if (quota.MaxObjects is not null)
+        {
+            limits.Add($"{quota.MaxObjects} objects");
+        }
+
+        return limits.Count == 0 ? "none" : string.Join(", ", limits);
+    }
+
+    private static Parameter<long?> Count(string usage, string description, long max) =>
+        Value<long?>(usage, description, text => ParseCount(text, max));
+
+    private static long ParseCount(string text, long max)
+    {
+        if (!long.TryParse(text, NumberStyles.None, provider: null, out long number) || number > max)
+        {
+            throw Invalid("number", text, "an integer that is not negative");
+        }
+
+        return number;
+    }
 }

@@ -11,6 +11,8 @@ namespace Cairn.Cli.Shell;
 /// </remarks>
 internal static class CephAliases
 {
+    private const string Wildcard = "_";
+
     private const string NoOrchestratorHint =
         "Cairn has no orchestrator. To set up a host, install the package and run 'cairn-bootstrap'; "
         + "the daemons are managed by systemd. See 'cairn host --help'";
@@ -20,7 +22,8 @@ internal static class CephAliases
         "use 'cairn pool rm NAME NAME --yes-i-really-mean-it' to remove a pool and all its objects";
 
     private const string ForcedMaintenanceHint =
-        "use 'cairn host maintenance enter HOST --force', which proceeds even if PGs would become inactive or quorum would be lost";
+        "use 'cairn host maintenance enter HOST --force', "
+        + "which proceeds even if PGs would become inactive or quorum would be lost";
 
     internal static readonly IReadOnlyDictionary<string, string> Translations = new Dictionary<string, string>
     {
@@ -136,7 +139,8 @@ internal static class CephAliases
         ["auth get-or-create"] =
             "use 'cairn auth add' to add a client, and 'cairn auth issue' to create its certificate",
         ["config reset"] =
-            "use 'cairn log config' to see the history of changes, and 'cairn config set' or 'cairn config rm' to revert one",
+            "use 'cairn log config' to see the history of changes, "
+            + "and 'cairn config set' or 'cairn config rm' to revert one",
         ["mgr"] =
             "Cairn has no manager daemon: the monitors run the balancer and serve metrics. See 'cairn balancer status'",
         ["osd find"] = "use 'cairn osd tree' for the location of each OSD, and 'cairn osd dump' for its address",
@@ -158,22 +162,27 @@ internal static class CephAliases
         ["tell"] =
             "use 'cairn osd ops' and 'cairn config show' to query a daemon, and 'cairn config set' to configure it",
         ["tell _ config set"] =
-            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
+            "use 'cairn config set osd.3 NAME VALUE', "
+            + "which takes effect immediately and persists until you run 'cairn config rm'",
         ["tell _ injectargs"] =
-            "use 'cairn config set osd.3 NAME VALUE', which takes effect immediately and persists until you run 'cairn config rm'",
+            "use 'cairn config set osd.3 NAME VALUE', "
+            + "which takes effect immediately and persists until you run 'cairn config rm'",
         ["tell _ bench"] =
-            "use 'cairn bench write' to benchmark a pool, or 'cairn-osd store bench' to benchmark the disk of a stopped OSD",
+            "use 'cairn bench write' to benchmark a pool, "
+            + "or 'cairn-osd store bench' to benchmark the disk of a stopped OSD",
         ["orch"] = NoOrchestratorHint,
         ["cephadm"] = NoOrchestratorHint,
         ["orch host rm"] = "use 'cairn host rm HOST' to drain and remove all OSDs of a host",
         ["orch host maintenance enter _ --force"] = ForcedMaintenanceHint,
         ["orch host maintenance enter --force"] = ForcedMaintenanceHint,
         ["orch apply osd"] =
-            "run 'cairn-bootstrap-osd --all' on each host to create OSDs on all available disks; 'cairn host disks' lists the disks",
+            "run 'cairn-bootstrap-osd --all' on each host to create OSDs on all available disks; "
+            + "'cairn host disks' lists the disks",
         ["orch daemon add osd"] = "run 'cairn-bootstrap-osd --block /dev/sdb' on the disk's host to create an OSD",
         ["orch device zap"] = "run 'cairn-zap-disk /dev/sdb' on the disk's host to wipe the disk",
         ["rados"] =
-            "use 'cairn put', 'cairn get', 'cairn ls', 'cairn stat' and 'cairn rm' for objects; note that put takes the file name first",
+            "use 'cairn put', 'cairn get', 'cairn ls', 'cairn stat' and 'cairn rm' for objects; "
+            + "note that put takes the file name first",
         ["rados bench"] = "use 'cairn bench write -p POOL' to benchmark a pool",
         ["rbd create"] =
             "use 'cairn volume create POOL/NAME 20G' to create a volume; a size without a unit is in bytes",
@@ -184,7 +193,8 @@ internal static class CephAliases
         ["rbd lock rm"] = "use 'cairn volume break-lock POOL/NAME' to break the exclusive lock and fence its owner",
         ["rbd snap protect"] = "snapshots do not need to be protected; run 'cairn volume clone' directly",
         ["rbd trash mv"] =
-            "use 'cairn volume rm POOL/NAME', which keeps the volume in the trash for a week (see --retention) before deleting it",
+            "use 'cairn volume rm POOL/NAME', "
+            + "which keeps the volume in the trash for a week (see --retention) before deleting it",
         ["rbd export"] =
             "use 'cairn volume export POOL/NAME FILE'; note that this command overwrites FILE if it exists",
         ["rbd export-diff"] = "use 'cairn volume export-diff POOL/NAME@NEW --from OLD FILE' to export a diff",
@@ -195,57 +205,110 @@ internal static class CephAliases
     public static string[]? Translate(string[] args)
     {
         (string[] globals, string[] words) = SplitGlobalOptions(args);
-        if (FindPattern(words) is not { } pattern || !Translations.TryGetValue(pattern, out string? translation))
+        string? pattern = FindPattern(words);
+        if (pattern is null || !Translations.TryGetValue(pattern, out string? translation))
         {
             return null;
         }
 
         string[] parts = pattern.Split(' ');
-        string[] given = [.. words.Where((_, at) => at < parts.Length && parts[at] == "_")];
-        return
-        [
-            .. globals,
-            .. translation.Split(' ').Select(word => word[0] == '$' ? given[word[1] - '1'] : word),
-            .. words[parts.Length..],
-        ];
+        string[] matched = words[..parts.Length];
+        string[] remainder = words[parts.Length..];
+
+        string[] captures = [.. matched.Where((_, i) => parts[i] == Wildcard)];
+        IEnumerable<string> translated = translation.Split(' ').Select(word => Substitute(word, captures));
+        return [.. globals, .. translated, .. remainder];
     }
 
     /// <returns>A hint for a Ceph command line that has no translation, or null for any other command line.</returns>
-    public static string? FindHint(string[] args) =>
-        FindPattern(SplitGlobalOptions(args).Arguments) is { } pattern ? Hints.GetValueOrDefault(pattern) : null;
+    public static string? FindHint(string[] args)
+    {
+        string[] words = SplitGlobalOptions(args).Arguments;
+        string? pattern = FindPattern(words);
+        return pattern is null ? null : Hints.GetValueOrDefault(pattern);
+    }
+
+    /// <summary>Replaces a reference such as <c>$1</c> with the word that its wildcard matched.</summary>
+    private static string Substitute(string word, string[] captures)
+    {
+        if (word[0] != '$')
+        {
+            return word;
+        }
+
+        int index = word[1] - '1';
+        return captures[index];
+    }
 
     /// <summary>
     /// Splits the leading global options from the command, and maps Ceph's "daemon" prefix to its remote equivalent.
     /// </summary>
     private static (string[] Globals, string[] Arguments) SplitGlobalOptions(string[] args)
     {
-        int at = 0;
-        while (
-            at < args.Length
-            && args[at].Split('=')[0] is var name
-            && GlobalOptions.All.Any(o => o.Name == name || o.Aliases.Contains(name))
-        )
+        int commandStart = FindCommandStart(args);
+        string[] globals = args[..commandStart];
+        string[] arguments = args[commandStart..];
+        if (arguments is ["daemon", .. var rest])
         {
-            at = Math.Min(at + (name == args[at] ? 2 : 1), args.Length);
+            arguments = ["tell", .. rest];
         }
 
-        return (args[..at], args[at..] is ["daemon", .. var rest] ? ["tell", .. rest] : args[at..]);
+        return (globals, arguments);
+    }
+
+    /// <summary>Returns the index of the first word after the leading global options and their values.</summary>
+    private static int FindCommandStart(string[] args)
+    {
+        int index = 0;
+        while (index < args.Length)
+        {
+            string name = args[index].Split('=')[0];
+            bool isGlobalOption = GlobalOptions.All.Any(option => option.Name == name || option.Aliases.Contains(name));
+            if (!isGlobalOption)
+            {
+                return index;
+            }
+
+            // An option is either one word, as in --format=json, or two, as in --format json.
+            bool hasSeparateValue = name == args[index];
+            index += hasSeparateValue ? 2 : 1;
+        }
+
+        return args.Length;
     }
 
     /// <summary>
     /// Finds the longest matching pattern. Of two equally long patterns, the one with fewer wildcards wins.
     /// </summary>
-    private static string? FindPattern(string[] words) =>
-        Translations
-            .Keys.Concat(Hints.Keys)
-            .Where(pattern =>
-                pattern.Split(' ') is var parts
-                && parts.Length <= words.Length
-                && parts
-                    .Zip(words)
-                    .All(static pair => pair.First == "_" ? !pair.Second.StartsWith('-') : pair.First == pair.Second)
-            )
-            .MaxBy(static pattern =>
-                (pattern.Split(' ').Length, -pattern.Split(' ').Count(static part => part == "_"))
-            );
+    private static string? FindPattern(string[] words)
+    {
+        IEnumerable<string> patterns = Translations.Keys.Concat(Hints.Keys);
+        return patterns.Where(pattern => IsMatch(pattern, words)).MaxBy(GetPrecedence);
+    }
+
+    private static bool IsMatch(string pattern, string[] words)
+    {
+        string[] parts = pattern.Split(' ');
+        if (parts.Length > words.Length)
+        {
+            return false;
+        }
+
+        for (int i = 0; i < parts.Length; i++)
+        {
+            bool matches = parts[i] == Wildcard ? !words[i].StartsWith('-') : parts[i] == words[i];
+            if (!matches)
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static (int Words, int LiteralWords) GetPrecedence(string pattern)
+    {
+        string[] parts = pattern.Split(' ');
+        return (parts.Length, parts.Count(static part => part != Wildcard));
+    }
 }

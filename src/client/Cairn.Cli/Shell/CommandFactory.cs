@@ -8,40 +8,39 @@ internal static class CommandFactory
     public static Command Group(string name, string description, params Command[] commands)
     {
         Command group = new(name, description);
-        Array.ForEach(commands, group.Add);
+        foreach (Command command in commands)
+        {
+            group.Add(command);
+        }
+
         return group;
     }
 
+    /// <summary>Defines a command whose handler reads the values of the parameters itself.</summary>
+    /// <remarks>
+    /// The generic overloads read the values in the order of the parameters, and pass them to the handler.
+    /// </remarks>
     public static Command Define(string names, string description, Parameter[] parameters, Func<Invocation, Task> run)
     {
-        Command command = new(names.Split(' ')[0], description);
-        Array.ForEach(names.Split(' ')[1..], command.Aliases.Add);
-        Array.ForEach([.. parameters.SelectMany(static p => p.Symbols).OfType<Argument>()], command.Add);
-        Array.ForEach([.. parameters.SelectMany(static p => p.Symbols).OfType<Option>()], command.Add);
-        command.SetAction(
-            async (parsed, cancellationToken) =>
-            {
-                await using Invocation cli = new(parsed, cancellationToken);
-                try
-                {
-                    // Some of these commands call on other programs, which would use their own identity.
-                    if (cli.User is not null && command.Parents.Any(static group => group.Name is "volume" or "dev"))
-                    {
-                        throw new AdminException(
-                            ErrorCode.PermissionDenied,
-                            $"cannot run this command on behalf of {cli.User}"
-                        );
-                    }
+        string[] nameAndAliases = names.Split(' ');
+        Command command = new(nameAndAliases[0], description);
+        foreach (string alias in nameAndAliases[1..])
+        {
+            command.Aliases.Add(alias);
+        }
 
-                    await run(cli);
-                    return cli.HasFailed ? ExitCode.Failed : cli.ExitStatus;
-                }
-                catch (Exception e)
-                {
-                    return ErrorPrinter.Write(e, cli.Error, cli.IsJson, cancellationToken);
-                }
-            }
-        );
+        Symbol[] symbols = [.. parameters.SelectMany(static parameter => parameter.Symbols)];
+        foreach (Argument argument in symbols.OfType<Argument>())
+        {
+            command.Add(argument);
+        }
+
+        foreach (Option option in symbols.OfType<Option>())
+        {
+            command.Add(option);
+        }
+
+        command.SetAction((parsed, cancellationToken) => RunAsync(command, run, parsed, cancellationToken));
         return command;
     }
 
@@ -51,63 +50,104 @@ internal static class CommandFactory
     public static Command Define<T1>(
         string names,
         string description,
-        Parameter<T1> a,
+        Parameter<T1> first,
         Func<Invocation, T1, Task> run
-    ) => Define(names, description, [a], cli => run(cli, a.Get(cli)));
+    ) => Define(names, description, [first], cli => run(cli, first.Get(cli)));
 
     public static Command Define<T1, T2>(
         string names,
         string description,
-        Parameter<T1> a,
-        Parameter<T2> b,
+        Parameter<T1> first,
+        Parameter<T2> second,
         Func<Invocation, T1, T2, Task> run
-    ) => Define(names, description, [a, b], cli => run(cli, a.Get(cli), b.Get(cli)));
+    ) => Define(names, description, [first, second], cli => run(cli, first.Get(cli), second.Get(cli)));
 
     public static Command Define<T1, T2, T3>(
         string names,
         string description,
-        Parameter<T1> a,
-        Parameter<T2> b,
-        Parameter<T3> c,
+        Parameter<T1> first,
+        Parameter<T2> second,
+        Parameter<T3> third,
         Func<Invocation, T1, T2, T3, Task> run
-    ) => Define(names, description, [a, b, c], cli => run(cli, a.Get(cli), b.Get(cli), c.Get(cli)));
+    ) =>
+        Define(names, description, [first, second, third], cli =>
+            run(cli, first.Get(cli), second.Get(cli), third.Get(cli))
+        );
 
     public static Command Define<T1, T2, T3, T4>(
         string names,
         string description,
-        Parameter<T1> a,
-        Parameter<T2> b,
-        Parameter<T3> c,
-        Parameter<T4> d,
+        Parameter<T1> first,
+        Parameter<T2> second,
+        Parameter<T3> third,
+        Parameter<T4> fourth,
         Func<Invocation, T1, T2, T3, T4, Task> run
-    ) => Define(names, description, [a, b, c, d], cli => run(cli, a.Get(cli), b.Get(cli), c.Get(cli), d.Get(cli)));
+    ) =>
+        Define(names, description, [first, second, third, fourth], cli =>
+            run(cli, first.Get(cli), second.Get(cli), third.Get(cli), fourth.Get(cli))
+        );
 
     public static Command Define<T1, T2, T3, T4, T5>(
         string names,
         string description,
-        Parameter<T1> a,
-        Parameter<T2> b,
-        Parameter<T3> c,
-        Parameter<T4> d,
-        Parameter<T5> e,
+        Parameter<T1> first,
+        Parameter<T2> second,
+        Parameter<T3> third,
+        Parameter<T4> fourth,
+        Parameter<T5> fifth,
         Func<Invocation, T1, T2, T3, T4, T5, Task> run
     ) =>
-        Define(names, description, [a, b, c, d, e], cli =>
-            run(cli, a.Get(cli), b.Get(cli), c.Get(cli), d.Get(cli), e.Get(cli))
+        Define(names, description, [first, second, third, fourth, fifth], cli =>
+            run(cli, first.Get(cli), second.Get(cli), third.Get(cli), fourth.Get(cli), fifth.Get(cli))
         );
 
     public static Command Define<T1, T2, T3, T4, T5, T6>(
         string names,
         string description,
-        Parameter<T1> a,
-        Parameter<T2> b,
-        Parameter<T3> c,
-        Parameter<T4> d,
-        Parameter<T5> e,
-        Parameter<T6> f,
+        Parameter<T1> first,
+        Parameter<T2> second,
+        Parameter<T3> third,
+        Parameter<T4> fourth,
+        Parameter<T5> fifth,
+        Parameter<T6> sixth,
         Func<Invocation, T1, T2, T3, T4, T5, T6, Task> run
     ) =>
-        Define(names, description, [a, b, c, d, e, f], cli =>
-            run(cli, a.Get(cli), b.Get(cli), c.Get(cli), d.Get(cli), e.Get(cli), f.Get(cli))
+        Define(names, description, [first, second, third, fourth, fifth, sixth], cli =>
+            run(cli, first.Get(cli), second.Get(cli), third.Get(cli), fourth.Get(cli), fifth.Get(cli), sixth.Get(cli))
         );
+
+    /// <summary>Runs the handler of a command, prints any failure, and returns the exit status.</summary>
+    private static async Task<int> RunAsync(
+        Command command,
+        Func<Invocation, Task> run,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        await using Invocation cli = new(parsed, cancellationToken);
+        try
+        {
+            if (cli.User is not null && !SupportsActingForUser(command))
+            {
+                throw new AdminException(
+                    ErrorCode.PermissionDenied,
+                    $"cannot run this command on behalf of {cli.User}"
+                );
+            }
+
+            await run(cli);
+            return cli.HasFailed ? ExitCode.Failed : cli.ExitStatus;
+        }
+        catch (Exception e)
+        {
+            return ErrorPrinter.Write(e, cli.Error, cli.IsJson, cancellationToken);
+        }
+    }
+
+    /// <summary>
+    /// Whether a command accepts --as. Some commands of `cairn volume` and `cairn dev` rely on other programs, which
+    /// would use their own identity.
+    /// </summary>
+    private static bool SupportsActingForUser(Command command) =>
+        !command.Parents.Any(static group => group.Name is "volume" or "dev");
 }

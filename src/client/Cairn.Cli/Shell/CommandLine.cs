@@ -12,63 +12,51 @@ namespace Cairn.Cli.Shell;
 /// </summary>
 internal static class CommandLine
 {
+    /// <summary>The time that a command has to finish after the process is interrupted or terminated.</summary>
+    private static readonly TimeSpan TerminationTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Runs a command line, and returns its exit status.</summary>
     /// <param name="admin">
     /// The connection to use, which the caller disposes. If null, the command opens its own.
     /// </param>
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error, CairnAdmin? admin = null)
     {
-        string? hint = CephAliases.FindHint(args);
-        args = hint is null ? CephAliases.Translate(args) ?? args : args;
+        string? cephHint = CephAliases.FindHint(args);
+        if (cephHint is null)
+        {
+            args = CephAliases.Translate(args) ?? args;
+        }
+
         RootCommand root = CreateRootCommand();
-        ParserConfiguration configuration = new() { ResponseFileTokenReplacer = null };
-        ParseResult parsed = root.Parse(args, configuration);
-        // The token is read directly, because reading the option's value throws if it is invalid.
-        bool isJson = parsed.GetResult(GlobalOptions.Format)?.Tokens is [{ Value: "json" or "json-pretty" }];
-        if (hint is not null)
+        ParseResult parsed = root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        bool isJson = IsJsonRequested(parsed);
+        if (cephHint is not null)
         {
-            return ErrorPrinter.Write(ErrorCode.Usage, hint, error, isJson);
+            return ErrorPrinter.Write(ErrorCode.Usage, cephHint, error, isJson);
         }
 
-        if (
-            parsed.Action is ParseErrorAction
-            && CommandSuggester.DescribeUnknownCommand(parsed, args) is var (message, group)
-        )
+        UsageError? usageError = FindUsageError(parsed, args);
+        if (usageError is not null)
         {
-            // Any other errors are consequences of this one, because the remaining arguments were parsed for the wrong
-            // command.
-            ErrorPrinter.Write(ErrorCode.Usage, message, error, isJson);
-            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{group} --help'.");
-            return ExitCode.Usage;
-        }
-
-        string[] errors =
-            parsed.Action is ParseErrorAction ? [.. parsed.Errors.Select(e => e.Message)] : FindUnknownOptions(parsed);
-        if (errors.Length > 0)
-        {
-            foreach (string parseError in errors.Distinct())
-            {
-                ErrorPrinter.Write(ErrorCode.Usage, parseError, error, isJson);
-            }
-
-            await (isJson ? TextWriter.Null : error).WriteLineAsync($"Try '{GetCommandPath(parsed)} --help'.");
+            await WriteUsageErrorAsync(usageError, error, isJson);
             return ExitCode.Usage;
         }
 
         try
         {
-            return await parsed.InvokeAsync(
-                new Invocation.Configuration(admin)
-                {
-                    Output = output,
-                    Error = error,
-                    EnableDefaultExceptionHandler = false,
-                    ProcessTerminationTimeout = TimeSpan.FromSeconds(5),
-                }
-            );
+            Invocation.Configuration configuration = new(admin)
+            {
+                Output = output,
+                Error = error,
+                EnableDefaultExceptionHandler = false,
+                ProcessTerminationTimeout = TerminationTimeout,
+            };
+            return await parsed.InvokeAsync(configuration);
         }
         catch (IOException e) when (StandardOutput.IsBrokenPipe(e))
         {
-            return ExitCode.BrokenPipe; // This happens with help text, which is written outside our commands.
+            // Commands handle a broken pipe themselves, but help text is written outside of any command.
+            return ExitCode.BrokenPipe;
         }
     }
 
@@ -124,24 +112,87 @@ internal static class CommandLine
     }
 
     /// <summary>
-    /// The parser takes an option that it does not know for the next argument, such as the name of a file to replace.
+    /// Reads the token of --format directly, because reading the option's value throws if it is invalid.
     /// </summary>
-    private static string[] FindUnknownOptions(ParseResult parsed) =>
-        [
-            .. from token in parsed.Tokens.TakeWhile(static t => t.Type != TokenType.DoubleDash)
-            where
-                token.Value is ['-', _, ..]
-                && char.IsAsciiLetter(token.Value.TrimStart('-').FirstOrDefault())
-                && parsed
-                    .CommandResult.Children.OfType<ArgumentResult>()
-                    .Any(argument => argument.Tokens.Contains(token))
-            select $"unknown option '{token.Value}'; if it is an argument, put -- in front of it",
-        ];
+    private static bool IsJsonRequested(ParseResult parsed)
+    {
+        IReadOnlyList<Token>? tokens = parsed.GetResult(GlobalOptions.Format)?.Tokens;
+        return tokens is [var token] && token.Value is "json" or "json-pretty";
+    }
 
+    /// <summary>Returns what is wrong with a command line, or null if it can be run.</summary>
+    private static UsageError? FindUsageError(ParseResult parsed, string[] args)
+    {
+        string[] messages;
+        if (parsed.Action is ParseErrorAction)
+        {
+            // After an unknown command, the remaining arguments were parsed for the wrong command. Any other errors are
+            // consequences of that, so they are not reported.
+            UsageError? unknownCommand = CommandSuggester.DescribeUnknownCommand(parsed, args);
+            if (unknownCommand is not null)
+            {
+                return unknownCommand;
+            }
+
+            messages = [.. parsed.Errors.Select(static parseError => parseError.Message)];
+        }
+        else
+        {
+            messages = FindUnknownOptions(parsed);
+        }
+
+        return messages.Length == 0 ? null : new UsageError(messages, GetCommandPath(parsed));
+    }
+
+    private static async Task WriteUsageErrorAsync(UsageError usageError, TextWriter error, bool isJson)
+    {
+        foreach (string message in usageError.Messages.Distinct())
+        {
+            ErrorPrinter.Write(ErrorCode.Usage, message, error, isJson);
+        }
+
+        if (!isJson)
+        {
+            await error.WriteLineAsync($"Try '{usageError.CommandPath} --help'.");
+        }
+    }
+
+    /// <summary>
+    /// Returns an error message for each unknown option. The parser does not report such an option. It treats the
+    /// option as the next argument, which could be the name of a file to replace.
+    /// </summary>
+    private static string[] FindUnknownOptions(ParseResult parsed)
+    {
+        List<string> messages = [];
+        foreach (Token token in parsed.Tokens.TakeWhile(static token => token.Type != TokenType.DoubleDash))
+        {
+            if (LooksLikeOption(token.Value) && IsParsedAsArgument(parsed, token))
+            {
+                messages.Add($"unknown option '{token.Value}'; if it is an argument, put -- in front of it");
+            }
+        }
+
+        return [.. messages];
+    }
+
+    /// <summary>Whether a word starts with dashes and a letter. A lone dash and a negative number do not.</summary>
+    private static bool LooksLikeOption(string word)
+    {
+        char firstAfterDashes = word.TrimStart('-').FirstOrDefault();
+        return word.StartsWith('-') && char.IsAsciiLetter(firstAfterDashes);
+    }
+
+    private static bool IsParsedAsArgument(ParseResult parsed, Token token)
+    {
+        IEnumerable<ArgumentResult> arguments = parsed.CommandResult.Children.OfType<ArgumentResult>();
+        return arguments.Any(argument => argument.Tokens.Contains(token));
+    }
+
+    /// <summary>Returns the full name of the parsed command, such as "cairn osd tree".</summary>
     private static string GetCommandPath(ParseResult parsed)
     {
         List<string> names = [];
-        for (SymbolResult? at = parsed.CommandResult; at is CommandResult command; at = at.Parent)
+        for (SymbolResult? result = parsed.CommandResult; result is CommandResult command; result = result.Parent)
         {
             names.Insert(0, command.Command is RootCommand ? "cairn" : command.Command.Name);
         }

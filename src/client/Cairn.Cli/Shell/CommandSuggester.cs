@@ -3,63 +3,106 @@ namespace Cairn.Cli.Shell;
 /// <summary>Suggests what a user may have meant by an unknown command.</summary>
 internal static class CommandSuggester
 {
-    /// <returns>The error message and the command group that was searched, or null if all commands are known.</returns>
-    public static (string Message, string Group)? DescribeUnknownCommand(ParseResult parsed, string[] args)
+    private const int MaxSimilarNames = 2;
+    private const int MaxMatchesInOtherGroups = 3;
+
+    /// <summary>
+    /// The length from which a word may have two typos instead of one. Two swapped letters count as two.
+    /// </summary>
+    private const int MinLengthForTwoEdits = 4;
+
+    /// <returns>The error, with the command group that was searched, or null if all commands are known.</returns>
+    public static UsageError? DescribeUnknownCommand(ParseResult parsed, string[] args)
     {
-        if (parsed.UnmatchedTokens.FirstOrDefault(static t => !t.StartsWith('-')) is not { } unknown)
+        string? unknown = parsed.UnmatchedTokens.FirstOrDefault(static token => !token.StartsWith('-'));
+        if (unknown is null)
         {
             return null;
         }
 
-        Command group = parsed.RootCommandResult.Command;
-        List<string> path = [];
-        string[] words = [.. args.Where(static a => !a.StartsWith('-'))];
-        int at = 0;
-        for (; at < words.Length && words[at] != unknown; at++)
-        {
-            if (FindSubcommand(group, words[at]) is { } next)
-            {
-                group = next;
-                path.Add(next.Name);
-            }
-        }
-
+        Command root = parsed.RootCommandResult.Command;
+        (Command group, List<string> path) = FindGroup(root, args, unknown);
         if (group.Subcommands.Count == 0)
         {
             return null; // The token is an extra argument, not a command.
         }
 
-        string[] candidates =
-        [
-            .. FindCandidates(parsed.RootCommandResult.Command, group, path, unknown)
-                .Select(static m => $"'cairn {m}'"),
-        ];
-        string suggestion = candidates.Length == 0 ? "" : $"; did you mean {string.Join(" or ", candidates)}?";
-        return (
-            $"unknown command '{string.Join(' ', [.. path, unknown])}'{suggestion}",
-            string.Join(' ', ["cairn", .. path])
-        );
+        string typed = string.Join(' ', [.. path, unknown]);
+        string message = $"unknown command '{typed}'";
+
+        string[] candidates = FindSimilarSubcommands(group, path, unknown);
+        if (candidates.Length == 0)
+        {
+            candidates = FindInOtherGroups(root, unknown);
+        }
+
+        if (candidates.Length > 0)
+        {
+            string alternatives = string.Join(" or ", candidates.Select(static candidate => $"'cairn {candidate}'"));
+            message += $"; did you mean {alternatives}?";
+        }
+
+        string groupPath = string.Join(' ', ["cairn", .. path]);
+        return new UsageError([message], groupPath);
+    }
+
+    /// <summary>
+    /// Follows the words before the unknown one, and returns the command that they select and its path.
+    /// </summary>
+    private static (Command Group, List<string> Path) FindGroup(Command root, string[] args, string unknown)
+    {
+        Command group = root;
+        List<string> path = [];
+        IEnumerable<string> words = args.Where(static arg => !arg.StartsWith('-'));
+        foreach (string word in words.TakeWhile(word => word != unknown))
+        {
+            Command? subcommand = FindSubcommand(group, word);
+            if (subcommand is not null)
+            {
+                group = subcommand;
+                path.Add(subcommand.Name);
+            }
+        }
+
+        return (group, path);
     }
 
     private static Command? FindSubcommand(Command group, string word) =>
         group.Subcommands.FirstOrDefault(c => c.Name == word || c.Aliases.Contains(word));
 
-    private static IEnumerable<string> FindCandidates(Command root, Command group, List<string> path, string unknown)
+    /// <summary>Returns the paths of the group's commands that are spelled almost like the word, best first.</summary>
+    private static string[] FindSimilarSubcommands(Command group, List<string> path, string unknown)
     {
-        int maxDistance = unknown.Length < 4 ? 1 : 2; // Two swapped letters count as two edits.
-        string[] near =
-        [
-            .. group.Subcommands.Select(static c => c.Name).Where(n => GetEditDistance(n, unknown) <= maxDistance),
-        ];
-        return near.Length > 0
-            ? near.OrderBy(n => GetEditDistance(n, unknown)).Take(2).Select(n => string.Join(' ', [.. path, n]))
-            : EnumerateCommandPaths(root, "").Where(p => p.EndsWith($" {unknown}", StringComparison.Ordinal)).Take(3);
+        int maxDistance = unknown.Length < MinLengthForTwoEdits ? 1 : 2;
+        IEnumerable<string> names = group.Subcommands.Select(static command => command.Name);
+        IEnumerable<string> closest = names
+            .Where(name => GetEditDistance(name, unknown) <= maxDistance)
+            .OrderBy(name => GetEditDistance(name, unknown))
+            .Take(MaxSimilarNames);
+        return [.. closest.Select(name => string.Join(' ', [.. path, name]))];
     }
 
-    private static IEnumerable<string> EnumerateCommandPaths(Command group, string path) =>
-        group.Subcommands.SelectMany(c =>
-            EnumerateCommandPaths(c, $"{path} {c.Name}".TrimStart()).Prepend($"{path} {c.Name}".TrimStart())
-        );
+    /// <summary>Returns the paths of commands that have exactly this name in some group.</summary>
+    private static string[] FindInOtherGroups(Command root, string unknown)
+    {
+        IEnumerable<string> allPaths = EnumerateCommandPaths(root, "");
+        IEnumerable<string> matches = allPaths.Where(path => path.EndsWith($" {unknown}", StringComparison.Ordinal));
+        return [.. matches.Take(MaxMatchesInOtherGroups)];
+    }
+
+    private static IEnumerable<string> EnumerateCommandPaths(Command group, string groupPath)
+    {
+        foreach (Command command in group.Subcommands)
+        {
+            string path = $"{groupPath} {command.Name}".TrimStart();
+            yield return path;
+
+            foreach (string descendant in EnumerateCommandPaths(command, path))
+            {
+                yield return descendant;
+            }
+        }
+    }
 
     /// <summary>
     /// Computes the edit distance: the number of insertions, deletions and substitutions that turn one word into the
@@ -67,6 +110,7 @@ internal static class CommandSuggester
     /// </summary>
     internal static int GetEditDistance(string from, string to)
     {
+        // After round i, row[j] is the distance between from[..i] and to[..j].
         int[] row = [.. Enumerable.Range(0, to.Length + 1)];
         for (int i = 1; i <= from.Length; i++)
         {
@@ -74,9 +118,10 @@ internal static class CommandSuggester
             row[0] = i;
             for (int j = 1; j <= to.Length; j++)
             {
-                int changed = diagonal + (from[i - 1] == to[j - 1] ? 0 : 1);
+                int substitution = diagonal + (from[i - 1] == to[j - 1] ? 0 : 1);
+                int insertionOrDeletion = Math.Min(row[j], row[j - 1]) + 1;
                 diagonal = row[j];
-                row[j] = Math.Min(changed, Math.Min(row[j], row[j - 1]) + 1);
+                row[j] = Math.Min(substitution, insertionOrDeletion);
             }
         }
 

@@ -1,25 +1,26 @@
+using System.CommandLine.Completions;
+using Cairn.Admin.Auth;
 using Cairn.Admin.Config;
+using Cairn.Admin.Hosts;
+using Cairn.Admin.Monitors;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pools;
+using Cairn.Admin.Status;
+using Cairn.Admin.Volumes;
 
 namespace Cairn.Cli.Shell;
 
 /// <summary>`cairn complete`: called by the shell completion scripts when the user presses Tab.</summary>
 internal static class CompleteCommand
 {
-    public static Command Create(Func<RootCommand> root)
+    public static Command Create(Func<RootCommand> createRoot)
     {
         Command complete = Define(
             "complete",
             "List the possible completions of a command line.",
             Text("line", "Command line up to the cursor."),
             Duration("--timeout", "Time to wait for the cluster. Default: 2s.", "2s"),
-            async (cli, line, timeout) =>
-                await cli.Show(
-                    (IReadOnlyList<string>)
-                        [.. GetCompletions(root(), line), .. await GetNamesAsync(root(), line, timeout, cli.Token)],
-                    static words => words
-                )
+            (cli, line, timeout) => CompleteAsync(cli, createRoot, line, timeout)
         );
         complete.Hidden = true;
         return complete;
@@ -30,17 +31,16 @@ internal static class CompleteCommand
     /// </summary>
     internal static IEnumerable<string> GetCompletions(RootCommand root, string line)
     {
-        if (Split(line) is not (var before, var word))
+        if (!TrySplit(line, out string before, out string word))
         {
             return [];
         }
 
-        string typed = before + (word == "--" ? "-" : word); // A bare "--" would be parsed as the end of the options.
-        return root.Parse(typed)
-            .GetCompletions(typed.Length)
-            .Select(static c => c.Label)
-            .Distinct()
-            .Where(c => c.StartsWith(word, StringComparison.Ordinal) && (c[0] is '-' or '/') == word.StartsWith('-'));
+        // A bare "--" would be parsed as the end of the options.
+        string typed = before + (word == "--" ? "-" : word);
+        IEnumerable<CompletionItem> completions = root.Parse(typed).GetCompletions(typed.Length);
+        IEnumerable<string> labels = completions.Select(static completion => completion.Label).Distinct();
+        return labels.Where(label => IsCompletionOf(label, word));
     }
 
     /// <summary>
@@ -53,30 +53,22 @@ internal static class CompleteCommand
         CancellationToken cancellationToken
     )
     {
-        if (Split(line) is not (var before, var word) || word.StartsWith('-'))
+        if (!TrySplit(line, out string before, out string word) || word.StartsWith('-'))
         {
             return [];
         }
 
         ParseResult parsed = root.Parse(before);
-        Command command = parsed.CommandResult.Command;
-        string last = parsed.Tokens.Count > 0 ? parsed.Tokens[^1].Value : "";
-        Symbol? target = command.Options.FirstOrDefault(o =>
-            o.Arity.MinimumNumberOfValues > 0 && (o.Name == last || o.Aliases.Contains(last))
-        )
-            ?? (Symbol?)
-                command.Arguments.FirstOrDefault(a =>
-                    (parsed.GetResult(a)?.Tokens.Count ?? 0) < a.Arity.MaximumNumberOfValues
-                );
+        Symbol? parameter = FindParameterAtCursor(parsed);
+
         using CancellationTokenSource timer = new(timeout, TimeProvider.System);
         using CancellationTokenRegistration interrupt = cancellationToken.Register(timer.Cancel);
         parsed.InvocationConfiguration.Error = TextWriter.Null;
         try
         {
             await using Invocation cli = new(parsed, timer.Token);
-            return (await ListNamesAsync(cli, target?.Name.TrimStart('-'), word)).Where(n =>
-                n.StartsWith(word, StringComparison.Ordinal)
-            );
+            IEnumerable<string> names = await ListNamesAsync(cli, parameter?.Name.TrimStart('-'), word);
+            return names.Where(name => name.StartsWith(word, StringComparison.Ordinal));
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or InvalidOperationException)
         {
@@ -84,33 +76,116 @@ internal static class CompleteCommand
         }
     }
 
-    private static async Task<IEnumerable<string>> ListNamesAsync(Invocation cli, string? parameter, string word) =>
-        parameter switch
-        {
-            "pool" => (await cli.Admin.Pools.ListAsync(cli.Token)).Select(static p => p.Name),
-            "volume" or "snapshot" => (
-                await cli.Admin.Volumes.ListAsync(word.Split('/') is [var pool, _] ? pool : null, cli.Token)
-            ).Select(static v => $"{v.Volume}"),
-            "host" => (await cli.Admin.Hosts.ListAsync(cli.Token)).Select(static h => h.Host),
-            "osd" or "item" or "bucket" => (await cli.Admin.Osds.GetTreeAsync(cli.Token)).Select(static row =>
-                row.Name
-            ),
-            "mon" => (await cli.Admin.Monitors.GetQuorumAsync(cli.Token)).Monitors.Select(static m => m.Name),
-            "entity" or "client" => (await cli.Admin.Auth.ListClientsAsync(cli.Token)).Select(static c => c.Entity),
-            "code" => (await cli.Admin.Cluster.GetHealthAsync(detail: false, cli.Token)).Checks.Select(static c =>
-                c.Code
-            ),
-            "option" => ConfigAdmin.Describe().Select(static o => o.Name),
-            "setting" => PoolAdmin.SettingNames,
-            "flag" => OsdManager.FlagNames,
-            _ => [],
-        };
+    private static async Task CompleteAsync(Invocation cli, Func<RootCommand> createRoot, string line, TimeSpan timeout)
+    {
+        List<string> completions = [.. GetCompletions(createRoot(), line)];
+        IEnumerable<string> names = await GetNamesAsync(createRoot(), line, timeout, cli.Token);
+        completions.AddRange(names);
 
-    /// <returns>
-    /// The arguments before the cursor's word, and that word. Null if the cursor is still in the program's name.
-    /// </returns>
-    private static (string Before, string Word)? Split(string line) =>
-        line.IndexOf(' ') is >= 0 and var first
-            ? (line[(first + 1)..(line.LastIndexOf(' ') + 1)], line[(line.LastIndexOf(' ') + 1)..])
-            : null;
+        await cli.Show<IReadOnlyList<string>>(completions, static words => words);
+    }
+
+    private static bool IsCompletionOf(string label, string word)
+    {
+        if (!label.StartsWith(word, StringComparison.Ordinal))
+        {
+            return false;
+        }
+
+        bool isOption = label[0] is '-' or '/';
+        bool isTypingOption = word.StartsWith('-');
+        return isOption == isTypingOption;
+    }
+
+    /// <summary>
+    /// Returns the option or argument that the next word would be a value of, or null if there is none.
+    /// </summary>
+    private static Symbol? FindParameterAtCursor(ParseResult parsed)
+    {
+        Command command = parsed.CommandResult.Command;
+        string previousWord = parsed.Tokens.Count > 0 ? parsed.Tokens[^1].Value : "";
+        foreach (Option option in command.Options)
+        {
+            bool requiresValue = option.Arity.MinimumNumberOfValues > 0;
+            bool precedesCursor = option.Name == previousWord || option.Aliases.Contains(previousWord);
+            if (requiresValue && precedesCursor)
+            {
+                return option;
+            }
+        }
+
+        foreach (Argument argument in command.Arguments)
+        {
+            int valueCount = parsed.GetResult(argument)?.Tokens.Count ?? 0;
+            if (valueCount < argument.Arity.MaximumNumberOfValues)
+            {
+                return argument;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Lists the possible values of a parameter. The parameter's name determines what they are.</summary>
+    private static async Task<IEnumerable<string>> ListNamesAsync(Invocation cli, string? parameter, string word)
+    {
+        switch (parameter)
+        {
+            case "pool":
+                IReadOnlyList<PoolInfo> pools = await cli.Admin.Pools.ListAsync(cli.Token);
+                return pools.Select(static pool => pool.Name);
+
+            case "volume"
+            or "snapshot":
+                string? typedPool = word.Split('/') is [var poolName, _] ? poolName : null;
+                IReadOnlyList<VolumeReport> volumes = await cli.Admin.Volumes.ListAsync(typedPool, cli.Token);
+                return volumes.Select(static report => $"{report.Volume}");
+
+            case "host":
+                IReadOnlyList<HostInfo> hosts = await cli.Admin.Hosts.ListAsync(cli.Token);
+                return hosts.Select(static host => host.Host);
+
+            case "osd"
+            or "item"
+            or "bucket":
+                IReadOnlyList<OsdTreeRow> tree = await cli.Admin.Osds.GetTreeAsync(cli.Token);
+                return tree.Select(static row => row.Name);
+
+            case "mon":
+                QuorumStatus quorum = await cli.Admin.Monitors.GetQuorumAsync(cli.Token);
+                return quorum.Monitors.Select(static monitor => monitor.Name);
+
+            case "entity"
+            or "client":
+                IReadOnlyList<ClientInfo> clients = await cli.Admin.Auth.ListClientsAsync(cli.Token);
+                return clients.Select(static client => client.Entity);
+
+            case "code":
+                ClusterHealth health = await cli.Admin.Cluster.GetHealthAsync(detail: false, cli.Token);
+                return health.Checks.Select(static check => check.Code);
+
+            case "option":
+                return ConfigAdmin.Describe().Select(static option => option.Name);
+
+            case "setting":
+                return PoolAdmin.SettingNames;
+
+            case "flag":
+                return OsdManager.FlagNames;
+
+            default:
+                return [];
+        }
+    }
+
+    /// <summary>Splits a command line into the word at the cursor and the arguments before it.</summary>
+    /// <returns>False if the cursor is still in the program's name.</returns>
+    private static bool TrySplit(string line, out string before, out string word)
+    {
+        int argumentsStart = line.IndexOf(' ') + 1;
+        int wordStart = line.LastIndexOf(' ') + 1;
+        before = line[argumentsStart..wordStart];
+        word = line[wordStart..];
+        return argumentsStart > 0;
+    }
 }

@@ -6,13 +6,16 @@ namespace Cairn.Cli.Shell;
 /// <summary>Prints an error for the user. If $CAIRN_DEBUG is set, the stack trace is included.</summary>
 internal static class ErrorPrinter
 {
+    /// <summary>Prints the exception that ended a command, and returns the exit status for it.</summary>
     public static int Write(Exception exception, TextWriter error, bool isJson, CancellationToken interrupted)
     {
-        Exception cause = exception is AggregateException { InnerExceptions: [var only] } ? only : exception;
-        if (
-            interrupted.IsCancellationRequested
-            && (cause is OperationCanceledException || AdminException.From(cause).IsCancellation)
-        )
+        Exception cause = exception;
+        if (exception is AggregateException aggregate && aggregate.InnerExceptions.Count == 1)
+        {
+            cause = aggregate.InnerExceptions[0];
+        }
+
+        if (interrupted.IsCancellationRequested && IsCancellation(cause))
         {
             return Write(ErrorCode.Interrupted, "interrupted", error, isJson);
         }
@@ -24,7 +27,7 @@ internal static class ErrorPrinter
 
         AdminException failure = AdminException.From(cause);
         int exitCode = Write(failure.Reason, failure.Message, error, isJson);
-        if (Environment.GetEnvironmentVariable("CAIRN_DEBUG") is { Length: > 0 })
+        if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable("CAIRN_DEBUG")))
         {
             error.WriteLine(exception);
         }
@@ -35,15 +38,23 @@ internal static class ErrorPrinter
     /// <summary>Prints an error with its code, and returns the exit status for it.</summary>
     public static int Write(ErrorCode code, string message, TextWriter error, bool isJson)
     {
-        string text = string.Join(
-            Environment.NewLine,
-            message.Split(Environment.NewLine).Select(PrintableText.Sanitize)
-        );
-        error.WriteLine(
-            isJson ? Invocation.ToJson(new ErrorView(code.GetName(), text)) : code.Format($"cairn: {text}")
-        );
+        IEnumerable<string> lines = message.Split(Environment.NewLine).Select(PrintableText.Sanitize);
+        string text = string.Join(Environment.NewLine, lines);
+        if (isJson)
+        {
+            ErrorView view = new(code.GetName(), text);
+            error.WriteLine(Invocation.ToJson(view));
+        }
+        else
+        {
+            error.WriteLine(code.Format($"cairn: {text}"));
+        }
+
         return ExitCode.FromErrorCode(code);
     }
+
+    private static bool IsCancellation(Exception exception) =>
+        exception is OperationCanceledException || AdminException.From(exception).IsCancellation;
 }
 
 internal sealed record ErrorView(string Code, string Message);

@@ -1,3 +1,5 @@
+using System.CommandLine.Parsing;
+
 namespace Cairn.Cli.Shell;
 
 /// <summary>The options that every command accepts.</summary>
@@ -16,15 +18,7 @@ internal static class GlobalOptions
         Description = "Output format.",
         HelpName = "plain|json",
         Recursive = true,
-        CustomParser = result =>
-            result.Tokens is [{ Value: var text }]
-            && Enum.TryParse(text == "json-pretty" ? "json" : text, ignoreCase: true, out OutputFormat format)
-            && !int.TryParse(text, out _)
-                ? format
-                : AddError(
-                    result,
-                    $"invalid value '{string.Join(' ', result.Tokens.Select(t => t.Value))}' for --format: expected 'plain' or 'json'"
-                ),
+        CustomParser = ParseFormat,
     };
 
     public static readonly Option<string?> Id = new("--id")
@@ -52,9 +46,24 @@ internal static class GlobalOptions
 
     public static IEnumerable<Option> All => [Conf, Format, Id, As, Set];
 
-    private static OutputFormat AddError(System.CommandLine.Parsing.ArgumentResult result, string message)
+    private static OutputFormat ParseFormat(ArgumentResult result)
     {
-        result.AddError(message);
+        if (result.Tokens is [var token] && TryParseFormat(token.Value, out OutputFormat format))
+        {
+            return format;
+        }
+
+        string given = string.Join(' ', result.Tokens.Select(static token => token.Value));
+        result.AddError($"invalid value '{given}' for --format: expected 'plain' or 'json'");
         return OutputFormat.Plain;
+    }
+
+    private static bool TryParseFormat(string text, out OutputFormat format)
+    {
+        string name = text == "json-pretty" ? "json" : text;
+
+        // Enum.TryParse also accepts any number, which is not a valid format.
+        bool isNumber = int.TryParse(text, out _);
+        return Enum.TryParse(name, ignoreCase: true, out format) && !isNumber;
     }
 }

@@ -1,3 +1,4 @@
+using System.CommandLine.Parsing;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -44,48 +45,108 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     public int ExitStatus { get; set; } = ExitCode.Success;
 
     /// <summary>The file given with --conf, if any.</summary>
-    public string? ConfOption =>
-        parsed.GetValue(GlobalOptions.Conf) is { } path ? KernelPath.ResolveParents(path) : null;
+    public string? ConfOption
+    {
+        get
+        {
+            string? path = parsed.GetValue(GlobalOptions.Conf);
+            return path is null ? null : KernelPath.ResolveParents(path);
+        }
+    }
 
     public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
 
-    public string ClientId =>
-        parsed.GetValue(GlobalOptions.Id)
-        ?? (
-            Environment.GetEnvironmentVariable("CAIRN_ID") is { Length: > 0 } id
-                ? id
-                : ClusterDiscovery.FindClientId(ConfigFile)
-        );
+    /// <summary>The name to authenticate with, without the prefix "client.".</summary>
+    public string ClientId
+    {
+        get
+        {
+            string? fromOption = parsed.GetValue(GlobalOptions.Id);
+            if (fromOption is not null)
+            {
+                return fromOption;
+            }
 
+            string? fromEnvironment = Environment.GetEnvironmentVariable("CAIRN_ID");
+            if (!string.IsNullOrEmpty(fromEnvironment))
+            {
+                return fromEnvironment;
+            }
+
+            return ClusterDiscovery.FindClientId(ConfigFile);
+        }
+    }
+
+    /// <summary>The NAME=VALUE pairs given with --option.</summary>
     public string[] Settings => parsed.GetValue(GlobalOptions.Set) ?? [];
 
+    /// <summary>The client given with --as, if any.</summary>
     public string? User => parsed.GetValue(GlobalOptions.As);
 
-    public CairnAdmin Admin => User is null ? OwnAdmin : _userAdmin ??= OwnAdmin.ActAs(User);
-
-    private CairnAdmin OwnAdmin =>
-        (parsed.InvocationConfiguration as Configuration)?.Admin ?? (_admin ??= CreateAdmin(Notify));
-
-    public CairnAdmin CreateAdmin(Action<string>? notify) =>
-        new(
-            new CairnClientOptions
+    /// <summary>
+    /// The connection to the cluster, which acts for <see cref="User"/> if one was given. It is created on first use,
+    /// so a command that does not use it needs no cluster.
+    /// </summary>
+    public CairnAdmin Admin
+    {
+        get
+        {
+            if (User is null)
             {
-                Entity = $"client.{ClientId}",
-                ConfigFile = ConfigFile,
-                Settings = ParseSettings(Settings).Reverse().DistinctBy(static s => s.Key).ToDictionary(),
-            },
-            notify
-        );
+                return OwnAdmin;
+            }
 
-    public static string ToJson<T>(T result) =>
-        JsonSerializer.Serialize(result, (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!);
+            _userAdmin ??= OwnAdmin.ActAs(User);
+            return _userAdmin;
+        }
+    }
+
+    /// <summary>The connection with this client's own identity.</summary>
+    private CairnAdmin OwnAdmin
+    {
+        get
+        {
+            CairnAdmin? shared = (parsed.InvocationConfiguration as Configuration)?.Admin;
+            if (shared is not null)
+            {
+                return shared;
+            }
+
+            _admin ??= CreateAdmin(Notify);
+            return _admin;
+        }
+    }
+
+    /// <summary>Creates a new connection with this client's own identity, which the caller disposes.</summary>
+    public CairnAdmin CreateAdmin(Action<string>? notify)
+    {
+        CairnClientOptions options = new()
+        {
+            Entity = $"client.{ClientId}",
+            ConfigFile = ConfigFile,
+            Settings = GetConfigOverrides(),
+        };
+        return new CairnAdmin(options, notify);
+    }
+
+    public static string ToJson<T>(T result)
+    {
+        var typeInfo = (JsonTypeInfo<T>)Json.GetTypeInfo(typeof(T))!;
+        return JsonSerializer.Serialize(result, typeInfo);
+    }
 
     /// <summary>Returns the name that an enum value has in JSON.</summary>
     public static string GetName<T>(T value)
         where T : struct, Enum => ToJson(value).Trim('"');
 
-    public bool IsSpecified(Parameter parameter) => parsed.GetResult(parameter.Symbols[0]) is { Tokens.Count: > 0 };
+    /// <summary>Whether the command line has a value for the parameter.</summary>
+    public bool IsSpecified(Parameter parameter)
+    {
+        SymbolResult? result = parsed.GetResult(parameter.Symbols[0]);
+        return result is not null && result.Tokens.Count > 0;
+    }
 
+    /// <summary>Prints a notice on standard error.</summary>
     public void Notify(string message) => Error.WriteLine($"cairn: {message}");
 
     /// <summary>
@@ -94,7 +155,8 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     /// <returns>A completed task, for commands that do nothing else.</returns>
     public Task Show<T>(T result, Func<T, IEnumerable<string>> format)
     {
-        foreach (string line in IsJson ? [ToJson(result)] : format(result))
+        IEnumerable<string> lines = IsJson ? [ToJson(result)] : format(result);
+        foreach (string line in lines)
         {
             Output.WriteLine(line);
         }
@@ -102,20 +164,37 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
         return Task.CompletedTask;
     }
 
-    /// <inheritdoc cref="Show"/>
-    public async Task ShowAsync<T>(Task<T> result, Func<T, IEnumerable<string>> format) =>
-        await Show(await result, format);
+    /// <summary>Waits for a result, and prints it like <see cref="Show"/>.</summary>
+    public async Task ShowAsync<T>(Task<T> pending, Func<T, IEnumerable<string>> format)
+    {
+        T result = await pending;
+        await Show(result, format);
+    }
 
     /// <summary>Prints the cluster's response to a change.</summary>
-    public Task ShowAsync(Task<CommandOutcome> change) =>
-        ShowAsync(change, static outcome =>
-            [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"]
-        );
+    public Task ShowAsync(Task<CommandOutcome> change) => ShowAsync(change, FormatOutcome);
 
     public async ValueTask DisposeAsync()
     {
-        await (_userAdmin?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (_admin?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_userAdmin is not null)
+        {
+            await _userAdmin.DisposeAsync();
+        }
+
+        if (_admin is not null)
+        {
+            await _admin.DisposeAsync();
+        }
+    }
+
+    private static IEnumerable<string> FormatOutcome(CommandOutcome outcome) =>
+        [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"];
+
+    /// <summary>Parses the values of --option. If a name is given more than once, its last value wins.</summary>
+    private Dictionary<string, string> GetConfigOverrides()
+    {
+        IEnumerable<KeyValuePair<string, string>> lastFirst = ParseSettings(Settings).Reverse();
+        return lastFirst.DistinctBy(static setting => setting.Key).ToDictionary();
     }
 
     /// <summary>Lets commands share a connection.</summary>

@@ -1,3 +1,4 @@
+using System.CommandLine.Parsing;
 using System.Globalization;
 using Cairn.Admin;
 using Cairn.Admin.Osds;
@@ -22,7 +23,8 @@ internal static class Parameters
             "OSDs (3 or osd.3), or CRUSH buckets such as hosts. Specifying a bucket selects all OSDs in that bucket."
         );
 
-    public static Parameter<string> Text(string usage, string description) => Create<string>(usage, description, null);
+    public static Parameter<string> Text(string usage, string description) =>
+        Create<string>(usage, description, parse: null);
 
     /// <summary>Creates a parameter that names a local file or directory.</summary>
     public static Parameter<string> LocalPath(string usage, string description) =>
@@ -32,7 +34,8 @@ internal static class Parameters
     public static Parameter<string[]> Texts(string usage, string description) =>
         Values(usage, description, static texts => texts);
 
-    public static Parameter<bool> Flag(string usage, string description) => Create<bool>(usage, description, null);
+    public static Parameter<bool> Flag(string usage, string description) =>
+        Create<bool>(usage, description, parse: null);
 
     public static Parameter<bool> Force(string description) => Flag("--force", description);
 
@@ -41,120 +44,210 @@ internal static class Parameters
     /// <param name="parse">
     /// If null, the parser's own conversion is used, which supports numbers, enums and UUIDs.
     /// </param>
-    public static Parameter<T> Value<T>(string usage, string description, Func<string, T>? parse = null) =>
-        Create<T>(usage, description, parse is null ? null : texts => parse(texts[0]));
+    public static Parameter<T> Value<T>(string usage, string description, Func<string, T>? parse = null)
+    {
+        if (parse is null)
+        {
+            return Create<T>(usage, description, parse: null);
+        }
+
+        return Create(usage, description, texts => parse(texts[0]));
+    }
 
     /// <inheritdoc cref="Texts"/>
     public static Parameter<T> Values<T>(string usage, string description, Func<string[], T> parse)
     {
-        Parameter<T> list = Create(usage, description, parse)
-            .Configure(a => a.Arity = ArgumentArity.OneOrMore, o => o.Arity = ArgumentArity.OneOrMore);
-        return new(list.Symbols, cli => cli.IsSpecified(list) ? list.Get(cli) : parse([]));
+        Parameter<T> list = Create(usage, description, parse);
+        list.Configure(
+            argument => argument.Arity = ArgumentArity.OneOrMore,
+            option => option.Arity = ArgumentArity.OneOrMore
+        );
+
+        // An omitted parameter has the value of an empty list.
+        return new Parameter<T>(list.Symbols, cli => cli.IsSpecified(list) ? list.Get(cli) : parse([]));
     }
 
+    /// <summary>
+    /// Creates a parameter whose value is computed from the values of its parts when the command runs.
+    /// </summary>
     public static Parameter<T> Combine<T>(Parameter[] parts, Func<Invocation, T> get) =>
-        new([.. parts.SelectMany(static p => p.Symbols)], get);
+        new([.. parts.SelectMany(static part => part.Symbols)], get);
 
     /// <summary>
     /// Creates an option that accepts a duration such as "10s", "500ms", "5m" or "2h". A bare number means seconds.
     /// </summary>
     public static Parameter<TimeSpan> Duration(string name, string description, string defaultText = "0")
     {
-        var given = Value<TimeSpan?>($"{name} TIME", description, static text =>
-            QuantityParser.ParseDuration(text)
-            ?? throw Invalid("duration", text, "a value such as 500ms, 10s, 5m or 2h")
-        );
-        return Combine([given], cli => given.Get(cli) ?? QuantityParser.ParseDuration(defaultText)!.Value);
+        Parameter<TimeSpan?> given = Value<TimeSpan?>($"{name} TIME", description, static text => ParseDuration(text));
+        return Combine([given], cli => given.Get(cli) ?? ParseDuration(defaultText));
     }
 
     /// <summary>Creates an option that accepts a size of at least one byte, such as "4KiB", "4M" or "4096".</summary>
-    public static Parameter<long> Bytes(string name, string description, string defaultText, long max) =>
-        Value($"{name} BYTES", $"{description} Default: {defaultText}.", text =>
-                ParseBytes(text) is >= 1 and var bytes && bytes <= max
-                    ? bytes
-                    : throw Usage($"{name} must be between 1 byte and {FormatBytes(max)}")
-            )
-            .Default(QuantityParser.ParseBytes(defaultText)!.Value);
+    public static Parameter<long> Bytes(string name, string description, string defaultText, long max)
+    {
+        long Parse(string text)
+        {
+            long bytes = ParseBytes(text);
+            if (bytes < 1 || bytes > max)
+            {
+                throw Usage($"{name} must be between 1 byte and {FormatBytes(max)}");
+            }
 
+            return bytes;
+        }
+
+        Parameter<long> option = Value($"{name} BYTES", $"{description} Default: {defaultText}.", Parse);
+        return option.Default(ParseBytes(defaultText));
+    }
+
+    /// <summary>
+    /// Creates a parameter that accepts an integer in a range. The default value may be outside the range.
+    /// </summary>
     public static Parameter<int> Integer(
         string usage,
         string description,
         int defaultValue,
         int min,
         int max = int.MaxValue
-    ) =>
-        Value(usage, description, text =>
-                int.TryParse(text, NumberStyles.None, null, out int number) && number >= min && number <= max
-                    ? number
-                    : throw Usage(
-                        $"invalid value '{text}' for {usage.Split(' ')[0]}: expected {(max == int.MaxValue ? $"at least {min}" : $"{min} to {max}")}"
-                    )
-            )
-            .Default(defaultValue);
+    )
+    {
+        int Parse(string text)
+        {
+            bool isNumber = int.TryParse(text, NumberStyles.None, provider: null, out int number);
+            if (!isNumber || number < min || number > max)
+            {
+                string name = usage.Split(' ')[0];
+                string expected = max == int.MaxValue ? $"at least {min}" : $"{min} to {max}";
+                throw Usage($"invalid value '{text}' for {name}: expected {expected}");
+            }
+
+            return number;
+        }
+
+        return Value(usage, description, Parse).Default(defaultValue);
+    }
 
     /// <summary>Rejects paths that would lead .NET to a file that the user does not mean.</summary>
-    public static string ParseLocalPath(string text) =>
-        text.Length == 0 ? throw Usage("a path must not be empty")
-        : text.Contains('\uFFFD', StringComparison.Ordinal) ? throw Invalid("path", text, "valid UTF-8")
-        : Path.GetDirectoryName(text) is "/dev/fd" or "/proc/self/fd"
-        && int.TryParse(Path.GetFileName(text), out int descriptor)
-        && !StandardOutput.IsInherited(descriptor)
-            ? throw Usage($"{text} was not passed to this process; sudo closes descriptors")
-        : KernelPath.ResolveParents(text);
+    public static string ParseLocalPath(string text)
+    {
+        if (text.Length == 0)
+        {
+            throw Usage("a path must not be empty");
+        }
+
+        // .NET decodes invalid UTF-8 to the replacement character, and the result would name a different file.
+        if (text.Contains('\uFFFD', StringComparison.Ordinal))
+        {
+            throw Invalid("path", text, "valid UTF-8");
+        }
+
+        if (NamesUninheritedDescriptor(text))
+        {
+            throw Usage($"{text} was not passed to this process; sudo closes descriptors");
+        }
+
+        return KernelPath.ResolveParents(text);
+    }
 
     public static long ParseBytes(string text) =>
         QuantityParser.ParseBytes(text) ?? throw Invalid("size", text, "a value such as 4096, 4KiB or 4M");
 
     /// <summary>
-    /// A comma is rejected, because .NET treats it as a thousands separator and would parse 1,5 as fifteen.
+    /// Parses a finite number. A comma is rejected, because .NET treats it as a thousands separator and would parse 1,5
+    /// as fifteen.
     /// </summary>
-    public static double ParseDecimal(string text) =>
-        double.TryParse(text, NumberStyles.Float, null, out double value) && double.IsFinite(value)
-            ? value
-            : throw Invalid("number", text, "a value such as 1 or 0.5");
+    public static double ParseDecimal(string text)
+    {
+        if (!double.TryParse(text, NumberStyles.Float, provider: null, out double value) || !double.IsFinite(value))
+        {
+            throw Invalid("number", text, "a value such as 1 or 0.5");
+        }
+
+        return value;
+    }
 
     public static int ParseOsd(string text) =>
         OsdManager.ParseId(text) ?? throw Invalid("OSD", text, "an ID such as 3 or osd.3");
 
-    public static KeyValuePair<string, string>[] ParseSettings(string[] pairs) =>
-        [
-            .. pairs.Select(static pair =>
-                pair.Split('=', 2) is [{ Length: > 0 } name, var value]
-                    ? KeyValuePair.Create(name.Trim(), value.Trim())
-                    : throw Invalid("setting", pair, "NAME=VALUE")
-            ),
-        ];
+    /// <summary>Parses NAME=VALUE pairs.</summary>
+    public static KeyValuePair<string, string>[] ParseSettings(string[] pairs) => [.. pairs.Select(ParseSetting)];
 
     public static AdminException Usage(string message) => new(ErrorCode.Usage, message);
 
     public static AdminException Invalid(string what, string text, string expected) =>
         Usage($"invalid {what} '{text}': expected {expected}");
 
-    private static Parameter<T> Create<T>(string usage, string description, Func<string[], T>? parse)
+    private static TimeSpan ParseDuration(string text) =>
+        QuantityParser.ParseDuration(text) ?? throw Invalid("duration", text, "a value such as 500ms, 10s, 5m or 2h");
+
+    private static KeyValuePair<string, string> ParseSetting(string pair)
     {
-        Func<System.CommandLine.Parsing.ArgumentResult, T>? parser = parse is null
-            ? null
-            : result =>
-            {
-                try
-                {
-                    return parse([.. result.Tokens.Select(static t => t.Value)]);
-                }
-                catch (Exception e) when (e is AdminException or IOException)
-                {
-                    result.AddError(e.Message);
-                    return default!;
-                }
-            };
-        if (usage[0] != '-')
+        string[] parts = pair.Split('=', 2);
+        if (parts.Length != 2 || parts[0].Length == 0)
         {
-            Argument<T> argument = new(usage) { Description = description, CustomParser = parser };
-            return new([argument], cli => cli.Parsed.GetValue(argument)!);
+            throw Invalid("setting", pair, "NAME=VALUE");
         }
 
+        return KeyValuePair.Create(parts[0].Trim(), parts[1].Trim());
+    }
+
+    /// <summary>Whether a path such as /dev/fd/63 names a descriptor that the parent process did not pass on.</summary>
+    private static bool NamesUninheritedDescriptor(string path)
+    {
+        if (Path.GetDirectoryName(path) is not ("/dev/fd" or "/proc/self/fd"))
+        {
+            return false;
+        }
+
+        return int.TryParse(Path.GetFileName(path), out int descriptor) && !StandardOutput.IsInherited(descriptor);
+    }
+
+    private static Parameter<T> Create<T>(string usage, string description, Func<string[], T>? parse)
+    {
+        Func<ArgumentResult, T>? parser = null;
+        if (parse is not null)
+        {
+            parser = result => ParseOrAddError(result, parse);
+        }
+
+        bool isOption = usage[0] == '-';
+        return isOption ? CreateOption(usage, description, parser) : CreateArgument(usage, description, parser);
+    }
+
+    private static Parameter<T> CreateArgument<T>(string name, string description, Func<ArgumentResult, T>? parser)
+    {
+        Argument<T> argument = new(name) { Description = description, CustomParser = parser };
+        return new Parameter<T>([argument], cli => cli.Parsed.GetValue(argument)!);
+    }
+
+    private static Parameter<T> CreateOption<T>(string usage, string description, Func<ArgumentResult, T>? parser)
+    {
+        // In "--pool -p NAME", the words with a dash are the name and its aliases, and the rest names the value.
         string[] names = [.. usage.Split(' ').TakeWhile(static word => word[0] == '-')];
-        Option<T> option = new(names[0], names[1..]) { Description = description, CustomParser = parser };
-        option.HelpName = usage[string.Join(' ', names).Length..].Trim() is { Length: > 0 } value ? value : null;
-        return new([option], cli => cli.Parsed.GetValue(option)!);
+        int namesLength = string.Join(' ', names).Length;
+        string valueName = usage[namesLength..].Trim();
+
+        Option<T> option = new(names[0], names[1..])
+        {
+            Description = description,
+            CustomParser = parser,
+            HelpName = valueName.Length > 0 ? valueName : null,
+        };
+        return new Parameter<T>([option], cli => cli.Parsed.GetValue(option)!);
+    }
+
+    /// <summary>Runs a parser, and turns its exception into a parse error of the command line.</summary>
+    private static T ParseOrAddError<T>(ArgumentResult result, Func<string[], T> parse)
+    {
+        try
+        {
+            string[] texts = [.. result.Tokens.Select(static token => token.Value)];
+            return parse(texts);
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            result.AddError(e.Message);
+            return default!;
+        }
     }
 }

@@ -10,6 +10,7 @@ namespace Cairn.Cli.Shell;
 internal static class PastTimeParser
 {
     private const string Ago = "ago";
+    private const string DateFormat = "yyyy-MM-dd";
     private const int DaysPerWeek = 7;
 
     private static readonly string[] TimeFormats = ["H:mm", "H:mm:ss"];
@@ -22,14 +23,9 @@ internal static class PastTimeParser
         return words switch
         {
             ["now"] => now,
-            [.. var span, Ago] => ParseDuration(string.Concat(span)) is { } elapsed ? now - elapsed : null,
-            [var time] when ParseTimeOfDay(time) is { } at => ToLocalDateTimeOffset(now.Date + at) is var today
-            && today <= now
-                ? today
-                : ToLocalDateTimeOffset(now.Date.AddDays(-1) + at),
-            [var day, var time] when ParseDay(day, now) is { } date && ParseTimeOfDay(time) is { } at =>
-                ToLocalDateTimeOffset(date + at),
-            [var one] when one.Contains('t', StringComparison.Ordinal) => ParseIso8601(text.Trim()),
+            [.. var duration, Ago] => now - ParseDuration(string.Concat(duration)),
+            [var word] => ParseSingleWord(word, text, now),
+            [var day, var time] => ParseDayAndTime(day, time, now),
             _ => null,
         };
     }
@@ -44,39 +40,96 @@ internal static class PastTimeParser
     /// Whether the text has a time of day without a UTC offset, and clocks in this zone showed that time twice.
     /// </summary>
     /// <param name="parsed">The result of <see cref="Parse"/>.</param>
-    public static bool IsAmbiguous(string text, DateTimeOffset parsed, TimeZoneInfo zone) =>
-        zone.IsAmbiguousTime(parsed) && ParseTimeOfDay(text.Trim().Split(' ', 'T', 't')[^1]) is not null;
+    public static bool IsAmbiguous(string text, DateTimeOffset parsed, TimeZoneInfo zone)
+    {
+        if (!zone.IsAmbiguousTime(parsed))
+        {
+            return false;
+        }
+
+        // If the text ends with a UTC offset, its last part is not a valid time of day.
+        string lastPart = text.Trim().Split(' ', 'T', 't')[^1];
+        return ParseTimeOfDay(lastPart) is not null;
+    }
+
+    /// <summary>Parses a time of day, which means its latest occurrence, or else an ISO 8601 timestamp.</summary>
+    private static DateTimeOffset? ParseSingleWord(string lowercaseWord, string originalText, DateTimeOffset now)
+    {
+        TimeSpan? timeOfDay = ParseTimeOfDay(lowercaseWord);
+        if (timeOfDay is not null)
+        {
+            return GetLatestOccurrence(timeOfDay.Value, now);
+        }
+
+        if (lowercaseWord.Contains('t', StringComparison.Ordinal))
+        {
+            return ParseIso8601(originalText.Trim());
+        }
+
+        return null;
+    }
+
+    private static DateTimeOffset GetLatestOccurrence(TimeSpan timeOfDay, DateTimeOffset now)
+    {
+        DateTimeOffset today = ToLocalDateTimeOffset(now.Date + timeOfDay);
+        if (today <= now)
+        {
+            return today;
+        }
+
+        DateTime yesterday = now.Date.AddDays(-1);
+        return ToLocalDateTimeOffset(yesterday + timeOfDay);
+    }
+
+    private static DateTimeOffset? ParseDayAndTime(string day, string time, DateTimeOffset now)
+    {
+        DateTime? date = ParseDay(day, now);
+        TimeSpan? timeOfDay = ParseTimeOfDay(time);
+        if (date is null || timeOfDay is null)
+        {
+            return null;
+        }
+
+        return ToLocalDateTimeOffset(date.Value + timeOfDay.Value);
+    }
 
     private static DateTimeOffset ToLocalDateTimeOffset(DateTime time) =>
         new(time, TimeZoneInfo.Local.GetUtcOffset(time));
 
+    /// <summary>Parses a date, "today", "yesterday" or the name of a weekday.</summary>
     private static DateTime? ParseDay(string day, DateTimeOffset now)
     {
-        if (
-            DateTime.TryParseExact(
-                day,
-                "yyyy-MM-dd",
-                CultureInfo.InvariantCulture,
-                DateTimeStyles.None,
-                out DateTime date
-            )
-        )
+        CultureInfo culture = CultureInfo.InvariantCulture;
+        if (DateTime.TryParseExact(day, DateFormat, culture, DateTimeStyles.None, out DateTime date))
         {
             return date;
         }
 
-        int weekday = Array.FindIndex(CultureInfo.InvariantCulture.DateTimeFormat.DayNames, name =>
-            name.Equals(day, StringComparison.OrdinalIgnoreCase)
-        );
-        return day switch
+        if (day == "today")
         {
-            "today" => now.Date,
-            "yesterday" => now.Date.AddDays(-1),
-            _ when weekday >= 0 => now.Date.AddDays(
-                -((((int)now.DayOfWeek - weekday + DaysPerWeek - 1) % DaysPerWeek) + 1)
-            ),
-            _ => null,
-        };
+            return now.Date;
+        }
+
+        if (day == "yesterday")
+        {
+            return now.Date.AddDays(-1);
+        }
+
+        string[] dayNames = culture.DateTimeFormat.DayNames;
+        int weekday = Array.FindIndex(dayNames, name => name.Equals(day, StringComparison.OrdinalIgnoreCase));
+        if (weekday < 0)
+        {
+            return null;
+        }
+
+        // A weekday is always in the past, so "monday" on a Monday means a week ago.
+        int daysAgo = (int)now.DayOfWeek - weekday;
+        if (daysAgo <= 0)
+        {
+            daysAgo += DaysPerWeek;
+        }
+
+        return now.Date.AddDays(-daysAgo);
     }
 
     private static TimeSpan? ParseTimeOfDay(string time) =>

@@ -11,9 +11,9 @@ namespace Cairn.Cli.Shell;
 internal sealed class StandardOutput : Stream
 {
     private const int Descriptor = 1;
-    private const int Interrupted = 4;
+    private const int Interrupted = 4; // EINTR
     private const int WouldBlock = 11; // EAGAIN: the parent process made the pipe nonblocking.
-    private const int BrokenPipe = 32;
+    private const int BrokenPipe = 32; // EPIPE
     private const short Writable = 4; // POLLOUT
     private const int GetDescriptorFlags = 1; // F_GETFD
 
@@ -34,7 +34,8 @@ internal sealed class StandardOutput : Stream
     }
 
     /// <summary>
-    /// The runtime uses the numbers that the caller has left free. Only an inherited descriptor lacks FD_CLOEXEC.
+    /// Whether the parent process passed this descriptor. It is not enough that the descriptor is open, because the
+    /// runtime uses the numbers that the parent left free. Only an inherited descriptor lacks FD_CLOEXEC.
     /// </summary>
     public static bool IsInherited(int descriptor) => Libc.fcntl(descriptor, GetDescriptorFlags) == 0;
 
@@ -65,18 +66,18 @@ internal sealed class StandardOutput : Stream
             int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
             if (error == WouldBlock)
             {
-                var pollDescriptor = new PollDescriptor(Descriptor, Writable);
-                _ = Libc.poll(ref pollDescriptor, 1, Timeout.Infinite);
+                WaitUntilWritable();
             }
             else if (error is not 0 and not Interrupted)
             {
-                throw new IOException(
-                    $"cannot write to standard output: {Marshal.GetPInvokeErrorMessage(error)}",
-                    error
-                );
+                string reason = Marshal.GetPInvokeErrorMessage(error);
+                throw new IOException($"cannot write to standard output: {reason}", error);
             }
 
-            buffer = buffer[(int)Math.Max(0, written)..];
+            if (written > 0)
+            {
+                buffer = buffer[(int)written..];
+            }
         }
     }
 
@@ -89,4 +90,11 @@ internal sealed class StandardOutput : Stream
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
     public override void SetLength(long value) => throw new NotSupportedException();
+
+    private static void WaitUntilWritable()
+    {
+        // The result does not matter, because the caller retries the write and handles its error.
+        var pollDescriptor = new PollDescriptor(Descriptor, Writable);
+        _ = Libc.poll(ref pollDescriptor, 1, Timeout.Infinite);
+    }
 }

@@ -14,6 +14,7 @@ internal static class TransferProgress
 {
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>Runs a transfer, which reports its progress to the counter that it receives.</summary>
     /// <returns>The amount of data transferred and the time taken.</returns>
     public static async Task<TransferView> RunAsync(Invocation cli, string title, Func<TransferCounter, Task> transfer)
     {
@@ -49,13 +50,7 @@ internal static class TransferProgress
             ProgressTask bar = context.AddTask(Markup.Escape(title));
             while (!running.IsCompleted)
             {
-                (bar.MaxValue, bar.IsIndeterminate, bar.Value) = (
-                    count.TotalBytes ?? 1,
-                    count.TotalBytes is null,
-                    count.Bytes
-                );
-                bar.Description =
-                    count.Files > 0 ? $"{Markup.Escape(title)} ({count.Files} file(s))" : Markup.Escape(title);
+                UpdateBar(bar, title, count);
                 await Task.WhenAny(running, Task.Delay(RefreshInterval, time, CancellationToken.None));
             }
 
@@ -63,7 +58,21 @@ internal static class TransferProgress
         });
     }
 
-    /// <summary>The bar is drawn with escape codes, which must bypass <see cref="EscapingTextWriter"/>.</summary>
+    private static void UpdateBar(ProgressTask bar, string title, TransferCounter count)
+    {
+        long? totalBytes = count.TotalBytes;
+        long bytes = count.Bytes;
+        bar.MaxValue = totalBytes ?? 1;
+        bar.IsIndeterminate = totalBytes is null;
+        bar.Value = bytes;
+
+        string escapedTitle = Markup.Escape(title);
+        bar.Description = count.Files > 0 ? $"{escapedTitle} ({count.Files} file(s))" : escapedTitle;
+    }
+
+    /// <summary>
+    /// Standard error without <see cref="EscapingTextWriter"/>, because the bar is drawn with escape codes.
+    /// </summary>
     private sealed class StderrConsoleOutput : IAnsiConsoleOutput
     {
         private readonly AnsiConsoleOutput _consoleOutput = new(Console.Error);
@@ -85,6 +94,14 @@ internal static class TransferProgress
 
 internal sealed record TransferView(long Files, long Bytes, double Seconds)
 {
-    internal string Throughput =>
-        $"{FormatBytes(Bytes)} in {FormatDuration(TimeSpan.FromSeconds(Seconds))} ({FormatBytes(Seconds > 0 ? Bytes / Seconds : 0)}/s)";
+    /// <summary>The amount, the duration and the rate, as text.</summary>
+    internal string Throughput
+    {
+        get
+        {
+            string duration = FormatDuration(TimeSpan.FromSeconds(Seconds));
+            double bytesPerSecond = Seconds > 0 ? Bytes / Seconds : 0;
+            return $"{FormatBytes(Bytes)} in {duration} ({FormatBytes(bytesPerSecond)}/s)";
+        }
+    }
 }

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Cairn.Admin;
 using Cairn.Admin.Volumes;
+using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
 using Cairn.Linux;
 using Cairn.Volumes;
@@ -13,98 +14,22 @@ namespace Cairn.Cli.Volumes;
 internal static class AttachCommands
 {
     private const string FstabLine =
-        "/dev/cairn/vms/db /srv/db ext4 _netdev,nofail,x-systemd.device-timeout=0,x-systemd.requires=cairn-attach@vms-db.service 0 2";
+        "/dev/cairn/vms/db /srv/db ext4 "
+        + "_netdev,nofail,x-systemd.device-timeout=0,x-systemd.requires=cairn-attach@vms-db.service 0 2";
 
+    /// <summary>The time after which a slow attach prints a notice.</summary>
     private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(5);
 
-    public static Command[] All =>
-        [
-            Define(
-                "attach",
-                "Attach a volume to this host as a block device and print its path, /dev/cairn/POOL/NAME. Does nothing if it is already "
-                    + "attached. To mount it at boot, add a line like this to /etc/fstab (escape names that contain '-' with 'systemd-escape'):\n"
-                    + $"  {FstabLine}",
-                Target,
-                Flag("--read-only", "Attach the volume read-only."),
-                Flag(
-                    "--break-lock",
-                    "Take over the exclusive lock if another client has the volume open for writing. That client is fenced and can no longer "
-                        + "write."
-                ),
-                Flag(
-                    "--shared",
-                    "Allow concurrent writes from other hosts that also attach the volume as shared, as cluster file systems require. "
-                        + "Equivalent to POOL/NAME:shared."
-                ),
-                LocalPath(
-                    "--key-file FILE",
-                    "Unlock an encrypted (LUKS) volume with the entire contents of this file, and print the path of the decrypted device. "
-                        + "An empty volume is encrypted first. After a resize, run the command again to grow the device."
-                ),
-                Guest,
-                async (cli, path, readOnly, breakLock, shared, keyFile, guest) =>
-                {
-                    using ITimer notice = cli.Time.CreateTimer(
-                        _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"),
-                        null,
-                        NoticeDelay,
-                        Timeout.InfiniteTimeSpan
-                    );
-                    byte[]? key = keyFile is null ? null : Commands.EncryptionCommands.ReadKey(keyFile);
-                    VolumeAttachOptions options =
-                        key is null || guest.VirtualMachine is null
-                            ? guest with
-                            {
-                                IsReadOnly = readOnly,
-                                IsShared = shared,
-                                BreakLock = breakLock,
-                                Passphrase = key,
-                            }
-                            : throw Usage("--key-file cannot be combined with --vm");
-                    Task<VolumeAttachment> attaching = key is null
-                        ? new VolumeAttacher().AttachAsync($"{path}", options, cli.Token)
-                        : cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
-                    await cli.Show(AttachedVolumeView.From(await attaching), v => [v.Path]);
-                }
-            ),
-            Define(
-                "detach",
-                "Detach a volume from this host. Unmount it first.",
-                Target,
-                Force(
-                    "Detach even if the device is in use or the cluster is unreachable. Processes that are using the device get I/O errors."
-                ),
-                Text("--vm NAME", "Detach it from this virtual machine, which must have stopped or released it."),
-                (cli, path, force, vm) =>
-                    vm is null or ""
-                        ? new VolumeAttacher().DetachAsync($"{path}", force, cli.Token)
-                        : new VolumeAttacher().ReleaseAsync(vm, $"{path}", cancellationToken: cli.Token)
-            ),
-            Define("attached", "List the volumes attached to this host.", async cli =>
-                await cli.Show<IReadOnlyList<AttachedVolumeView>>(
-                    [.. (await new VolumeAttacher().ListAsync(cli.Token)).Select(AttachedVolumeView.From)],
-                    static all => TextTable.Format("PATH|DEVICE|>SIZE|MODE|VM|STATE", all, static v => [
-                                v.Path,
-                                v.Device,
-                                v.Size > 0 ? FormatBytes(v.Size) : "",
-                                v.ReadOnly ? "read-only"
-                                : v.Shared ? "shared"
-                                : "read-write",
-                                v.Vm,
-                                v.State,
-                            ])
-                )
-            ),
-            DefineServe(),
-        ];
+    public static Command[] All => [DefineAttach(), DefineDetach(), DefineAttached(), DefineServe()];
 
     private static Parameter<VolumePath> Target =>
         VolumeCommands.PathOf(
             "volume",
             "Volume, as POOL/NAME, or snapshot, as POOL/NAME@SNAPSHOT. A snapshot is always read-only.",
-            hasSnapshot: null
+            VolumePathKind.VolumeOrSnapshot
         );
 
+    /// <summary>The options that attach a volume for a virtual machine.</summary>
     private static Parameter<VolumeAttachOptions> Guest
     {
         get
@@ -117,16 +42,164 @@ internal static class AttachCommands
                 "--incoming",
                 "The virtual machine is migrating to this host, and its old host still has the lock."
             );
-            return Combine([vm, incoming], cli =>
-                vm.Get(cli) is "" || (incoming.Get(cli) && vm.Get(cli) is null)
-                    ? throw Usage("specify the virtual machine's name with --vm")
-                    : new VolumeAttachOptions { VirtualMachine = vm.Get(cli), IsIncoming = incoming.Get(cli) }
-            );
+            return Combine([vm, incoming], cli => CreateGuestOptions(vm.Get(cli), incoming.Get(cli)));
         }
     }
 
+    private static Command DefineAttach() =>
+        Define(
+            "attach",
+            "Attach a volume to this host as a block device and print its path, /dev/cairn/POOL/NAME. "
+                + "Does nothing if it is already attached. To mount it at boot, add a line like this to /etc/fstab "
+                + $"(escape names that contain '-' with 'systemd-escape'):\n  {FstabLine}",
+            Target,
+            Flag("--read-only", "Attach the volume read-only."),
+            Flag(
+                "--break-lock",
+                "Take over the exclusive lock if another client has the volume open for writing. "
+                    + "That client is fenced and can no longer write."
+            ),
+            Flag(
+                "--shared",
+                "Allow concurrent writes from other hosts that also attach the volume as shared, "
+                    + "as cluster file systems require. Equivalent to POOL/NAME:shared."
+            ),
+            LocalPath(
+                "--key-file FILE",
+                "Unlock an encrypted (LUKS) volume with the entire contents of this file, "
+                    + "and print the path of the decrypted device. An empty volume is encrypted first. "
+                    + "After a resize, run the command again to grow the device."
+            ),
+            Guest,
+            AttachAsync
+        );
+
+    private static async Task AttachAsync(
+        Invocation cli,
+        VolumePath path,
+        bool readOnly,
+        bool breakLock,
+        bool shared,
+        string? keyFile,
+        VolumeAttachOptions guest
+    )
+    {
+        using ITimer notice = cli.Time.CreateTimer(
+            _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"),
+            state: null,
+            dueTime: NoticeDelay,
+            period: Timeout.InfiniteTimeSpan
+        );
+
+        byte[]? key = keyFile is null ? null : EncryptionCommands.ReadKey(keyFile);
+        if (key is not null && guest.VirtualMachine is not null)
+        {
+            throw Usage("--key-file cannot be combined with --vm");
+        }
+
+        VolumeAttachOptions options = guest with
+        {
+            IsReadOnly = readOnly,
+            IsShared = shared,
+            BreakLock = breakLock,
+            Passphrase = key,
+        };
+
+        VolumeAttachment attachment;
+        if (key is null)
+        {
+            attachment = await new VolumeAttacher().AttachAsync($"{path}", options, cli.Token);
+        }
+        else
+        {
+            attachment = await cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
+        }
+
+        await cli.Show(AttachedVolumeView.From(attachment), static view => [view.Path]);
+    }
+
+    private static VolumeAttachOptions CreateGuestOptions(string? virtualMachine, bool isIncoming)
+    {
+        bool isNameMissing = isIncoming && virtualMachine is null;
+        if (isNameMissing || virtualMachine == "")
+        {
+            throw Usage("specify the virtual machine's name with --vm");
+        }
+
+        return new VolumeAttachOptions { VirtualMachine = virtualMachine, IsIncoming = isIncoming };
+    }
+
+    private static Command DefineDetach() =>
+        Define(
+            "detach",
+            "Detach a volume from this host. Unmount it first.",
+            Target,
+            Force(
+                "Detach even if the device is in use or the cluster is unreachable. "
+                    + "Processes that are using the device get I/O errors."
+            ),
+            Text("--vm NAME", "Detach it from this virtual machine, which must have stopped or released it."),
+            DetachAsync
+        );
+
+    private static Task DetachAsync(Invocation cli, VolumePath path, bool force, string? virtualMachine)
+    {
+        VolumeAttacher attacher = new();
+        if (string.IsNullOrEmpty(virtualMachine))
+        {
+            return attacher.DetachAsync($"{path}", force, cli.Token);
+        }
+
+        return attacher.ReleaseAsync(virtualMachine, $"{path}", cancellationToken: cli.Token);
+    }
+
+    private static Command DefineAttached() =>
+        Define("attached", "List the volumes attached to this host.", ListAttachedAsync);
+
+    private static async Task ListAttachedAsync(Invocation cli)
+    {
+        IReadOnlyList<VolumeAttachment> attachments = await new VolumeAttacher().ListAsync(cli.Token);
+        IReadOnlyList<AttachedVolumeView> views = [.. attachments.Select(AttachedVolumeView.From)];
+        await cli.Show(views, static all => TextTable.Format("PATH|DEVICE|>SIZE|MODE|VM|STATE", all, GetCells));
+    }
+
+    private static object?[] GetCells(AttachedVolumeView volume)
+    {
+        string size = volume.Size > 0 ? FormatBytes(volume.Size) : "";
+        return [volume.Path, volume.Device, size, FormatMode(volume), volume.Vm, volume.State];
+    }
+
+    private static string FormatMode(AttachedVolumeView volume)
+    {
+        if (volume.ReadOnly)
+        {
+            return "read-only";
+        }
+
+        return volume.Shared ? "shared" : "read-write";
+    }
+
     /// <summary>Defines the command that replaces this process with `cairn-nbd`, for the selected cluster.</summary>
-    private static Command DefineServe()
+    private static Command DefineServe() =>
+        Define(
+            "serve",
+            "Run an NBD server that exports volumes, for example to QEMU.",
+            Texts("volume", "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.")
+                .Optional(),
+            Texts(
+                "--socket PATH",
+                "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
+                    + "and $XDG_RUNTIME_DIR/cairn.sock or ~/.cairn.sock for other users."
+            ),
+            Texts("--listen ADDRESS:PORT", "Listen on a TCP address, such as 10.0.0.1:10809. Clients must use TLS."),
+            ServerFlags(),
+            Serve
+        );
+
+    /// <summary>
+    /// Creates the flags that are passed on to `cairn-nbd`. Their value is the names of those that are set.
+    /// </summary>
+    private static Parameter<IEnumerable<string>> ServerFlags()
     {
         Parameter<bool>[] flags =
         [
@@ -142,46 +215,48 @@ internal static class AttachCommands
                     + "A client can request shared access to a single volume with the export name POOL/NAME:shared."
             ),
         ];
-        return Define(
-            "serve",
-            "Run an NBD server that exports volumes, for example to QEMU.",
-            Texts("volume", "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.")
-                .Optional(),
-            Texts(
-                "--socket PATH",
-                "Listen on a Unix socket. Can be repeated. Default: /run/cairn.sock for root, "
-                    + "and $XDG_RUNTIME_DIR/cairn.sock or ~/.cairn.sock for other users."
-            ),
-            Texts("--listen ADDRESS:PORT", "Listen on a TCP address, such as 10.0.0.1:10809. Clients must use TLS."),
-            Combine(flags, cli => flags.Where(flag => flag.Get(cli)).Select(static flag => flag.Symbols[0].Name)),
-            (cli, volumes, sockets, addresses, set) =>
-            {
-                static IEnumerable<string> Repeat(string option, string[] values) =>
-                    values.SelectMany(value => new[] { option, value });
-                string executable = ClusterDiscovery.FindExecutable("cairn-nbd");
-                _ = Libc.execv(
-                    executable,
-                    [
-                        "cairn-nbd",
-                        "--conf",
-                        Path.GetFullPath(cli.ConfigFile),
-                        "--id",
-                        cli.ClientId,
-                        .. cli.IsJson ? ["--json"] : (string[])[],
-                        .. Repeat("--set", cli.Settings),
-                        .. Repeat("--socket", sockets),
-                        .. Repeat("--listen", addresses),
-                        .. set,
-                        .. volumes!,
-                        null,
-                    ]
-                );
-                throw new AdminException(
-                    ErrorCode.ProgramFailed,
-                    $"cannot run {executable}: {Marshal.GetLastPInvokeErrorMessage()}"
-                );
-            }
-        );
+
+        IEnumerable<string> GetSetFlags(Invocation cli) =>
+            flags.Where(flag => flag.Get(cli)).Select(static flag => flag.Symbols[0].Name);
+
+        return Combine(flags, GetSetFlags);
+    }
+
+    private static Task Serve(
+        Invocation cli,
+        string[]? volumes,
+        string[] sockets,
+        string[] addresses,
+        IEnumerable<string> flags
+    )
+    {
+        string executable = ClusterDiscovery.FindExecutable("cairn-nbd");
+
+        List<string> arguments = ["cairn-nbd", "--conf", Path.GetFullPath(cli.ConfigFile), "--id", cli.ClientId];
+        if (cli.IsJson)
+        {
+            arguments.Add("--json");
+        }
+
+        AddRepeatedOption(arguments, "--set", cli.Settings);
+        AddRepeatedOption(arguments, "--socket", sockets);
+        AddRepeatedOption(arguments, "--listen", addresses);
+        arguments.AddRange(flags);
+        arguments.AddRange(volumes!);
+
+        // execv expects a null after the last argument, and returns only if it fails.
+        _ = Libc.execv(executable, [.. arguments, null]);
+        string reason = Marshal.GetLastPInvokeErrorMessage();
+        throw new AdminException(ErrorCode.ProgramFailed, $"cannot run {executable}: {reason}");
+    }
+
+    private static void AddRepeatedOption(List<string> arguments, string option, string[] values)
+    {
+        foreach (string value in values)
+        {
+            arguments.Add(option);
+            arguments.Add(value);
+        }
     }
 }
 
@@ -200,16 +275,16 @@ internal sealed record AttachedVolumeView(
     string Vm
 )
 {
-    public static AttachedVolumeView From(VolumeAttachment a) =>
+    public static AttachedVolumeView From(VolumeAttachment attachment) =>
         new(
-            a.Volume,
-            a.Path,
-            a.Device,
-            a.Size,
-            a.IsReadOnly,
-            a.IsShared,
-            a.Problem.Length > 0 ? a.Problem : "ok",
-            a.ProblemCode,
-            a.VirtualMachines
+            attachment.Volume,
+            attachment.Path,
+            attachment.Device,
+            attachment.Size,
+            attachment.IsReadOnly,
+            attachment.IsShared,
+            attachment.Problem.Length > 0 ? attachment.Problem : "ok",
+            attachment.ProblemCode,
+            attachment.VirtualMachines
         );
 }

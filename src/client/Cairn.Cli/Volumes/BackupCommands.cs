@@ -1,3 +1,4 @@
+using Cairn.Admin.Files;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Cli.Commands;
@@ -11,8 +12,8 @@ namespace Cairn.Cli.Volumes;
 internal static class BackupCommands
 {
     private const string LocationHelp =
-        "a directory such as /mnt/backups, or https://HOST/BUCKET[/PREFIX] with the credentials in AWS_ACCESS_KEY_ID and "
-        + "AWS_SECRET_ACCESS_KEY. AWS_REGION and AWS_CA_BUNDLE also apply.";
+        "a directory such as /mnt/backups, or https://HOST/BUCKET[/PREFIX] with the credentials in AWS_ACCESS_KEY_ID "
+        + "and AWS_SECRET_ACCESS_KEY. AWS_REGION and AWS_CA_BUNDLE also apply.";
 
     private static Parameter<string> TargetName => Text("target", "Name of the target.");
 
@@ -29,30 +30,20 @@ internal static class BackupCommands
             "--duty-cycle PERCENT",
             "Share of the time in which a backup reads from a volume that is in use.",
             BackupCatalog.DefaultDutyCycle,
-            1,
-            100
+            min: 1,
+            max: 100
         );
 
     private static Parameter<bool> ReplaceTarget => Flag("--replace", "Replace all settings of an existing target.");
 
     /// <summary>A location needs neither the cluster nor its configuration.</summary>
-    private static Parameter<Task<BackupRepository>> Repository
+    private static Parameter<RepositoryArguments> Repository
     {
         get
         {
-            Parameter<string> target = Text("target", $"Name of a target, or its location: {LocationHelp}"),
-                key = KeyFile;
-            return Combine([target, key], async cli => target.Get(cli).Contains('/', StringComparison.Ordinal)
-                    ? await BackupRepository.OpenAsync(
-                        GetLocation(target.Get(cli), key.Get(cli)),
-                        cli.Time,
-                        create: false,
-                        cli.Token
-                    )
-                : key.Get(cli) is null ? await (await OpenAsync(cli)).OpenTargetAsync(target.Get(cli), cli.Token)
-                : throw Usage(
-                    "--key-file applies only to a location, because a target has its key; write a relative directory as ./NAME"
-                ));
+            Parameter<string> target = Text("target", $"Name of a target, or its location: {LocationHelp}");
+            Parameter<string> keyFile = KeyFile;
+            return Combine([target, keyFile], cli => new RepositoryArguments(target.Get(cli), keyFile.Get(cli)));
         }
     }
 
@@ -60,141 +51,19 @@ internal static class BackupCommands
         Group(
             "target",
             "Manage the places where backups are stored.",
-            Define(
-                "add",
-                "Add a directory or an S3 bucket as a target. The cluster stores its credentials and key.",
-                TargetName,
-                Value("location", $"Where to store the backups: {LocationHelp}", ParseLocation),
-                KeyFile,
-                DutyCycle,
-                ReplaceTarget,
-                async (cli, name, url, key, duty, replace) =>
-                {
-                    BackupLocation location = GetLocation(url, key);
-                    BackupCatalog catalog = await cli.Admin.Backups.OpenAsync(create: true, cli.Token);
-                    await cli.ShowAsync(catalog.AddTargetAsync(name, location, duty, replace, cli.Token), static t =>
-                        [
-                            $"added target {t.Name}{(t.IsEncrypted ? "; keep a copy of the key, because a restore needs it" : "")}",
-                        ]
-                    );
-                }
-            ),
-            Define(
-                "add-cluster",
-                "Add a pool of another cluster as a target. Each volume that is backed up gets a standby copy there.",
-                TargetName,
-                LocalPath(
-                    "config",
-                    "Configuration file of the other cluster, as written by 'cairn auth join --conf FILE'."
-                ),
-                Text("client", "Client to authenticate as in the other cluster, such as client.mirror."),
-                Text("pool", "Pool in the other cluster."),
-                DutyCycle,
-                ReplaceTarget,
-                async (cli, name, config, client, pool, duty, replace) =>
-                    await cli.ShowAsync(
-                        (await cli.Admin.Backups.OpenAsync(create: true, cli.Token)).AddClusterTargetAsync(
-                            name,
-                            config,
-                            client,
-                            pool,
-                            duty,
-                            replace,
-                            cli.Token
-                        ),
-                        static t => [$"added target {t.Name}"]
-                    )
-            ),
-            Define("ls", "List the targets.", async cli =>
-                await cli.ShowAsync((await OpenAsync(cli)).ListTargetsAsync(cli.Token), static all =>
-                    TextTable.Format("TARGET|LOCATION|ENCRYPTED|>DUTY CYCLE", all, static t =>
-                        [
-                            t.Name,
-                            t.Pool == "" ? t.Url : $"pool {t.Pool} of {t.Url}",
-                            t.IsEncrypted ? "yes" : "no",
-                            $"{t.DutyCycle}%",
-                        ]
-                    )
-                )
-            ),
-            Define(
-                "rm",
-                "Remove a target and the snapshots that are kept for it, but not its backups.",
-                TargetName,
-                async (cli, name) =>
-                {
-                    await cli.Admin.Backups.RemoveTargetAsync(name, cli.Token);
-                    await Show(cli, $"removed target {name}");
-                }
-            )
+            DefineTargetAdd(),
+            DefineTargetAddCluster(),
+            DefineTargetList(),
+            DefineTargetRemove()
         );
 
     private static Command Policies =>
         Group(
             "policy",
             "Manage the backups that the service cairn-backup creates and removes.",
-            Define(
-                "add",
-                "Add a policy, and give the service access to its pools.",
-                PolicyName,
-                TargetName,
-                Texts(
-                    "rule",
-                    "Period and number of backups to keep, as for snapshot schedules: hourly=24, daily=7, 15m=8."
-                ),
-                Texts(
-                    "--from SOURCE",
-                    "Back up this volume (POOL/NAME), or every volume of this pool. Can be repeated."
-                ),
-                Values(
-                    "--label KEY=VALUE",
-                    "Back up only volumes that have this label. Can be repeated.",
-                    ParseSettings
-                ),
-                Flag("--replace", "Replace an existing policy. Its new rules apply to its existing backups."),
-                async (cli, name, target, rules, sources, labels, replace) =>
-                {
-                    if (sources.Length == 0 || labels.DistinctBy(static l => l.Key).Count() < labels.Length)
-                    {
-                        throw Usage(
-                            sources.Length == 0
-                                ? "specify a pool or a volume with --from"
-                                : "a label can have only one value"
-                        );
-                    }
-
-                    await cli.Admin.Backups.AddPolicyAsync(
-                        new(name, target, rules, sources, labels.ToDictionary()),
-                        replace,
-                        cli.Token
-                    );
-                    int volumes = (await cli.Admin.Backups.GetStatusAsync(cli.Token)).Count(status =>
-                        status.Policy == name
-                    );
-                    await Show(
-                        cli,
-                        $"added policy {name} for {Pluralize(volumes, "volume")} at present; it needs the service cairn-backup"
-                    );
-                }
-            ),
-            Define("ls", "List the policies.", async cli =>
-                await cli.ShowAsync((await OpenAsync(cli)).ListPoliciesAsync(cli.Token), static all =>
-                    TextTable.Format("POLICY|TARGET|RULES|FROM|LABELS", all, static p =>
-                        [
-                            p.Name,
-                            p.Target,
-                            string.Join(' ', p.Rules),
-                            string.Join(' ', p.Sources),
-                            string.Join(' ', p.Labels.Select(static l => $"{l.Key}={l.Value}")),
-                        ]
-                    )
-                )
-            ),
-            Define("rm", "Remove a policy. Its backups are kept.", PolicyName, async (cli, name) =>
-            {
-                await (await OpenAsync(cli)).RemovePolicyAsync(name, cli.Token);
-                await Show(cli, $"removed policy {name}");
-            })
+            DefinePolicyAdd(),
+            DefinePolicyList(),
+            DefinePolicyRemove()
         );
 
     public static Command Create() =>
@@ -203,139 +72,296 @@ internal static class BackupCommands
             "Back up volumes to S3, a directory or another cluster, and restore them.",
             Targets,
             Policies,
-            Define(
-                "setup",
-                "Create the client of the service cairn-backup, and its certificate for this host. Can be repeated.",
-                LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
-                (cli, directory) =>
-                    cli.ShowAsync(cli.Admin.Backups.SetUpAsync(directory, cli.Token), static c =>
-                        [$"the certificate of {c.Entity} is in {c.TlsDirectory}"]
-                    )
-            ),
-            Define(
-                "create",
-                "Back up a volume now, even while it is in use. Only the changes since its last backup are transferred.",
-                TargetName,
-                VolumeCommands.Volume,
-                Flag("--full", "Use nothing of earlier backups, for example because they are damaged."),
-                CreateAsync
-            ),
-            Define("status", "Show the last backup of each volume that a policy selects.", cli =>
-                cli.ShowAsync(cli.Admin.Backups.GetStatusAsync(cli.Token), static all =>
-                    TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|>LAG|ID|STATE", all, s => [
-                            s.Volume,
-                            s.Policy,
-                            s.Target,
-                            FormatTime(s.LastSuccess),
-                            s.LagSeconds is { } lag ? FormatDuration(TimeSpan.FromSeconds(lag)) : "",
-                            s.LastBackup,
-                            s.Error != "" ? $"failed: {s.Error}"
-                            : s.IsLate ? "late"
-                            : s.LastSuccess is null ? "pending"
-                            : "ok",
-                        ])
-                )
-            ),
-            Define(
-                "ls",
-                "List the backups in a target.",
-                Repository,
-                Text("volume", "List only this volume's backups (POOL/NAME).").Optional(),
-                ListAsync
-            ),
-            Define(
-                "verify",
-                "Read and check all data of backups. The command fails if one cannot be restored, or none exists.",
-                Repository,
-                Texts("backup", "IDs of the backups. Default: all.").Optional(),
-                VerifyAsync
-            ),
-            Define(
-                "restore",
-                "Restore a backup to a new volume, or to a raw image.",
-                Repository,
-                Text("backup", "ID of the backup."),
-                Value<VolumePath?>("--volume POOL/NAME", "Volume to create.", static text =>
-                    ParsePath(text, hasSnapshot: false)
-                ),
-                LocalPath(
-                    "--file FILE",
-                    "File or block device to write, or - for standard output. A file is replaced only on success."
-                ),
-                RestoreAsync
-            ),
-            Define(
-                "rm",
-                "Remove backups. All other backups remain complete.",
-                Repository,
-                Texts("backup", "IDs of the backups."),
-                async (cli, opening, ids) =>
-                {
-                    using BackupRepository target = await opening;
-                    await target.RemoveAsync(ids, cli.Token);
-                    await Show(cli, $"removed {Pluralize(ids.Distinct().Count(), "backup")}");
-                }
-            ),
-            Define(
-                "adopt",
-                "List the backups that release 0.1 made or whose inventory was lost. Confirm the list to allow freeing their space.",
-                Repository,
-                Text(
-                    "--confirm CODE",
-                    "Declare that the list with this code is complete, and delete the data of other backups."
-                ),
-                AdoptAsync
-            )
+            DefineSetup(),
+            DefineCreate(),
+            DefineStatus(),
+            DefineList(),
+            DefineVerify(),
+            DefineRestore(),
+            DefineRemove(),
+            DefineAdopt()
         );
 
-    private static Task<BackupCatalog> OpenAsync(Invocation cli) =>
-        cli.Admin.Backups.OpenAsync(create: false, cli.Token);
-
-    private static string ParseLocation(string text) =>
-        text.Contains("://", StringComparison.Ordinal) ? text : ParseLocalPath(text);
-
-    private static BackupLocation GetLocation(string url, string? keyFile) =>
-        BackupLocation.FromEnvironment(
-            ParseLocation(url),
-            keyFile is null ? null : EncryptionCommands.ReadKey(keyFile)
+    private static Command DefineTargetAdd() =>
+        Define(
+            "add",
+            "Add a directory or an S3 bucket as a target. The cluster stores its credentials and key.",
+            TargetName,
+            Value("location", $"Where to store the backups: {LocationHelp}", ParseLocation),
+            KeyFile,
+            DutyCycle,
+            ReplaceTarget,
+            AddTargetAsync
         );
 
-    private static string FormatTime(DateTimeOffset? time) =>
-        time is { } at ? FormatTimestamp(at.ToUnixTimeMilliseconds()) : "";
-
-    private static async Task CreateAsync(Invocation cli, string target, VolumePath path, bool isFull)
+    private static async Task AddTargetAsync(
+        Invocation cli,
+        string name,
+        string url,
+        string? keyFile,
+        int dutyCycle,
+        bool replace
+    )
     {
-        (BackupCatalog catalog, VolumeInfo volume) = (await OpenAsync(cli), (await FindAsync(cli, path)).Volume);
-        IReadOnlyList<BackupResult> results = [];
-        await TransferProgress.RunAsync(cli, path.Name, async count =>
-            results = await catalog.CreateAsync(target, volume, isFull, count, cli.Token)
+        BackupLocation location = GetLocation(url, keyFile);
+        BackupCatalog catalog = await cli.Admin.Backups.OpenAsync(create: true, cli.Token);
+        BackupTarget target = await catalog.AddTargetAsync(name, location, dutyCycle, replace, cli.Token);
+
+        string keyReminder = target.IsEncrypted ? "; keep a copy of the key, because a restore needs it" : "";
+        await cli.Show(target, _ => [$"added target {target.Name}{keyReminder}"]);
+    }
+
+    private static Command DefineTargetAddCluster() =>
+        Define(
+            "add-cluster",
+            "Add a pool of another cluster as a target. Each volume that is backed up gets a standby copy there.",
+            TargetName,
+            LocalPath(
+                "config",
+                "Configuration file of the other cluster, as written by 'cairn auth join --conf FILE'."
+            ),
+            Text("client", "Client to authenticate as in the other cluster, such as client.mirror."),
+            Text("pool", "Pool in the other cluster."),
+            DutyCycle,
+            ReplaceTarget,
+            AddClusterTargetAsync
         );
-        await cli.Show(results, static all =>
-            all.Select(static r =>
-                r.Standby != ""
-                    ? $"sent {FormatBytes(r.ReadBytes)} to {r.Standby}"
-                    : $"{(r.IsResumed ? "completed the interrupted" : "created the")} {(r.IsFull ? "full" : "incremental")} backup {r.Backup.Id}: "
-                        + $"read {FormatBytes(r.ReadBytes)}, stored {FormatBytes(r.StoredBytes)}"
-            )
+
+    private static async Task AddClusterTargetAsync(
+        Invocation cli,
+        string name,
+        string configFile,
+        string client,
+        string pool,
+        int dutyCycle,
+        bool replace
+    )
+    {
+        BackupCatalog catalog = await cli.Admin.Backups.OpenAsync(create: true, cli.Token);
+        BackupTarget target = await catalog.AddClusterTargetAsync(
+            name,
+            configFile,
+            client,
+            pool,
+            dutyCycle,
+            replace,
+            cli.Token
+        );
+        await cli.Show(target, _ => [$"added target {target.Name}"]);
+    }
+
+    private static Command DefineTargetList() => Define("ls", "List the targets.", ListTargetsAsync);
+
+    private static async Task ListTargetsAsync(Invocation cli)
+    {
+        BackupCatalog catalog = await OpenAsync(cli);
+        IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(cli.Token);
+        await cli.Show(targets, static all =>
+            TextTable.Format("TARGET|LOCATION|ENCRYPTED|>DUTY CYCLE", all, GetTargetCells)
         );
     }
 
-    private static async Task ListAsync(Invocation cli, Task<BackupRepository> opening, string? volume)
+    private static object?[] GetTargetCells(BackupTarget target)
     {
-        using BackupRepository target = await opening;
+        string location = target.Pool == "" ? target.Url : $"pool {target.Pool} of {target.Url}";
+        string encrypted = target.IsEncrypted ? "yes" : "no";
+        return [target.Name, location, encrypted, $"{target.DutyCycle}%"];
+    }
+
+    private static Command DefineTargetRemove() =>
+        Define(
+            "rm",
+            "Remove a target and the snapshots that are kept for it, but not its backups.",
+            TargetName,
+            RemoveTargetAsync
+        );
+
+    private static async Task RemoveTargetAsync(Invocation cli, string name)
+    {
+        await cli.Admin.Backups.RemoveTargetAsync(name, cli.Token);
+        await Show(cli, $"removed target {name}");
+    }
+
+    private static Command DefinePolicyAdd() =>
+        Define(
+            "add",
+            "Add a policy, and give the service access to its pools.",
+            PolicyName,
+            TargetName,
+            Texts(
+                "rule",
+                "Period and number of backups to keep, as for snapshot schedules: hourly=24, daily=7, 15m=8."
+            ),
+            Texts("--from SOURCE", "Back up this volume (POOL/NAME), or every volume of this pool. Can be repeated."),
+            Values("--label KEY=VALUE", "Back up only volumes that have this label. Can be repeated.", ParseSettings),
+            Flag("--replace", "Replace an existing policy. Its new rules apply to its existing backups."),
+            AddPolicyAsync
+        );
+
+    private static async Task AddPolicyAsync(
+        Invocation cli,
+        string name,
+        string target,
+        string[] rules,
+        string[] sources,
+        KeyValuePair<string, string>[] labels,
+        bool replace
+    )
+    {
+        if (sources.Length == 0)
+        {
+            throw Usage("specify a pool or a volume with --from");
+        }
+
+        int distinctLabels = labels.DistinctBy(static label => label.Key).Count();
+        if (distinctLabels < labels.Length)
+        {
+            throw Usage("a label can have only one value");
+        }
+
+        BackupPolicy policy = new(name, target, rules, sources, labels.ToDictionary());
+        await cli.Admin.Backups.AddPolicyAsync(policy, replace, cli.Token);
+
+        IReadOnlyList<BackupStatus> statuses = await cli.Admin.Backups.GetStatusAsync(cli.Token);
+        int volumeCount = statuses.Count(status => status.Policy == name);
+        string volumes = Pluralize(volumeCount, "volume");
+        await Show(cli, $"added policy {name} for {volumes} at present; it needs the service cairn-backup");
+    }
+
+    private static Command DefinePolicyList() => Define("ls", "List the policies.", ListPoliciesAsync);
+
+    private static async Task ListPoliciesAsync(Invocation cli)
+    {
+        BackupCatalog catalog = await OpenAsync(cli);
+        IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(cli.Token);
+        await cli.Show(policies, static all =>
+            TextTable.Format("POLICY|TARGET|RULES|FROM|LABELS", all, GetPolicyCells)
+        );
+    }
+
+    private static object?[] GetPolicyCells(BackupPolicy policy)
+    {
+        string rules = string.Join(' ', policy.Rules);
+        string sources = string.Join(' ', policy.Sources);
+        string labels = string.Join(' ', policy.Labels.Select(static label => $"{label.Key}={label.Value}"));
+        return [policy.Name, policy.Target, rules, sources, labels];
+    }
+
+    private static Command DefinePolicyRemove() =>
+        Define("rm", "Remove a policy. Its backups are kept.", PolicyName, RemovePolicyAsync);
+
+    private static async Task RemovePolicyAsync(Invocation cli, string name)
+    {
+        BackupCatalog catalog = await OpenAsync(cli);
+        await catalog.RemovePolicyAsync(name, cli.Token);
+        await Show(cli, $"removed policy {name}");
+    }
+
+    private static Command DefineSetup() =>
+        Define(
+            "setup",
+            "Create the client of the service cairn-backup, and its certificate for this host. Can be repeated.",
+            LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
+            SetUpAsync
+        );
+
+    private static Task SetUpAsync(Invocation cli, string? directory) =>
+        cli.ShowAsync(cli.Admin.Backups.SetUpAsync(directory, cli.Token), static certificate =>
+            [$"the certificate of {certificate.Entity} is in {certificate.TlsDirectory}"]
+        );
+
+    private static Command DefineCreate() =>
+        Define(
+            "create",
+            "Back up a volume now, even while it is in use. Only the changes since its last backup are transferred.",
+            TargetName,
+            VolumeCommands.Volume,
+            Flag("--full", "Use nothing of earlier backups, for example because they are damaged."),
+            CreateAsync
+        );
+
+    private static async Task CreateAsync(Invocation cli, string target, VolumePath path, bool isFull)
+    {
+        BackupCatalog catalog = await OpenAsync(cli);
+        (_, VolumeInfo volume) = await FindAsync(cli, path);
+
+        IReadOnlyList<BackupResult> results = [];
+        await TransferProgress.RunAsync(cli, path.Name, async count =>
+        {
+            results = await catalog.CreateAsync(target, volume, isFull, count, cli.Token);
+        });
+
+        await cli.Show(results, static all => all.Select(FormatResult));
+    }
+
+    private static string FormatResult(BackupResult result)
+    {
+        string read = FormatBytes(result.ReadBytes);
+        if (result.Standby != "")
+        {
+            return $"sent {read} to {result.Standby}";
+        }
+
+        string action = result.IsResumed ? "completed the interrupted" : "created the";
+        string kind = result.IsFull ? "full" : "incremental";
+        return $"{action} {kind} backup {result.Backup.Id}: read {read}, stored {FormatBytes(result.StoredBytes)}";
+    }
+
+    private static Command DefineStatus() =>
+        Define("status", "Show the last backup of each volume that a policy selects.", cli =>
+            cli.ShowAsync(cli.Admin.Backups.GetStatusAsync(cli.Token), FormatStatuses)
+        );
+
+    private static IEnumerable<string> FormatStatuses(IReadOnlyList<BackupStatus> statuses) =>
+        TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|>LAG|ID|STATE", statuses, GetStatusCells);
+
+    private static object?[] GetStatusCells(BackupStatus status)
+    {
+        string lastSuccess = FormatTime(status.LastSuccess);
+        string lag = status.LagSeconds is { } seconds ? FormatDuration(TimeSpan.FromSeconds(seconds)) : "";
+        return [status.Volume, status.Policy, status.Target, lastSuccess, lag, status.LastBackup, FormatState(status)];
+    }
+
+    private static string FormatState(BackupStatus status)
+    {
+        if (status.Error != "")
+        {
+            return $"failed: {status.Error}";
+        }
+
+        if (status.IsLate)
+        {
+            return "late";
+        }
+
+        return status.LastSuccess is null ? "pending" : "ok";
+    }
+
+    private static Command DefineList() =>
+        Define(
+            "ls",
+            "List the backups in a target.",
+            Repository,
+            Text("volume", "List only this volume's backups (POOL/NAME).").Optional(),
+            ListAsync
+        );
+
+    private static async Task ListAsync(Invocation cli, RepositoryArguments repository, string? volume)
+    {
+        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
         IReadOnlyList<BackupInfo> backups = await target.ListAsync(volume, cli.Token).ToListAsync(cli.Token);
         await cli.Show(backups, FormatBackups);
     }
 
     private static IEnumerable<string> FormatBackups(IReadOnlyList<BackupInfo> backups) =>
-        TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", backups, static b =>
+        TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", backups, static backup =>
             [
-                b.Id,
-                PrintableText.Sanitize(b.Volume),
-                FormatTime(b.Created),
-                FormatBytes(b.Size),
-                PrintableText.Sanitize(b.Policy),
-                FormatState(b),
+                backup.Id,
+                PrintableText.Sanitize(backup.Volume),
+                FormatTime(backup.Created),
+                FormatBytes(backup.Size),
+                PrintableText.Sanitize(backup.Policy),
+                FormatState(backup),
             ]
         );
 
@@ -349,9 +375,130 @@ internal static class BackupCommands
         return backup.IsComplete ? "complete" : "incomplete";
     }
 
-    private static async Task AdoptAsync(Invocation cli, Task<BackupRepository> opening, string? code)
+    private static Command DefineVerify() =>
+        Define(
+            "verify",
+            "Read and check all data of backups. The command fails if one cannot be restored, or none exists.",
+            Repository,
+            Texts("backup", "IDs of the backups. Default: all.").Optional(),
+            VerifyAsync
+        );
+
+    private static async Task VerifyAsync(Invocation cli, RepositoryArguments repository, string[]? ids)
     {
-        using BackupRepository target = await opening;
+        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
+
+        IReadOnlyList<BackupVerification> results = [];
+        TransferView read = await TransferProgress.RunAsync(cli, "verify", async count =>
+        {
+            results = await target.VerifyAsync(ids ?? [], count, cli.Token).ToListAsync(cli.Token);
+        });
+
+        BackupVerification[] failures = [.. results.Where(static result => result.Problem != "")];
+        cli.HasFailed = failures.Length > 0 || results.Count == 0;
+
+        int restorable = results.Count - failures.Length;
+        IEnumerable<string> problems = failures.Select(static failure => $"{failure.Backup.Id}: {failure.Problem}");
+        string summary =
+            $"{restorable} of {Pluralize(results.Count, "backup")} can be restored; checked {read.Throughput}";
+        await cli.Show(results, _ => [.. problems, summary]);
+    }
+
+    private static Command DefineRestore() =>
+        Define(
+            "restore",
+            "Restore a backup to a new volume, or to a raw image.",
+            Repository,
+            Text("backup", "ID of the backup."),
+            Value<VolumePath?>("--volume POOL/NAME", "Volume to create.", static text =>
+                ParsePath(text, VolumePathKind.Volume)
+            ),
+            LocalPath(
+                "--file FILE",
+                "File or block device to write, or - for standard output. A file is replaced only on success."
+            ),
+            RestoreAsync
+        );
+
+    private static async Task RestoreAsync(
+        Invocation cli,
+        RepositoryArguments repository,
+        string id,
+        VolumePath? volume,
+        string? file
+    )
+    {
+        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
+
+        bool hasVolume = volume is not null;
+        bool hasFile = file is not null;
+        if (hasVolume == hasFile)
+        {
+            throw Usage("specify either --volume or --file");
+        }
+
+        BackupInfo backup = await target.GetAsync(id, cli.Token);
+        bool isStandardOutput = file is not null && StandardOutput.IsStandardOutputPath(file);
+        await using Stream? output = isStandardOutput ? new StandardOutput() : null;
+
+        async Task TransferAsync(TransferCounter count)
+        {
+            if (volume is null)
+            {
+                await BackupAdmin.RestoreAsync(target, backup, file!, output, count, cli.Token);
+            }
+            else
+            {
+                VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
+                await target.RestoreAsync(backup, pool, volume.Name, count, cli.Token);
+            }
+        }
+
+        TransferView moved = await TransferProgress.RunAsync(cli, id, TransferAsync);
+
+        // If the image goes to standard output, a summary would corrupt it.
+        if (!isStandardOutput)
+        {
+            string destination = file ?? $"{volume}";
+            string message = $"restored backup {id} to {destination}: {moved.Throughput}";
+            await VolumeTransferCommands.ShowTransfer(cli, moved, message);
+        }
+    }
+
+    private static Command DefineRemove() =>
+        Define(
+            "rm",
+            "Remove backups. All other backups remain complete.",
+            Repository,
+            Texts("backup", "IDs of the backups."),
+            RemoveAsync
+        );
+
+    private static async Task RemoveAsync(Invocation cli, RepositoryArguments repository, string[] ids)
+    {
+        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
+        await target.RemoveAsync(ids, cli.Token);
+
+        int removed = ids.Distinct().Count();
+        await Show(cli, $"removed {Pluralize(removed, "backup")}");
+    }
+
+    private static Command DefineAdopt() =>
+        Define(
+            "adopt",
+            "List the backups that release 0.1 made or whose inventory was lost. "
+                + "Confirm the list to allow freeing their space.",
+            Repository,
+            Text(
+                "--confirm CODE",
+                "Declare that the list with this code is complete, and delete the data of other backups."
+            ),
+            AdoptAsync
+        );
+
+    private static async Task AdoptAsync(Invocation cli, RepositoryArguments repository, string? code)
+    {
+        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
         if (code is null)
         {
             await cli.ShowAsync(target.PlanAdoptionAsync(cli.Token), FormatAdoption);
@@ -387,60 +534,49 @@ internal static class BackupCommands
         ];
     }
 
-    private static async Task VerifyAsync(Invocation cli, Task<BackupRepository> opening, string[]? ids)
+    private static Task<BackupCatalog> OpenAsync(Invocation cli) =>
+        cli.Admin.Backups.OpenAsync(create: false, cli.Token);
+
+    /// <summary>
+    /// Opens a target by its name or, if the argument contains a slash, by its location. A location needs neither the
+    /// cluster nor its configuration.
+    /// </summary>
+    private static async Task<BackupRepository> OpenRepositoryAsync(Invocation cli, RepositoryArguments repository)
     {
-        using BackupRepository target = await opening;
-        IReadOnlyList<BackupVerification> results = [];
-        TransferView read = await TransferProgress.RunAsync(cli, "verify", async count =>
-            results = await target.VerifyAsync(ids ?? [], count, cli.Token).ToListAsync(cli.Token)
-        );
-        int failed = results.Count(static r => r.Problem != "");
-        cli.HasFailed = failed > 0 || results.Count == 0;
-        await cli.Show(results, all =>
-            all.Where(static r => r.Problem != "")
-                .Select(static r => $"{r.Backup.Id}: {r.Problem}")
-                .Append(
-                    $"{all.Count - failed} of {Pluralize(all.Count, "backup")} can be restored; checked {read.Throughput}"
-                )
-        );
+        bool isLocation = repository.Target.Contains('/', StringComparison.Ordinal);
+        if (isLocation)
+        {
+            BackupLocation location = GetLocation(repository.Target, repository.KeyFile);
+            return await BackupRepository.OpenAsync(location, cli.Time, create: false, cli.Token);
+        }
+
+        if (repository.KeyFile is not null)
+        {
+            throw Usage(
+                "--key-file applies only to a location, because a target has its key; "
+                    + "write a relative directory as ./NAME"
+            );
+        }
+
+        BackupCatalog catalog = await OpenAsync(cli);
+        return await catalog.OpenTargetAsync(repository.Target, cli.Token);
     }
 
-    private static async Task RestoreAsync(
-        Invocation cli,
-        Task<BackupRepository> opening,
-        string id,
-        VolumePath? volume,
-        string? file
-    )
+    private static string ParseLocation(string text) =>
+        text.Contains("://", StringComparison.Ordinal) ? text : ParseLocalPath(text);
+
+    private static BackupLocation GetLocation(string url, string? keyFile)
     {
-        using BackupRepository target = await opening;
-        BackupInfo backup =
-            volume is null != file is null
-                ? await target.GetAsync(id, cli.Token)
-                : throw Usage("specify either --volume or --file");
-        await using Stream? output =
-            file is not null && StandardOutput.IsStandardOutputPath(file) ? new StandardOutput() : null;
-        TransferView moved = await TransferProgress.RunAsync(cli, id, async count =>
-            await (
-                volume is null
-                    ? BackupAdmin.RestoreAsync(target, backup, file!, output, count, cli.Token)
-                    : target.RestoreAsync(
-                        backup,
-                        await VolumeCommands.OpenAsync(cli, volume),
-                        volume.Name,
-                        count,
-                        cli.Token
-                    )
-            )
-        );
-        await (
-            output is not null
-                ? Task.CompletedTask
-                : VolumeTransferCommands.ShowTransfer(
-                    cli,
-                    moved,
-                    $"restored backup {id} to {file ?? $"{volume}"}: {moved.Throughput}"
-                )
-        );
+        string location = ParseLocation(url);
+        byte[]? key = keyFile is null ? null : EncryptionCommands.ReadKey(keyFile);
+        return BackupLocation.FromEnvironment(location, key);
     }
+
+    private static string FormatTime(DateTimeOffset? time) =>
+        time is null ? "" : FormatTimestamp(time.Value.ToUnixTimeMilliseconds());
+
+    /// <summary>
+    /// The arguments that select a backup repository: the name or location of a target, and --key-file.
+    /// </summary>
+    private sealed record RepositoryArguments(string Target, string? KeyFile);
 }

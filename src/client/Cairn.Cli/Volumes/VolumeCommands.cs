@@ -9,342 +9,14 @@ namespace Cairn.Cli.Volumes;
 /// <summary>`cairn volume`.</summary>
 internal static class VolumeCommands
 {
+    private const long MaxObjectSize = 32 << 20;
+
     public static Parameter<VolumePath> Volume => PathOf("volume", "Volume, as POOL/NAME.");
 
     private static Command[] Basics =>
-        [
-            Define(
-                "create",
-                "Create a volume. It uses no space until data is written.",
-                Volume,
-                Value("size", "Volume size, for example 100G, 1.5TiB or 4096.", static text =>
-                    ParseSize(text, allowIncrement: false).Bytes
-                ),
-                Bytes(
-                    "--object-size",
-                    "Size of the volume's backing objects; must be a power of two.",
-                    "4MiB",
-                    32 << 20
-                ),
-                (cli, path, size, objectSize) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.CreateAsync(path.Name, size, (int)objectSize, cli.Token),
-                        v => $"created volume {v} ({FormatBytes(v.Size)})"
-                    )
-            ),
-            Define(
-                "ls",
-                "List volumes and show the state and exclusive lock owner of each.",
-                Text("pool", "List only the volumes in this pool.").Optional(),
-                async (cli, pool) =>
-                    await cli.Show<IReadOnlyList<VolumeView>>(
-                        [.. (await cli.Admin.Volumes.ListAsync(pool, cli.Token)).Select(VolumeView.From)],
-                        static all =>
-                            TextTable.Format("VOLUME|>SIZE|LIMITS|>OPEN|WRITER|STATE", all, v =>
-                                [$"{v.Pool}/{v.Name}", FormatBytes(v.Size), v.Limits, v.Open, v.Writer, v.State]
-                            )
-                    )
-            ),
-            Define(
-                "info",
-                "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.",
-                Volume,
-                async (cli, path) =>
-                    await cli.Show(
-                        VolumeView.From(await cli.Admin.Volumes.GetAsync(path, countSpace: true, cli.Token)),
-                        v => v.Format()
-                    )
-            ),
-            Define(
-                "resize",
-                "Resize a volume. A volume can be grown while it is in use.",
-                Volume,
-                Value("size", "New size (200G, 1.5TiB), or an amount to add (+50G).", static text =>
-                    ParseSize(text, allowIncrement: true)
-                ),
-                Flag(
-                    "--allow-shrink",
-                    "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use."
-                ),
-                Evict("Shrink the volume even if it is open."),
-                (cli, path, size, shrink, force) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool =>
-                            size.IsIncrement
-                                ? pool.GrowAsync(path.Name, size.Bytes, force, cli.Token)
-                                : pool.ResizeAsync(path.Name, size.Bytes, shrink, force, cli.Token),
-                        static v => $"resized volume {v} to {FormatBytes(v.Size)}"
-                    )
-            ),
-            Define(
-                "rename",
-                "Rename a volume, even while it is in use.",
-                Volume,
-                Text("new-name", "New name of the volume, within the same pool."),
-                (cli, path, name) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.RenameAsync(path.Name, ParseNewName(path, name)!, cli.Token),
-                        v => $"renamed volume {path} to {v}"
-                    )
-            ),
-            Define(
-                "set",
-                "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.",
-                Volume,
-                Text("variable", "Setting: iops (operations per second), bps (bytes per second), lock, or label."),
-                Text(
-                    "value",
-                    "For iops and bps: a limit such as 1000 or 100MiB, or 0 for no limit. For lock: 'strict' rejects a second writer, and "
-                        + "'takeover' lets a second writer fence the first. For label: KEY=VALUE sets a label, and KEY= removes it."
-                ),
-                (cli, path, variable, value) =>
-                {
-                    VolumeSettings settings = ParseSetting(variable, value);
-                    return ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.UpdateAsync(path.Name, settings, cli.Token),
-                        v => $"set {variable} for volume {v} to {value}"
-                    );
-                }
-            ),
-            Define(
-                "status",
-                "Show the clients of a volume and its snapshots, the lock owner, and any unfinished operation.",
-                Volume,
-                async (cli, path) =>
-                    await cli.Show(
-                        VolumeStatusView.From(await cli.Admin.Volumes.GetAsync(path, countSpace: false, cli.Token)),
-                        v => v.Format()
-                    )
-            ),
-        ];
+        [DefineCreate(), DefineList(), DefineInfo(), DefineResize(), DefineRename(), DefineSet(), DefineStatus()];
 
-    private static Command Remove =>
-        Define(
-            "rm",
-            "Move a volume to the trash. By default, it can be restored for 7 days.",
-            Volume,
-            Value<TimeSpan?>(
-                "--retention TIME",
-                "Time to keep the volume in the trash, with a unit; 0s deletes it immediately. Default: 7d.",
-                static text =>
-                    QuantityParser.ParseDuration(text) is { } time && (time == TimeSpan.Zero || char.IsLetter(text[^1]))
-                        ? time
-                        : throw Invalid("retention", text, "a number and a unit, such as 12h or 7d")
-            ),
-            Evict("Remove the volume even if it or one of its snapshots is open."),
-            async (cli, path, given, force) =>
-            {
-                TimeSpan retention = given ?? VolumeTrash.DefaultRetention;
-                (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
-                await pool.RemoveAsync(volume, retention, force, cli.Token);
-                await Show(
-                    cli,
-                    volume,
-                    retention > TimeSpan.Zero && volume.Operation != VolumeOperation.Import
-                        ? $"moved volume {volume} to the trash; run 'cairn volume trash restore {volume}' within {FormatDuration(retention)} to "
-                            + $"restore it"
-                        : $"removed volume {volume}"
-                );
-            }
-        );
-
-    private static Command Trash =>
-        Group(
-            "trash",
-            "Manage the volumes in the trash.",
-            Define("ls", "List the volumes in a pool's trash.", PoolName, async (cli, pool) =>
-                await cli.Show<IReadOnlyList<TrashEntryView>>(
-                    [
-                        .. (await (await cli.Admin.Volumes.OpenPoolAsync(pool, cli.Token)).Trash.ListAsync(cli.Token))
-                            .OrderBy(static t => t.Removed)
-                            .Select(t => new TrashEntryView(
-                                t.Volume.Pool,
-                                t.Volume.Name,
-                                t.Volume.Id,
-                                t.Volume.Size,
-                                t.Removed.ToUnixTimeMilliseconds(),
-                                t.IsBeingDeleted,
-                                t.IsKeptForSnapshots
-                            )),
-                    ],
-                    static all => TextTable.Format("VOLUME|>SIZE|REMOVED|ID|STATE", all, static v => [
-                                $"{v.Pool}/{v.Name}",
-                                FormatBytes(v.Size),
-                                FormatTimestamp(v.RemovedUnixMs),
-                                v.Id,
-                                v.Deleting ? "being deleted"
-                                : v.KeptForSnapshots ? "kept for its snapshots"
-                                : "restorable",
-                            ])
-                )
-            ),
-            Define(
-                "restore",
-                "Restore a volume from the trash.",
-                PathOf("volume", "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID."),
-                Text("new-name", "Name of the restored volume. Default: its original name.").Optional(),
-                (cli, path, name) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.Trash.RestoreAsync(path.Name, ParseNewName(path, name), cli.Token),
-                        v => $"restored volume {v}"
-                    )
-            ),
-            Define(
-                "purge",
-                "Permanently delete a volume from the trash. This cannot be undone.",
-                PathOf("volume", "Original name or ID of the volume, as POOL/NAME or POOL/ID."),
-                async (cli, path) =>
-                {
-                    await (await OpenAsync(cli, path)).Trash.PurgeAsync(path.Name, cli.Token);
-                    await Show(cli, $"deleting the data of {path} in the background");
-                }
-            )
-        );
-
-    private static Command BreakLock =>
-        Define(
-            "break-lock",
-            "Break a volume's exclusive lock, for example after the owner's host has failed. The owner is fenced, and the next writer "
-                + "acquires the lock. If the volume is not locked, this command instead readmits virtual machines that were rejected because "
-                + "another client wrote to the volume. Restart them first: their caches may be stale.",
-            Volume,
-            Text(
-                "--host NAME",
-                "Fence only the specified host, disconnecting all of its readers and writers. Other hosts are not affected. "
-                    + "Specify a host or client name as shown by 'cairn volume status'."
-            ),
-            async (cli, path, host) =>
-            {
-                (VolumePool pool, VolumeInfo volume) = host is ""
-                    ? throw Usage("--host requires a host or client name")
-                    : await FindAsync(cli, path);
-                if (host is not null)
-                {
-                    int handles = await pool.FenceAsync(volume, host, cli.Token);
-                    string users = string.Join(", ", volume.Users.Select(static u => u.Host).Distinct());
-                    string note =
-                        handles > 0 || users.Length == 0 ? "" : $"; check the host name: the volume is open on {users}";
-                    await Show(
-                        cli,
-                        volume,
-                        $"fenced {host} from volume {volume} ({Pluralize(handles, "open handle")}){note}"
-                    );
-                    return;
-                }
-
-                bool isLocked = pool.GetLockOwners(volume).Count > 0;
-                await pool.BreakLockAsync(volume, cli.Token);
-                await Show(
-                    cli,
-                    volume,
-                    isLocked
-                        ? $"broke the lock on volume {volume}"
-                        : $"volume {volume} was not locked; fenced clients can write again once they have been restarted"
-                );
-            }
-        );
-
-    private static Command Publish =>
-        Define(
-            "publish",
-            "Give a client that has the profile volume-host access to a volume, as the Kubernetes driver does.",
-            Volume,
-            Text("client", "Name of the client, such as client.node1."),
-            Flag("--read-only", "Allow the client only to read."),
-            Flag("--shared", "Allow the volume to be published to other clients as well."),
-            (cli, path, client, readOnly, shared) =>
-                ChangeAsync(
-                    cli,
-                    path,
-                    pool => pool.Provisioning.PublishAsync(path.Name, new(client, readOnly, shared), cli.Token),
-                    v => $"published volume {v} to {client}"
-                )
-        );
-
-    private static Command Unpublish =>
-        Define(
-            "unpublish",
-            "End a client's access to a published volume, and fence it.",
-            Volume,
-            Text("client", "Name of the client. Default: all clients.").Optional(),
-            async (cli, path, client) =>
-            {
-                (VolumePool pool, VolumeInfo volume) = client is ""
-                    ? throw Usage("the client name is empty")
-                    : await FindAsync(cli, path);
-                await pool.Provisioning.UnpublishAsync(volume, client, cli.Token);
-                await Show(
-                    cli,
-                    volume,
-                    client is null || volume.Publications.Any(p => p.Host == client)
-                        ? $"unpublished volume {volume} from {client ?? "all clients"}"
-                        : $"volume {volume} was not published to {client}"
-                );
-            }
-        );
-
-    private static Command[] Mirroring =>
-        [
-            Define(
-                "demote",
-                "Make the primary copy of a mirrored volume read-only. Its next backup hands over to the other copy.",
-                Volume,
-                Evict("Demote the volume even if it is open."),
-                (cli, path, force) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.Mirrors.DemoteAsync(path.Name, force, cli.Token),
-                        static v =>
-                            v.MirrorRole != MirrorRole.Demoted
-                                ? $"volume {v} is already a standby"
-                                : $"demoted volume {v}; the other copy can be promoted after the next backup, by policy or by 'cairn backup create' "
-                                    + "in the cluster that has the target"
-                    )
-            ),
-            Define(
-                "promote",
-                "Make a copy of a mirrored volume the primary one, which can be written. The other copy must have been demoted and backed up.",
-                Volume,
-                Force("Promote a standby without its other copy, whose changes since the last backup it then lacks."),
-                (cli, path, force) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.Mirrors.PromoteAsync(path.Name, force, cli.Token),
-                        v =>
-                            $"promoted volume {v}"
-                            + (
-                                force && v.Synchronized is { } at
-                                    ? $", last backed up at {FormatTimestamp(at.ToUnixTimeMilliseconds())}"
-                                    : ""
-                            )
-                    )
-            ),
-            Define(
-                "unmirror",
-                "Stop mirroring a primary volume, and remove its mirror snapshots. The other copy is not removed.",
-                Volume,
-                (cli, path) =>
-                    ChangeAsync(
-                        cli,
-                        path,
-                        pool => pool.Mirrors.DisableAsync(path.Name, cli.Token),
-                        static v =>
-                            $"volume {v} is no longer mirrored; a backup policy that selects it will mirror it again"
-                    )
-            ),
-        ];
+    private static Command[] Mirroring => [DefineDemote(), DefinePromote(), DefineUnmirror()];
 
     public static Command Create() =>
         Group(
@@ -352,11 +24,11 @@ internal static class VolumeCommands
             "Manage volumes: block devices for virtual machines and hosts.",
             [
                 .. Basics,
-                Remove,
-                Trash,
-                BreakLock,
-                Publish,
-                Unpublish,
+                DefineRemove(),
+                DefineTrashGroup(),
+                DefineBreakLock(),
+                DefinePublish(),
+                DefineUnpublish(),
                 .. Mirroring,
                 .. SnapshotCommands.All,
                 .. VolumeTransferCommands.All,
@@ -365,91 +37,579 @@ internal static class VolumeCommands
             ]
         );
 
-    /// <param name="hasSnapshot">Whether the path must name a snapshot or must not, or null if it may.</param>
-    public static Parameter<VolumePath> PathOf(string name, string description, bool? hasSnapshot = false) =>
-        Value(name, description, text => ParsePath(text, hasSnapshot));
+    /// <summary>Creates an argument that names a volume or a snapshot.</summary>
+    public static Parameter<VolumePath> PathOf(
+        string name,
+        string description,
+        VolumePathKind kind = VolumePathKind.Volume
+    ) => Value(name, description, text => ParsePath(text, kind));
 
-    /// <inheritdoc cref="PathOf"/>
-    public static VolumePath ParsePath(string text, bool? hasSnapshot) =>
-        VolumePath.Parse(text) is { } path && hasSnapshot != (path.Snapshot is null)
-            ? path
-            : throw (
-                hasSnapshot == true
-                    ? Invalid("snapshot name", text, "POOL/NAME@SNAPSHOT")
-                    : Invalid(
-                        "volume name",
-                        text,
-                        hasSnapshot is null ? "POOL/NAME or POOL/NAME@SNAPSHOT" : "POOL/NAME"
-                    )
-            );
+    /// <summary>Parses a path, and throws a usage error if it is invalid or of the wrong kind.</summary>
+    public static VolumePath ParsePath(string text, VolumePathKind kind)
+    {
+        VolumePath? path = VolumePath.Parse(text);
+        if (path is not null && IsOfKind(path, kind))
+        {
+            return path;
+        }
 
+        throw kind switch
+        {
+            VolumePathKind.Volume => Invalid("volume name", text, "POOL/NAME"),
+            VolumePathKind.Snapshot => Invalid("snapshot name", text, "POOL/NAME@SNAPSHOT"),
+            _ => Invalid("volume name", text, "POOL/NAME or POOL/NAME@SNAPSHOT"),
+        };
+    }
+
+    /// <summary>Creates the --force option of a command that otherwise refuses to change an open volume.</summary>
     public static Parameter<bool> Evict(string description) =>
         Force($"{description} Affected clients are disconnected and get I/O errors.");
 
+    /// <summary>Opens the pool that a path names.</summary>
     public static Task<VolumePool> OpenAsync(Invocation cli, VolumePath path) =>
         cli.Admin.Volumes.OpenPoolAsync(path.Pool, cli.Token);
 
+    /// <summary>Opens the pool that a path names, and looks up the volume. A snapshot in the path is ignored.</summary>
     public static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(Invocation cli, VolumePath path)
     {
         VolumePool pool = await OpenAsync(cli, path);
-        return (pool, await pool.GetAsync(path.Name, cli.Token));
+        VolumeInfo volume = await pool.GetAsync(path.Name, cli.Token);
+        return (pool, volume);
     }
 
-    public static async Task ChangeAsync(
-        Invocation cli,
-        VolumePath path,
-        Func<VolumePool, Task<VolumeInfo>> change,
-        Func<VolumeInfo, string> describe
-    )
-    {
-        VolumeInfo changed = await change(await OpenAsync(cli, path));
-        await Show(cli, changed, describe(changed));
-    }
-
+    /// <summary>Prints the message about a changed volume. The JSON output also identifies the volume.</summary>
     public static Task Show(Invocation cli, VolumeInfo volume, string message) =>
         cli.Show(new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size), _ => [message]);
 
     public static Task Show(Invocation cli, string message) => cli.Show(new MessageView(message), _ => [message]);
 
-    private static (long Bytes, bool IsIncrement) ParseSize(string text, bool allowIncrement)
-    {
-        bool isIncrement = allowIncrement && text.StartsWith('+');
-        long bytes = QuantityParser.ParseBytes(isIncrement ? text[1..] : text)
-            ?? throw Invalid(
-                "size",
-                text,
-                $"a value such as 100G, 1.5TiB or 4096{(allowIncrement ? ", or an increment such as +50G" : "")}"
-            );
-        return (bytes, isIncrement);
-    }
-
-    /// <summary>The new name may repeat the pool.</summary>
-    private static string? ParseNewName(VolumePath old, string? name) =>
-        VolumePath.Parse(name ?? "") is not { } to ? name
-        : to.Pool == old.Pool && to.Snapshot is null ? to.Name
-        : throw new AdminException(
-            ErrorCode.InvalidArgument,
-            "cannot move a volume to another pool by renaming it; use 'cairn volume move'"
+    private static Command DefineCreate() =>
+        Define(
+            "create",
+            "Create a volume. It uses no space until data is written.",
+            Volume,
+            Value("size", "Volume size, for example 100G, 1.5TiB or 4096.", ParseSize),
+            Bytes(
+                "--object-size",
+                "Size of the volume's backing objects; must be a power of two.",
+                "4MiB",
+                MaxObjectSize
+            ),
+            CreateAsync
         );
 
-    private static VolumeSettings ParseSetting(string variable, string value)
+    private static async Task CreateAsync(Invocation cli, VolumePath path, long size, long objectSize)
     {
-        AdminException Expected(string expected) =>
-            Usage($"invalid value '{value}' for {variable}: expected {expected}");
-        long ParseLimit() => QuantityParser.ParseBytes(value) ?? throw Expected("a limit such as 1000 or 100MiB");
-        return variable switch
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.CreateAsync(path.Name, size, (int)objectSize, cli.Token);
+        await Show(cli, volume, $"created volume {volume} ({FormatBytes(volume.Size)})");
+    }
+
+    private static Command DefineList() =>
+        Define(
+            "ls",
+            "List volumes and show the state and exclusive lock owner of each.",
+            Text("pool", "List only the volumes in this pool.").Optional(),
+            ListAsync
+        );
+
+    private static async Task ListAsync(Invocation cli, string? pool)
+    {
+        IReadOnlyList<VolumeReport> reports = await cli.Admin.Volumes.ListAsync(pool, cli.Token);
+        IReadOnlyList<VolumeView> views = [.. reports.Select(VolumeView.From)];
+        await cli.Show(views, FormatVolumes);
+    }
+
+    private static IEnumerable<string> FormatVolumes(IReadOnlyList<VolumeView> volumes) =>
+        TextTable.Format("VOLUME|>SIZE|LIMITS|>OPEN|WRITER|STATE", volumes, static volume =>
+            [
+                $"{volume.Pool}/{volume.Name}",
+                FormatBytes(volume.Size),
+                volume.Limits,
+                volume.Open,
+                volume.Writer,
+                volume.State,
+            ]
+        );
+
+    private static Command DefineInfo() =>
+        Define(
+            "info",
+            "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.",
+            Volume,
+            ShowInfoAsync
+        );
+
+    private static async Task ShowInfoAsync(Invocation cli, VolumePath path)
+    {
+        VolumeReport report = await cli.Admin.Volumes.GetAsync(path, countSpace: true, cli.Token);
+        await cli.Show(VolumeView.From(report), static view => view.Format());
+    }
+
+    private static Command DefineResize() =>
+        Define(
+            "resize",
+            "Resize a volume. A volume can be grown while it is in use.",
+            Volume,
+            Value("size", "New size (200G, 1.5TiB), or an amount to add (+50G).", ParseNewSize),
+            Flag(
+                "--allow-shrink",
+                "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use."
+            ),
+            Evict("Shrink the volume even if it is open."),
+            ResizeAsync
+        );
+
+    private static async Task ResizeAsync(Invocation cli, VolumePath path, NewSize size, bool allowShrink, bool force)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+
+        VolumeInfo volume;
+        if (size.IsIncrement)
         {
-            "iops" => new() { OperationsPerSecond = ParseLimit() },
-            "bps" => new() { BytesPerSecond = ParseLimit() },
-            "lock" => value is "strict" or "takeover"
-                ? new() { HasStrictLock = value == "strict" }
-                : throw Expected("strict or takeover"),
-            "label" => value.Split('=', 2) is [{ Length: > 0 } key, var text]
-                ? new() { Labels = new Dictionary<string, string> { [key] = text } }
-                : throw Expected("KEY=VALUE"),
+            volume = await pool.GrowAsync(path.Name, size.Bytes, force, cli.Token);
+        }
+        else
+        {
+            volume = await pool.ResizeAsync(path.Name, size.Bytes, allowShrink, force, cli.Token);
+        }
+
+        await Show(cli, volume, $"resized volume {volume} to {FormatBytes(volume.Size)}");
+    }
+
+    private static Command DefineRename() =>
+        Define(
+            "rename",
+            "Rename a volume, even while it is in use.",
+            Volume,
+            Text("new-name", "New name of the volume, within the same pool."),
+            RenameAsync
+        );
+
+    private static async Task RenameAsync(Invocation cli, VolumePath path, string newName)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.RenameAsync(path.Name, ParseNewName(path, newName), cli.Token);
+        await Show(cli, volume, $"renamed volume {path} to {volume}");
+    }
+
+    private static Command DefineSet() =>
+        Define(
+            "set",
+            "Set a volume's I/O limits, lock mode or labels, even while the volume is in use.",
+            Volume,
+            Text("variable", "Setting: iops (operations per second), bps (bytes per second), lock, or label."),
+            Text(
+                "value",
+                "For iops and bps: a limit such as 1000 or 100MiB, or 0 for no limit. For lock: "
+                    + "'strict' rejects a second writer, and 'takeover' lets a second writer fence the first. "
+                    + "For label: KEY=VALUE sets a label, and KEY= removes it."
+            ),
+            SetAsync
+        );
+
+    private static async Task SetAsync(Invocation cli, VolumePath path, string variable, string value)
+    {
+        VolumeSettings settings = ParseSetting(variable, value);
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.UpdateAsync(path.Name, settings, cli.Token);
+        await Show(cli, volume, $"set {variable} for volume {volume} to {value}");
+    }
+
+    private static Command DefineStatus() =>
+        Define(
+            "status",
+            "Show the clients of a volume and its snapshots, the lock owner, and any unfinished operation.",
+            Volume,
+            ShowStatusAsync
+        );
+
+    private static async Task ShowStatusAsync(Invocation cli, VolumePath path)
+    {
+        VolumeReport report = await cli.Admin.Volumes.GetAsync(path, countSpace: false, cli.Token);
+        await cli.Show(VolumeStatusView.From(report), static view => view.Format());
+    }
+
+    private static Command DefineRemove() =>
+        Define(
+            "rm",
+            "Move a volume to the trash. By default, it can be restored for 7 days.",
+            Volume,
+            Value<TimeSpan?>(
+                "--retention TIME",
+                "Time to keep the volume in the trash, with a unit; 0s deletes it immediately. Default: 7d.",
+                ParseRetention
+            ),
+            Evict("Remove the volume even if it or one of its snapshots is open."),
+            RemoveAsync
+        );
+
+    private static async Task RemoveAsync(Invocation cli, VolumePath path, TimeSpan? givenRetention, bool force)
+    {
+        TimeSpan retention = givenRetention ?? VolumeTrash.DefaultRetention;
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        await pool.RemoveAsync(volume, retention, force, cli.Token);
+
+        string message = $"removed volume {volume}";
+        bool isRestorable = retention > TimeSpan.Zero && volume.Operation != VolumeOperation.Import;
+        if (isRestorable)
+        {
+            message =
+                $"moved volume {volume} to the trash; "
+                + $"run 'cairn volume trash restore {volume}' within {FormatDuration(retention)} to restore it";
+        }
+
+        await Show(cli, volume, message);
+    }
+
+    private static Command DefineTrashGroup() =>
+        Group("trash", "Manage the volumes in the trash.", DefineTrashList(), DefineTrashRestore(), DefineTrashPurge());
+
+    private static Command DefineTrashList() =>
+        Define("ls", "List the volumes in a pool's trash.", PoolName, ListTrashAsync);
+
+    private static async Task ListTrashAsync(Invocation cli, string poolName)
+    {
+        VolumePool pool = await cli.Admin.Volumes.OpenPoolAsync(poolName, cli.Token);
+        IReadOnlyList<TrashedVolume> trash = await pool.Trash.ListAsync(cli.Token);
+        IReadOnlyList<TrashEntryView> views = [.. trash.OrderBy(static entry => entry.Removed).Select(ToView)];
+        await cli.Show(views, FormatTrash);
+    }
+
+    private static TrashEntryView ToView(TrashedVolume entry) =>
+        new(
+            entry.Volume.Pool,
+            entry.Volume.Name,
+            entry.Volume.Id,
+            entry.Volume.Size,
+            entry.Removed.ToUnixTimeMilliseconds(),
+            entry.IsBeingDeleted,
+            entry.IsKeptForSnapshots
+        );
+
+    private static IEnumerable<string> FormatTrash(IReadOnlyList<TrashEntryView> entries) =>
+        TextTable.Format("VOLUME|>SIZE|REMOVED|ID|STATE", entries, static entry =>
+            [
+                $"{entry.Pool}/{entry.Name}",
+                FormatBytes(entry.Size),
+                FormatTimestamp(entry.RemovedUnixMs),
+                entry.Id,
+                FormatState(entry),
+            ]
+        );
+
+    private static string FormatState(TrashEntryView entry)
+    {
+        if (entry.Deleting)
+        {
+            return "being deleted";
+        }
+
+        return entry.KeptForSnapshots ? "kept for its snapshots" : "restorable";
+    }
+
+    private static Command DefineTrashRestore() =>
+        Define(
+            "restore",
+            "Restore a volume from the trash.",
+            PathOf("volume", "Original name of the volume, as POOL/NAME. If the name is ambiguous, use POOL/ID."),
+            Text("new-name", "Name of the restored volume. Default: its original name.").Optional(),
+            RestoreFromTrashAsync
+        );
+
+    private static async Task RestoreFromTrashAsync(Invocation cli, VolumePath path, string? givenName)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        string? newName = givenName is null ? null : ParseNewName(path, givenName);
+        VolumeInfo volume = await pool.Trash.RestoreAsync(path.Name, newName, cli.Token);
+        await Show(cli, volume, $"restored volume {volume}");
+    }
+
+    private static Command DefineTrashPurge() =>
+        Define(
+            "purge",
+            "Permanently delete a volume from the trash. This cannot be undone.",
+            PathOf("volume", "Original name or ID of the volume, as POOL/NAME or POOL/ID."),
+            PurgeAsync
+        );
+
+    private static async Task PurgeAsync(Invocation cli, VolumePath path)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        await pool.Trash.PurgeAsync(path.Name, cli.Token);
+        await Show(cli, $"deleting the data of {path} in the background");
+    }
+
+    private static Command DefineBreakLock() =>
+        Define(
+            "break-lock",
+            "Break a volume's exclusive lock, for example after the owner's host has failed. "
+                + "The owner is fenced, and the next writer acquires the lock. "
+                + "If the volume is not locked, this command instead readmits virtual machines that were rejected "
+                + "because another client wrote to the volume. Restart them first: their caches may be stale.",
+            Volume,
+            Text(
+                "--host NAME",
+                "Fence only the specified host, disconnecting all of its readers and writers. "
+                    + "Other hosts are not affected. Specify a host or client name as shown by 'cairn volume status'."
+            ),
+            (cli, path, host) => host is null ? BreakLockAsync(cli, path) : FenceHostAsync(cli, path, host)
+        );
+
+    private static async Task BreakLockAsync(Invocation cli, VolumePath path)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        bool wasLocked = pool.GetLockOwners(volume).Count > 0;
+        await pool.BreakLockAsync(volume, cli.Token);
+
+        string message = wasLocked
+            ? $"broke the lock on volume {volume}"
+            : $"volume {volume} was not locked; fenced clients can write again once they have been restarted";
+        await Show(cli, volume, message);
+    }
+
+    private static async Task FenceHostAsync(Invocation cli, VolumePath path, string host)
+    {
+        if (host.Length == 0)
+        {
+            throw Usage("--host requires a host or client name");
+        }
+
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        int fencedHandles = await pool.FenceAsync(volume, host, cli.Token);
+
+        string message = $"fenced {host} from volume {volume} ({Pluralize(fencedHandles, "open handle")})";
+        string openOn = string.Join(", ", volume.Users.Select(static user => user.Host).Distinct());
+        if (fencedHandles == 0 && openOn.Length > 0)
+        {
+            message += $"; check the host name: the volume is open on {openOn}";
+        }
+
+        await Show(cli, volume, message);
+    }
+
+    private static Command DefinePublish() =>
+        Define(
+            "publish",
+            "Give a client that has the profile volume-host access to a volume, as the Kubernetes driver does.",
+            Volume,
+            Text("client", "Name of the client, such as client.node1."),
+            Flag("--read-only", "Allow the client only to read."),
+            Flag("--shared", "Allow the volume to be published to other clients as well."),
+            PublishAsync
+        );
+
+    private static async Task PublishAsync(Invocation cli, VolumePath path, string client, bool readOnly, bool shared)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumePublication publication = new(client, readOnly, shared);
+        VolumeInfo volume = await pool.Provisioning.PublishAsync(path.Name, publication, cli.Token);
+        await Show(cli, volume, $"published volume {volume} to {client}");
+    }
+
+    private static Command DefineUnpublish() =>
+        Define(
+            "unpublish",
+            "End a client's access to a published volume, and fence it.",
+            Volume,
+            Text("client", "Name of the client. Default: all clients.").Optional(),
+            UnpublishAsync
+        );
+
+    private static async Task UnpublishAsync(Invocation cli, VolumePath path, string? client)
+    {
+        if (client == "")
+        {
+            throw Usage("the client name is empty");
+        }
+
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        await pool.Provisioning.UnpublishAsync(volume, client, cli.Token);
+
+        string message;
+        if (client is null)
+        {
+            message = $"unpublished volume {volume} from all clients";
+        }
+        else if (volume.Publications.Any(publication => publication.Host == client))
+        {
+            message = $"unpublished volume {volume} from {client}";
+        }
+        else
+        {
+            message = $"volume {volume} was not published to {client}";
+        }
+
+        await Show(cli, volume, message);
+    }
+
+    private static Command DefineDemote() =>
+        Define(
+            "demote",
+            "Make the primary copy of a mirrored volume read-only. Its next backup hands over to the other copy.",
+            Volume,
+            Evict("Demote the volume even if it is open."),
+            DemoteAsync
+        );
+
+    private static async Task DemoteAsync(Invocation cli, VolumePath path, bool force)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.Mirrors.DemoteAsync(path.Name, force, cli.Token);
+        if (volume.MirrorRole != MirrorRole.Demoted)
+        {
+            await Show(cli, volume, $"volume {volume} is already a standby");
+            return;
+        }
+
+        string message =
+            $"demoted volume {volume}; the other copy can be promoted after the next backup, "
+            + "by policy or by 'cairn backup create' in the cluster that has the target";
+        await Show(cli, volume, message);
+    }
+
+    private static Command DefinePromote() =>
+        Define(
+            "promote",
+            "Make a copy of a mirrored volume the primary one, which can be written. "
+                + "The other copy must have been demoted and backed up.",
+            Volume,
+            Force("Promote a standby without its other copy, whose changes since the last backup it then lacks."),
+            PromoteAsync
+        );
+
+    private static async Task PromoteAsync(Invocation cli, VolumePath path, bool force)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.Mirrors.PromoteAsync(path.Name, force, cli.Token);
+
+        string message = $"promoted volume {volume}";
+        if (force && volume.Synchronized is not null)
+        {
+            long lastBackupUnixMs = volume.Synchronized.Value.ToUnixTimeMilliseconds();
+            message += $", last backed up at {FormatTimestamp(lastBackupUnixMs)}";
+        }
+
+        await Show(cli, volume, message);
+    }
+
+    private static Command DefineUnmirror() =>
+        Define(
+            "unmirror",
+            "Stop mirroring a primary volume, and remove its mirror snapshots. The other copy is not removed.",
+            Volume,
+            UnmirrorAsync
+        );
+
+    private static async Task UnmirrorAsync(Invocation cli, VolumePath path)
+    {
+        VolumePool pool = await OpenAsync(cli, path);
+        VolumeInfo volume = await pool.Mirrors.DisableAsync(path.Name, cli.Token);
+
+        string message = $"volume {volume} is no longer mirrored; a backup policy that selects it will mirror it again";
+        await Show(cli, volume, message);
+    }
+
+    private static bool IsOfKind(VolumePath path, VolumePathKind kind) =>
+        kind switch
+        {
+            VolumePathKind.Volume => path.Snapshot is null,
+            VolumePathKind.Snapshot => path.Snapshot is not null,
+            _ => true,
+        };
+
+    private static long ParseSize(string text) =>
+        QuantityParser.ParseBytes(text) ?? throw Invalid("size", text, "a value such as 100G, 1.5TiB or 4096");
+
+    private static NewSize ParseNewSize(string text)
+    {
+        bool isIncrement = text.StartsWith('+');
+        long? bytes = QuantityParser.ParseBytes(isIncrement ? text[1..] : text);
+        if (bytes is null)
+        {
+            throw Invalid("size", text, "a value such as 100G, 1.5TiB or 4096, or an increment such as +50G");
+        }
+
+        return new NewSize(bytes.Value, isIncrement);
+    }
+
+    /// <summary>Parses a duration, which must have a unit unless it is zero.</summary>
+    private static TimeSpan? ParseRetention(string text)
+    {
+        TimeSpan? retention = QuantityParser.ParseDuration(text);
+        if (retention == TimeSpan.Zero)
+        {
+            return retention;
+        }
+
+        if (retention is null || !char.IsLetter(text[^1]))
+        {
+            throw Invalid("retention", text, "a number and a unit, such as 12h or 7d");
+        }
+
+        return retention;
+    }
+
+    /// <summary>
+    /// Returns a volume's new name, which the user can write as NAME or, with the same pool, as POOL/NAME.
+    /// </summary>
+    private static string ParseNewName(VolumePath old, string text)
+    {
+        VolumePath? path = VolumePath.Parse(text);
+        if (path is null)
+        {
+            return text;
+        }
+
+        if (path.Pool != old.Pool || path.Snapshot is not null)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "cannot move a volume to another pool by renaming it; use 'cairn volume move'"
+            );
+        }
+
+        return path.Name;
+    }
+
+    private static VolumeSettings ParseSetting(string variable, string value) =>
+        variable switch
+        {
+            "iops" => new VolumeSettings { OperationsPerSecond = ParseLimit(variable, value) },
+            "bps" => new VolumeSettings { BytesPerSecond = ParseLimit(variable, value) },
+            "lock" => ParseLockMode(value),
+            "label" => ParseLabel(value),
             _ => throw Usage($"unknown volume setting '{variable}': expected iops, bps, lock or label"),
         };
+
+    private static long ParseLimit(string variable, string value) =>
+        QuantityParser.ParseBytes(value) ?? throw InvalidSetting(variable, value, "a limit such as 1000 or 100MiB");
+
+    private static VolumeSettings ParseLockMode(string value)
+    {
+        if (value is not ("strict" or "takeover"))
+        {
+            throw InvalidSetting("lock", value, "strict or takeover");
+        }
+
+        return new VolumeSettings { HasStrictLock = value == "strict" };
     }
+
+    private static VolumeSettings ParseLabel(string value)
+    {
+        if (value.Split('=', 2) is not [var key, var text] || key.Length == 0)
+        {
+            throw InvalidSetting("label", value, "KEY=VALUE");
+        }
+
+        return new VolumeSettings { Labels = new Dictionary<string, string> { [key] = text } };
+    }
+
+    private static AdminException InvalidSetting(string variable, string value, string expected) =>
+        Usage($"invalid value '{value}' for {variable}: expected {expected}");
+
+    /// <summary>The argument of `cairn volume resize`: the new size, or the amount to add.</summary>
+    private readonly record struct NewSize(long Bytes, bool IsIncrement);
 }
 
 /// <summary>The result of a command that has nothing else to report.</summary>

@@ -1,5 +1,6 @@
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Shell;
+using Cairn.Client;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;
@@ -31,61 +32,96 @@ internal sealed record VolumeView(
     IReadOnlyList<string> PublishedTo
 )
 {
-    internal string Limits =>
-        string.Join(
-            ", ",
-            new[]
+    /// <summary>The I/O limits as text, which is empty if there are none.</summary>
+    internal string Limits
+    {
+        get
+        {
+            List<string> limits = [];
+            if (OpsLimit > 0)
             {
-                OpsLimit > 0 ? $"{FormatCount(OpsLimit)} ops/s" : null,
-                BytesLimit > 0 ? $"{FormatBytes(BytesLimit)}/s" : null,
-            }.OfType<string>()
-        );
+                limits.Add($"{FormatCount(OpsLimit)} ops/s");
+            }
+
+            if (BytesLimit > 0)
+            {
+                limits.Add($"{FormatBytes(BytesLimit)}/s");
+            }
+
+            return string.Join(", ", limits);
+        }
+    }
 
     public static VolumeView From(VolumeReport report)
     {
-        VolumeInfo v = report.Volume;
-        return new(
-            v.Pool,
-            v.Name,
-            v.Id,
-            v.Size,
-            report.AllocatedBytes,
-            v.ObjectSize,
-            v.Created.ToUnixTimeMilliseconds(),
-            v.Limits.OperationsPerSecond,
-            v.Limits.BytesPerSecond,
-            string.Join(
-                ", ",
-                v.Users.Where(static u => u.OwnsLock).Select(static u => $"{u.Entity} on {u.Host}").Distinct()
-            ),
-            report.GetState(TimeProvider.System.GetUtcNow()),
-            v.Origin.Length > 0 ? v.Origin : null,
-            report.Schedule?.Select(static r => $"{r}").ToArray(),
-            report.Snapshots?.Select(static s => SnapshotView.From(s.Snapshot, s.ExclusiveBytes)).ToArray(),
-            v.HasStrictLock ? "strict" : "takeover",
-            v.Labels,
-            v.Users.Count,
-            [.. v.Publications.Select(static p => p.Host)]
+        VolumeInfo volume = report.Volume;
+        IEnumerable<VolumeUser> lockOwners = volume.Users.Where(static user => user.OwnsLock);
+        IEnumerable<string> writers = lockOwners.Select(static user => $"{user.Entity} on {user.Host}").Distinct();
+        string[]? rules = report.Schedule?.Select(static rule => $"{rule}").ToArray();
+        SnapshotView[]? snapshots = report
+            .Snapshots?.Select(static entry => SnapshotView.From(entry.Snapshot, entry.ExclusiveBytes))
+            .ToArray();
+
+        return new VolumeView(
+            Pool: volume.Pool,
+            Name: volume.Name,
+            Id: volume.Id,
+            Size: volume.Size,
+            Written: report.AllocatedBytes,
+            ObjectSize: volume.ObjectSize,
+            CreatedUnixMs: volume.Created.ToUnixTimeMilliseconds(),
+            OpsLimit: volume.Limits.OperationsPerSecond,
+            BytesLimit: volume.Limits.BytesPerSecond,
+            Writer: string.Join(", ", writers),
+            State: report.GetState(TimeProvider.System.GetUtcNow()),
+            Parent: volume.Origin.Length > 0 ? volume.Origin : null,
+            Keep: rules,
+            Snapshots: snapshots,
+            Lock: volume.HasStrictLock ? "strict" : "takeover",
+            Labels: volume.Labels,
+            Open: volume.Users.Count,
+            PublishedTo: [.. volume.Publications.Select(static publication => publication.Host)]
         );
     }
 
-    public IEnumerable<string> Format() =>
+    public IEnumerable<string> Format()
+    {
+        string written = Written is null ? "-" : FormatBytes(Written.Value);
+        string limits = Limits.Length > 0 ? Limits : "none";
+        string writer = Writer.Length > 0 ? Writer : "none";
+        List<string> lines =
         [
             $"volume   {Pool}/{Name}",
             $"id       {Id}",
             $"size     {FormatBytes(Size)} ({Size} bytes), object size {FormatBytes(ObjectSize)}",
-            $"written  {(Written is { } written ? FormatBytes(written) : "-")}",
+            $"written  {written}",
             $"created  {FormatTimestamp(CreatedUnixMs)}",
-            $"limits   {(Limits.Length > 0 ? Limits : "none")}",
-            $"writer   {(Writer.Length > 0 ? Writer : "none")}",
+            $"limits   {limits}",
+            $"writer   {writer}",
             $"lock     {Lock}",
             $"state    {State}",
             .. PublishedTo.Select(static host => $"host     {host}"),
             .. Labels.Select(static label => $"label    {label.Key}={label.Value}"),
-            .. Parent is null ? (string[])[] : [$"parent   {Parent}"],
-            .. Keep is [_, ..] ? [$"schedule {string.Join(' ', Keep)}"] : (string[])[],
-            .. Snapshots is [_, ..] ? SnapshotView.Format(Snapshots).Prepend("") : [],
         ];
+
+        if (Parent is not null)
+        {
+            lines.Add($"parent   {Parent}");
+        }
+
+        if (Keep is { Count: > 0 })
+        {
+            lines.Add($"schedule {string.Join(' ', Keep)}");
+        }
+
+        if (Snapshots is { Count: > 0 })
+        {
+            lines.Add("");
+            lines.AddRange(SnapshotView.Format(Snapshots));
+        }
+
+        return lines;
+    }
 }
 
 /// <summary>The use of a volume, for display.</summary>
@@ -97,49 +133,74 @@ internal sealed record VolumeStatusView(
     IReadOnlyList<VolumeUserView> Users
 )
 {
-    public static VolumeStatusView From(VolumeReport report) =>
-        new(
-            $"{report.Volume}",
-            VolumeView.From(report).State,
-            VolumeView.From(report).Lock,
-            [
-                .. report.LockOwners.Select(static o =>
-                    $"{o.Entity} on {o.Host} since {FormatTimestamp(o.Since.ToUnixTimeMilliseconds())}"
-                ),
-            ],
-            [
-                .. report
-                    .Volume.Users.OrderBy(static u => u.Since)
-                    .Select(u => new VolumeUserView(
-                        u.Host,
-                        u.Entity,
-                        u.Process,
-                        u.Since.ToUnixTimeMilliseconds(),
-                        u.SnapshotId == 0
-                            ? null
-                            : report.Snapshots!.FirstOrDefault(s => s.Snapshot.Id == u.SnapshotId).Snapshot?.Label
-                                ?? "(temporary)",
-                        u.RunsOperation ? "operation"
-                            : u.OwnsLock ? "writer"
-                            : u.IsWritable ? "read-write"
-                            : "read-only"
-                    )),
-            ]
-        );
+    public static VolumeStatusView From(VolumeReport report)
+    {
+        VolumeView volume = VolumeView.From(report);
+        string[] lockOwners = [.. report.LockOwners.Select(FormatLockOwner)];
 
-    public IEnumerable<string> Format() =>
-        [
-            $"volume  {Volume}",
-            $"state   {State}",
-            $"lock    {Lock}, {(LockOwners.Count == 0 ? "not held" : $"held by {string.Join(", ", LockOwners)}")}",
-            .. Users.Count == 0
-                ? ["open    no"]
-                : TextTable
-                    .Format("HOST|CLIENT|PROCESS|SINCE|SNAPSHOT|MODE", Users, static u =>
-                        [u.Host, u.Entity, u.Process, FormatTimestamp(u.SinceUnixMs), u.Snapshot, u.Mode]
-                    )
-                    .Prepend(""),
-        ];
+        IEnumerable<VolumeUser> oldestFirst = report.Volume.Users.OrderBy(static user => user.Since);
+        VolumeUserView[] users = [.. oldestFirst.Select(user => ToView(user, report))];
+
+        return new VolumeStatusView($"{report.Volume}", volume.State, volume.Lock, lockOwners, users);
+    }
+
+    public IEnumerable<string> Format()
+    {
+        string owners = LockOwners.Count == 0 ? "not held" : $"held by {string.Join(", ", LockOwners)}";
+        List<string> lines = [$"volume  {Volume}", $"state   {State}", $"lock    {Lock}, {owners}"];
+        if (Users.Count == 0)
+        {
+            lines.Add("open    no");
+        }
+        else
+        {
+            lines.Add("");
+            lines.AddRange(TextTable.Format("HOST|CLIENT|PROCESS|SINCE|SNAPSHOT|MODE", Users, GetCells));
+        }
+
+        return lines;
+    }
+
+    private static object?[] GetCells(VolumeUserView user) =>
+        [user.Host, user.Entity, user.Process, FormatTimestamp(user.SinceUnixMs), user.Snapshot, user.Mode];
+
+    private static string FormatLockOwner(NamespaceLockOwner owner) =>
+        $"{owner.Entity} on {owner.Host} since {FormatTimestamp(owner.Since.ToUnixTimeMilliseconds())}";
+
+    private static VolumeUserView ToView(VolumeUser user, VolumeReport report)
+    {
+        long sinceUnixMs = user.Since.ToUnixTimeMilliseconds();
+        string? snapshot = user.SnapshotId == 0 ? null : GetSnapshotLabel(report, user.SnapshotId);
+        return new VolumeUserView(user.Host, user.Entity, user.Process, sinceUnixMs, snapshot, GetMode(user));
+    }
+
+    private static string GetSnapshotLabel(VolumeReport report, long snapshotId)
+    {
+        foreach ((VolumeSnapshot snapshot, _) in report.Snapshots!)
+        {
+            if (snapshot.Id == snapshotId)
+            {
+                return snapshot.Label;
+            }
+        }
+
+        return "(temporary)";
+    }
+
+    private static string GetMode(VolumeUser user)
+    {
+        if (user.RunsOperation)
+        {
+            return "operation";
+        }
+
+        if (user.OwnsLock)
+        {
+            return "writer";
+        }
+
+        return user.IsWritable ? "read-write" : "read-only";
+    }
 }
 
 /// <param name="Snapshot">The snapshot that the process has open, or null for the volume itself.</param>
@@ -168,36 +229,61 @@ internal sealed record SnapshotView(
 {
     public string Label => Name.Length > 0 ? Name : $"{Number}";
 
-    public static SnapshotView From(VolumeSnapshot s, long? held = null) =>
+    public static SnapshotView From(VolumeSnapshot snapshot, long? held = null) =>
         new(
-            $"{s.Volume.Pool}/{s.Volume.Name}",
-            s.Name,
-            s.Id,
-            s.Created.ToUnixTimeMilliseconds(),
-            s.Volume.Size,
+            $"{snapshot.Volume.Pool}/{snapshot.Volume.Name}",
+            snapshot.Name,
+            snapshot.Id,
+            snapshot.Created.ToUnixTimeMilliseconds(),
+            snapshot.Volume.Size,
             held,
-            s.IsScheduled,
-            s.Clones,
-            s.IsDiffBase
+            snapshot.IsScheduled,
+            snapshot.Clones,
+            snapshot.IsDiffBase
         );
 
     /// <summary>Formats a table. The space must have been counted for all of the snapshots or for none.</summary>
-    public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all) =>
-        TextTable.Format(
-            $"SNAPSHOT|>NUMBER|CREATED|>SIZE|{(all.Any(static s => s.Held is not null) ? ">UNIQUE|" : "")}RETENTION",
-            all,
-            static s =>
-                [
-                    s.Label,
-                    s.Number,
-                    FormatTimestamp(s.CreatedUnixMs),
-                    FormatBytes(s.Size),
-                    .. s.Held is { } held ? [FormatBytes(held)] : (string[])[],
-                    s.Clones > 0 ? $"used by {s.Clones} clone(s)"
-                    : s.Name.Split('-') is ["cairn", "backup" or "mirror", _, ..] ? "needed by backups"
-                    : !s.Scheduled ? "manual"
-                    : s.DiffBase ? "base of the next diff"
-                    : "scheduled",
-                ]
-        );
+    public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all)
+    {
+        bool isSpaceCounted = all.Any(static snapshot => snapshot.Held is not null);
+        string uniqueColumn = isSpaceCounted ? ">UNIQUE|" : "";
+        string header = $"SNAPSHOT|>NUMBER|CREATED|>SIZE|{uniqueColumn}RETENTION";
+        return TextTable.Format(header, all, static snapshot => snapshot.GetCells());
+    }
+
+    private object?[] GetCells()
+    {
+        List<object?> cells = [Label, Number, FormatTimestamp(CreatedUnixMs), FormatBytes(Size)];
+        if (Held is not null)
+        {
+            cells.Add(FormatBytes(Held.Value));
+        }
+
+        cells.Add(DescribeRetention());
+        return [.. cells];
+    }
+
+    /// <summary>Returns the main reason why the snapshot is kept.</summary>
+    private string DescribeRetention()
+    {
+        if (Clones > 0)
+        {
+            return $"used by {Clones} clone(s)";
+        }
+
+        bool belongsToBackups =
+            Name.StartsWith("cairn-backup-", StringComparison.Ordinal)
+            || Name.StartsWith("cairn-mirror-", StringComparison.Ordinal);
+        if (belongsToBackups)
+        {
+            return "needed by backups";
+        }
+
+        if (!Scheduled)
+        {
+            return "manual";
+        }
+
+        return DiffBase ? "base of the next diff" : "scheduled";
+    }
 }
