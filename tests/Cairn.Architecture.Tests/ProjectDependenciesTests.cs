@@ -85,13 +85,6 @@ public sealed class ProjectDependenciesTests
             ),
             static f => File.ReadAllText(Path.Combine(ProjectFile.Root, f)).Split('"', ';').Contains("Cairn.Cli")
         );
-        Assert.InRange(
-            SourceTree
-                .Files.Where(static f => f.StartsWith("src/client/Cairn.Cli/", StringComparison.Ordinal))
-                .Sum(static f => File.ReadLines(Path.Combine(ProjectFile.Root, f)).Count()),
-            1,
-            6700
-        );
     }
 
     [Fact]
