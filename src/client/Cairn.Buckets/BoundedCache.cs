@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace Cairn.Buckets;
 
-/// <summary>A cache that starts again when it is full. That suffices for values that are cheap to get again.</summary>
+/// <summary>A cache that is cleared when it is full. That suffices for values that are cheap to get again.</summary>
 public sealed class BoundedCache<T>(int capacity)
     where T : class
 {
@@ -10,6 +10,7 @@ public sealed class BoundedCache<T>(int capacity)
 
     public T? Find(string key) => _values.GetValueOrDefault(key);
 
+    /// <summary>Caches a value, and returns it.</summary>
     public T Add(string key, T value)
     {
         if (_values.Count >= capacity)
@@ -17,6 +18,7 @@ public sealed class BoundedCache<T>(int capacity)
             _values.Clear();
         }
 
-        return _values[key] = value;
+        _values[key] = value;
+        return value;
     }
 }

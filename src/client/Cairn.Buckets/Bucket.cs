@@ -19,23 +19,26 @@ public readonly record struct VersionState(ObjectRecord Version, bool IsLatest, 
 /// </summary>
 public sealed class Bucket
 {
+    /// <summary>The number of uploads that are aborted at once after the bucket has been removed.</summary>
+    private const int AbortBatch = 100;
+
     /// <summary>
-    /// A request that has taken longer, usually because it has waited for its client, checks the configuration again.
+    /// A request that has taken longer than this, usually because it has waited for its client, checks the
+    /// configuration again.
     /// </summary>
     private static readonly TimeSpan ConfigLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly UserRecord? _owner;
-    private readonly long _opened;
+    private readonly long _openedAt;
 
     internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, ShardMap map, BlobStore blobs)
     {
-        (Store, Record, _owner, Blobs, _opened) = (store, record, owner, blobs, store.Time.GetTimestamp());
-        Index = new(
-            map,
-            store.Time,
-            token => store.Catalog.UpdateBucketAsync(record, static b => b.Removal = "", token),
-            (record.Quota ?? owner?.Quota) is null ? null : AccountAsync
-        );
+        Store = store;
+        Record = record;
+        Blobs = blobs;
+        _owner = owner;
+        _openedAt = store.Time.GetTimestamp();
+        Index = new BucketIndex(map, store.Time, CancelRemovalAsync, Quotas.HasAny ? AccountAsync : null);
     }
 
     public BucketRecord Record { get; }
@@ -55,11 +58,7 @@ public sealed class Bucket
 
     internal BlobStore Blobs { get; }
 
-    /// <summary>The nearest quota on the size. It also limits the data that belongs to no object.</summary>
-    private (string? Account, long Bytes) SizeQuota =>
-        Record.Quota is { HasMaxBytes: true } own ? ($"data/{Record.Id}", own.MaxBytes)
-        : _owner?.Quota is { HasMaxBytes: true } shared ? ($"data/user/{_owner.Name}", shared.MaxBytes)
-        : (null, long.MaxValue);
+    private BucketQuotas Quotas => new(Record, _owner);
 
     /// <summary>Gets a version, which can be a delete marker.</summary>
     /// <param name="versionId">Null for the latest.</param>
@@ -67,13 +66,23 @@ public sealed class Bucket
         Index.RunAsync(key, VersionRules.GetNames(key, versionId), entries => entries.Find(versionId), token);
 
     /// <summary>Gets the blobs of a version: one, or one for each part.</summary>
-    public async ValueTask<IReadOnlyList<Blob>> GetBlobsAsync(Content content, CancellationToken token) =>
-        (
-            content.Manifest is not { } manifest
-                ? content
-                : Store.Manifests.Find(manifest.Id)
-                    ?? Store.Manifests.Add(manifest.Id, await ReadManifestAsync(manifest, token))
-        ).Blobs;
+    public async ValueTask<IReadOnlyList<Blob>> GetBlobsAsync(Content content, CancellationToken token)
+    {
+        Blob? manifest = content.Manifest;
+        if (manifest is null)
+        {
+            return content.Blobs;
+        }
+
+        Content? listed = Store.Manifests.Find(manifest.Id);
+        if (listed is null)
+        {
+            listed = await ReadManifestAsync(manifest, token);
+            Store.Manifests.Add(manifest.Id, listed);
+        }
+
+        return listed.Blobs;
+    }
 
     /// <inheritdoc cref="BlobStore.ReadAsync"/>
     public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadAsync(
@@ -95,7 +104,10 @@ public sealed class Bucket
         await foreach (IndexShard shard in Index.Map.WalkAsync(token))
         {
             total += ShardMap.GetUsage(shard);
-            await (publish ? Index.Map.PublishAsync(shard.Id, token) : Task.CompletedTask);
+            if (publish)
+            {
+                await Index.Map.PublishAsync(shard.Id, token);
+            }
         }
 
         return total;
@@ -110,21 +122,21 @@ public sealed class Bucket
         Func<ObjectRecord> describe,
         Action<ObjectRecord?>? check,
         CancellationToken token
-    ) =>
-        StoreAsync(
-            key,
-            payload,
-            payload.MaxLength <= Store.Options.InlineBytes,
-            VersionRules.GetNames(key),
-            (entries, blob) =>
-            {
-                check?.Invoke(entries.GetLatest());
-                ObjectRecord added = describe().Clone();
-                (added.Size, added.Content) = (blob.Size, new Content { Blobs = { blob } });
-                return entries.Add(added, IsVersioned, Store.NowMs, blob.Id);
-            },
-            token
-        );
+    )
+    {
+        bool isInline = payload.MaxLength <= Store.Options.InlineBytes;
+        return StoreAsync(key, payload, isInline, VersionRules.GetNames(key), AddVersion, token);
+
+        ObjectRecord AddVersion(KeyTransaction entries, Blob blob)
+        {
+            check?.Invoke(entries.GetLatest());
+
+            ObjectRecord added = describe().Clone();
+            added.Size = blob.Size;
+            added.Content = new Content { Blobs = { blob } };
+            return entries.Add(added, IsVersioned, Store.NowMs, blob.Id);
+        }
+    }
 
     /// <summary>Changes the attributes of a version, such as its tags.</summary>
     /// <param name="change">
@@ -135,19 +147,18 @@ public sealed class Bucket
         string? versionId,
         Action<ObjectRecord?> change,
         CancellationToken token
-    ) =>
-        Index.RunAsync(
-            key,
-            VersionRules.GetNames(key, versionId),
-            entries =>
-            {
-                ObjectRecord? version = entries.Find(versionId)?.Clone();
-                change(version);
-                entries.Replace(version!);
-                return version!;
-            },
-            token
-        );
+    )
+    {
+        return Index.RunAsync(key, VersionRules.GetNames(key, versionId), ModifyVersion, token);
+
+        ObjectRecord ModifyVersion(KeyTransaction entries)
+        {
+            ObjectRecord? version = entries.Find(versionId)?.Clone();
+            change(version);
+            entries.Replace(version!);
+            return version!;
+        }
+    }
 
     /// <summary>
     /// Deletes a version. Without an ID, a bucket that has ever had versioning gets a delete marker instead.
@@ -161,23 +172,32 @@ public sealed class Bucket
         bool bypassGovernance,
         Action<ObjectRecord>? check,
         CancellationToken token
-    ) =>
-        CommitAsync(
-            key,
-            GetNamesForDeletion(key, versionId),
-            0,
-            entries =>
-            {
-                ObjectRecord? version = entries.Find(versionId);
-                if (version is not null)
-                {
-                    check?.Invoke(version);
-                }
+    )
+    {
+        return CommitAsync(key, GetNamesForDeletion(key, versionId), bytes: 0, DeleteVersion, token);
 
-                return Delete(entries, version, versionId is not null, user, bypassGovernance, Store.NowMs);
-            },
-            token
-        );
+        ObjectRecord? DeleteVersion(KeyTransaction entries)
+        {
+            ObjectRecord? version = entries.Find(versionId);
+            if (version is not null)
+            {
+                check?.Invoke(version);
+            }
+
+            long nowMs = Store.NowMs;
+            if (versionId is null && NeedsDeleteMarker(version))
+            {
+                return AddDeleteMarker(entries, user, nowMs);
+            }
+
+            if (version is not null)
+            {
+                entries.Remove(version, nowMs, bypassGovernance);
+            }
+
+            return version;
+        }
+    }
 
     /// <summary>
     /// Applies a lifecycle rule to a version if it is still due. A current object is deleted as if no ID were given.
@@ -189,46 +209,56 @@ public sealed class Bucket
         long nowMs,
         Func<VersionState, bool> isDue,
         CancellationToken token
-    ) =>
-        Index.ForCleanup.RunAsync(
-            key,
-            GetNamesForDeletion(key, id),
-            entries =>
-            {
-                bool isLatest = entries.GetLatest()?.Id == id;
-                if (
-                    entries.Find(id) is not { } version
-                    || !isDue(new(version, isLatest, isLatest && entries.Get(Space.Noncurrent) is null))
-                )
-                {
-                    return false;
-                }
+    )
+    {
+        return Index.ForCleanup.RunAsync(key, GetNamesForDeletion(key, id), ExpireVersion, token);
 
-                bool isPermanent = !isLatest || version.IsDeleteMarker;
-                return (!isPermanent || !(version.LegalHold || version.IsRetained(nowMs, bypassGovernance: false)))
-                    && Delete(entries, version, isPermanent, Record.Owner, bypassGovernance: false, nowMs) is not null;
-            },
-            token
-        );
+        bool ExpireVersion(KeyTransaction entries)
+        {
+            bool isLatest = entries.GetLatest()?.Id == id;
+            ObjectRecord? version = entries.Find(id);
+            if (version is null)
+            {
+                return false;
+            }
+
+            bool isOnly = isLatest && entries.Get(Space.Noncurrent) is null;
+            if (!isDue(new VersionState(version, isLatest, isOnly)))
+            {
+                return false;
+            }
+
+            bool isCurrentObject = isLatest && !version.IsDeleteMarker;
+            if (!isCurrentObject && version.IsLocked(nowMs, bypassGovernance: false))
+            {
+                return false;
+            }
+
+            if (isCurrentObject && NeedsDeleteMarker(version))
+            {
+                AddDeleteMarker(entries, Record.Owner, nowMs);
+            }
+            else
+            {
+                entries.Remove(version, nowMs, bypassGovernance: false);
+            }
+
+            return true;
+        }
+    }
 
     /// <inheritdoc cref="BucketStore.RemoveAsync"/>
     public async Task RemoveAsync()
     {
-        // Its open uploads then no longer count toward the quota. So they cannot wait for maintenance, and this cannot
-        // be canceled.
+        // The open uploads of a removed bucket no longer count toward the quota. So aborting them cannot be left to
+        // maintenance, and the removal cannot be canceled.
         await Store.RemoveAsync(Record, CancellationToken.None);
-        await Index.DeferOnFailureAsync("abort the uploads of a removed bucket", async none =>
+
+        bool hasSizeQuota = Quotas.GetSizeLimit().Account is not null;
+        if (hasSizeQuota)
         {
-            while (
-                SizeQuota.Account is not null
-                && (await ListAsync(new(ListingKind.Uploads, 100), none)).Items is [_, ..] uploads
-            )
-            {
-                await Task.WhenAll(
-                    uploads.Select(upload => Uploads.AbortIfOpenAsync(upload.Key, upload.Object!.Id, none))
-                );
-            }
-        });
+            await Index.DeferOnFailureAsync("abort the uploads of a removed bucket", AbortUploadsAsync);
+        }
     }
 
     /// <summary>
@@ -239,49 +269,62 @@ public sealed class Bucket
     /// </param>
     public async Task RevalidateAsync(long bytes, CancellationToken token)
     {
-        if (bytes > Store.Options.InlineBytes || Store.Time.GetElapsedTime(_opened) > ConfigLifetime)
+        bool isSmall = bytes <= Store.Options.InlineBytes;
+        if (isSmall && Store.Time.GetElapsedTime(_openedAt) <= ConfigLifetime)
         {
-            S3CatalogView view = await Store.Catalog.GetViewAsync();
-            await view.RequireValidAsync(AccessKey, token);
-            if ((await view.FindUserAsync(Record.Owner, token))?.IsSuspended == true)
-            {
-                throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
-            }
+            return;
+        }
 
-            BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
-            if (current?.Id != Record.Id)
-            {
-                throw S3Catalog.CreateNoSuchBucket(Record.Name);
-            }
+        S3CatalogView view = await Store.Catalog.GetViewAsync();
+        await view.RequireValidAsync(AccessKey, token);
 
-            if (
-                current.Versioning != Record.Versioning
-                || !current.Grants.Equals(Record.Grants)
-                || !current.Documents.Equals(Record.Documents)
-            )
-            {
-                throw new S3Exception(
-                    S3Error.SlowDown,
-                    "The configuration of the bucket changed during the request. Send it again."
-                );
-            }
+        UserRecord? owner = await view.FindUserAsync(Record.Owner, token);
+        if (owner is { IsSuspended: true })
+        {
+            throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
+        }
+
+        BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
+        if (current is null || current.Id != Record.Id)
+        {
+            throw S3Catalog.CreateNoSuchBucket(Record.Name);
+        }
+
+        bool isUnchanged =
+            current.Versioning == Record.Versioning
+            && current.Grants.Equals(Record.Grants)
+            && current.Documents.Equals(Record.Documents);
+        if (!isUnchanged)
+        {
+            throw new S3Exception(
+                S3Error.SlowDown,
+                "The configuration of the bucket changed during the request. Send it again."
+            );
         }
     }
 
     /// <summary>Applies the quotas before any data is received.</summary>
-    /// <returns>The most that an upload can have.</returns>
+    /// <returns>The greatest length that the upload can have.</returns>
     public async Task<long> LimitLengthAsync(string key, long minLength, long maxLength, CancellationToken token)
     {
-        long room = Math.Max((await Store.GetHeadroomAsync(Record, _owner, token)).Bytes, 0);
-        room += maxLength <= room ? 0 : (await FindAsync(key, VersionRules.NullId, token))?.Size ?? 0;
-        CheckQuota(new(0, room), 0, minLength);
+        BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
+        long room = Math.Max(headroom.Bytes, 0);
+        if (maxLength > room)
+        {
+            // The upload may replace the key's null version, which would free that version's space.
+            ObjectRecord? nullVersion = await FindAsync(key, VersionRules.NullId, token);
+            room += nullVersion?.Size ?? 0;
+        }
+
+        BucketQuotas.RequireRoom(new BucketUsage(Objects: 0, Bytes: room), addedObjects: 0, addedBytes: minLength);
         return Math.Min(room, maxLength);
     }
 
     internal async Task<Content> ReadManifestAsync(Blob manifest, CancellationToken token)
     {
         using MemoryStream data = new((int)manifest.Size);
-        await foreach (ReadOnlyMemory<byte> chunk in Blobs.ReadAsync([manifest], 0, manifest.Size, null, token))
+        var chunks = Blobs.ReadAsync([manifest], offset: 0, manifest.Size, key: null, token);
+        await foreach (ReadOnlyMemory<byte> chunk in chunks)
         {
             data.Write(chunk.Span);
         }
@@ -302,38 +345,18 @@ public sealed class Bucket
         await RevalidateAsync(bytes, token);
 
         // Other commits of this process may not be in the published usage yet.
-        BucketUsage own = new(1, bytes);
-        string? account =
-            _owner?.Quota is not null ? $"user/{_owner.Name}"
-            : Record.Quota is null ? null
-            : Record.Id;
-        BucketUsage others = Store.Ledger.Reserve(account, own);
+        BucketUsage own = new(Objects: 1, bytes);
+        string? account = Quotas.GetCommitAccount();
+        BucketUsage otherCommits = Store.Ledger.Reserve(account, own);
         try
         {
-            BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token) - others;
-            return await Index.RunAsync(
-                key,
-                names,
-                entries =>
-                {
-                    bool wasLive = entries.Get(Space.Current) is not null;
-                    T result = decide(entries);
-
-                    // The parts of an upload have already been counted, and an object can always be hidden by a delete
-                    // marker.
-                    CheckQuota(
-                        headroom,
-                        wasLive && result is ObjectRecord { IsDeleteMarker: true } ? 0 : entries.Delta.Objects,
-                        result is ObjectRecord { UploadId.Length: > 0 } ? 0 : entries.Delta.Bytes
-                    );
-                    return result;
-                },
-                token
-            );
+            BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
+            headroom -= otherCommits;
+            return await Index.RunAsync(key, names, entries => DecideWithinQuota(entries, decide, headroom), token);
         }
         finally
         {
-            Store.Ledger.Reserve(account, default(BucketUsage) - own);
+            Store.Ledger.Release(account, own);
         }
     }
 
@@ -342,6 +365,7 @@ public sealed class Bucket
     /// piece is written, and the commit removes that entry. So at any moment either the index or the garbage collector
     /// owns it, and never both.
     /// </summary>
+    /// <param name="isInline">Whether the data is stored in the index entry, and so has no pieces.</param>
     internal async Task<T> StoreAsync<T>(
         string key,
         Payload payload,
@@ -364,19 +388,49 @@ public sealed class Bucket
             return await CommitAsync(key, names, blob.Size, entries => decide(entries, blob), token);
         }
 
-        (string? account, long limit) = SizeQuota;
+        (string? account, long limit) = Quotas.GetSizeLimit();
+        BucketUsage own = new(Objects: 0, payload.MaxLength);
         try
         {
-            return Store.Ledger.Reserve(account, new(0, payload.MaxLength)).Bytes > limit
-                ? throw new S3Exception(S3Error.SlowDown, "The uploads in progress exceed the quota.")
-                : await StorePiecesAsync(key, payload, blob, names, decide, token);
+            BucketUsage otherUploads = Store.Ledger.Reserve(account, own);
+            if (otherUploads.Bytes > limit)
+            {
+                throw new S3Exception(S3Error.SlowDown, "The uploads in progress exceed the quota.");
+            }
+
+            return await StorePiecesAsync(key, payload, blob, names, decide, token);
         }
         finally
         {
-            Store.Ledger.Reserve(account, new(0, -payload.MaxLength));
+            Store.Ledger.Release(account, own);
         }
     }
 
+    /// <summary>Runs a decision, and refuses it if its changes add more than the headroom.</summary>
+    private static T DecideWithinQuota<T>(KeyTransaction entries, Func<KeyTransaction, T> decide, BucketUsage headroom)
+    {
+        bool hadCurrentObject = entries.Get(Space.Current) is not null;
+        T result = decide(entries);
+        ObjectRecord? version = result as ObjectRecord;
+        BucketUsage delta = entries.Delta;
+
+        // A delete marker is always allowed to hide an object.
+        bool hidesObject = hadCurrentObject && version is { IsDeleteMarker: true };
+        long addedObjects = hidesObject ? 0 : delta.Objects;
+
+        // The parts of a multipart upload have already been counted.
+        bool isFromParts = version is not null && version.UploadId.Length > 0;
+        long addedBytes = isFromParts ? 0 : delta.Bytes;
+
+        BucketQuotas.RequireRoom(headroom, addedObjects, addedBytes);
+        return result;
+    }
+
+    /// <summary>Returns the names of a version's entries, and of the version that may become the latest.</summary>
+    private static string[] GetNamesForDeletion(string key, string? versionId) =>
+        [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
+
+    /// <summary>Records a blob as pending garbage, writes its pieces, and commits it.</summary>
     private async Task<T> StorePiecesAsync<T>(
         string key,
         Payload payload,
@@ -386,117 +440,132 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        string[] pending = [IndexNames.Format(Space.Garbage, key, blob.Id)];
-        await Index.RunAsync(key, pending, entries => SetGarbage(entries, blob, isPending: true), token);
+        string[] garbageNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
+        await Index.RunAsync(key, garbageNames, entries => SetGarbage(entries, blob, isPending: true), token);
+
         bool isCommitting = false;
         try
         {
             await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
-            isCommitting = true;
-            return await CommitAsync(
-                key,
-                [.. names, .. pending],
-                blob.Size,
-                entries =>
-                {
-                    if (entries.Get(Space.Garbage, blob.Id)?.Garbage is not { IsPending: true })
-                    {
-                        throw new S3Exception(
-                            S3Error.RequestTimeout,
-                            "The upload took so long that its data was discarded."
-                        );
-                    }
 
-                    entries.Set(Space.Garbage, blob.Id, null);
-                    return decide(entries, blob);
-                },
-                CancellationToken.None
-            ); // Otherwise a client that disconnects now would leave its data pending for a day.
+            // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
+            isCommitting = true;
+            return await CommitAsync(key, [.. names, .. garbageNames], blob.Size, TakeOverBlob, CancellationToken.None);
         }
         catch (Exception e) when (!isCommitting || e is S3Exception or NoSpaceException)
         {
-            // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
-            bool isQuiet = e is not CairnException { MayBeApplied: true };
-            await Index.DeferOnFailureAsync("remove the data of a failed upload", async none =>
-            {
-                await (isQuiet ? Blobs.RemoveAsync(blob, none) : Task.CompletedTask);
-                await Index.ForCleanup.RunAsync(
-                    key,
-                    pending,
-                    entries => SetGarbage(entries, isQuiet ? null : blob, isPending: false),
-                    none
-                );
-            });
+            // These failures prove that the commit was not applied, so no object refers to the blob.
+            await Index.DeferOnFailureAsync("remove the data of a failed upload", cleanupToken =>
+                DiscardFailedUploadAsync(key, blob, e, cleanupToken)
+            );
             throw;
         }
 
-        bool SetGarbage(KeyTransaction entries, Blob? data, bool isPending)
+        T TakeOverBlob(KeyTransaction entries)
         {
-            GarbageRecord? garbage = data is null
-                ? null
-                : new()
-                {
-                    Content = new() { Blobs = { data } },
-                    SinceMs = Store.NowMs,
-                    IsPending = isPending,
-                };
-            entries.Set(Space.Garbage, blob.Id, garbage is null ? null : new() { Garbage = garbage });
-            return true;
+            GarbageRecord? garbage = entries.Get(Space.Garbage, blob.Id)?.Garbage;
+            if (garbage is not { IsPending: true })
+            {
+                throw new S3Exception(S3Error.RequestTimeout, "The upload took so long that its data was discarded.");
+            }
+
+            entries.Set(Space.Garbage, blob.Id, null);
+            return decide(entries, blob);
         }
     }
 
-    private async Task AccountAsync(string shard, string key, KeyTransaction committed)
+    /// <summary>Removes the pieces of a blob that was not committed, or leaves them to the garbage collector.</summary>
+    private async Task DiscardFailedUploadAsync(string key, Blob blob, Exception failure, CancellationToken token)
     {
-        if (committed.Delta is not { Objects: 0, Bytes: 0 })
+        string[] names = [IndexNames.Format(Space.Garbage, key, blob.Id)];
+        if (failure is CairnException { MayBeApplied: true })
         {
-            await Index.Map.PublishAsync(shard, default);
-            await (_owner?.Quota is null ? Task.CompletedTask : Store.RefreshUserUsageAsync(Record));
+            // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
+            await Index.ForCleanup.RunAsync(key, names, entries => SetGarbage(entries, blob, isPending: false), token);
+            return;
         }
 
-        foreach ((string id, GarbageRecord garbage, long bytes) in committed.Discarded)
+        await Blobs.RemoveAsync(blob, token);
+        await Index.ForCleanup.UpdateAsync(key, names, entries => entries.Set(Space.Garbage, blob.Id, null), token);
+    }
+
+    /// <summary>Records a blob as garbage from now on, and returns the record.</summary>
+    /// <param name="isPending">Whether its writer can still commit it.</param>
+    private GarbageRecord SetGarbage(KeyTransaction entries, Blob blob, bool isPending)
+    {
+        GarbageRecord garbage = new()
         {
-            if (
-                SizeQuota is ({ } account, long limit)
-                && !Store.Ledger.TryKeepGarbage(account, Math.Max(bytes, Store.Options.InlineBytes), limit)
-            )
+            Content = new Content { Blobs = { blob } },
+            SinceMs = Store.NowMs,
+            IsPending = isPending,
+        };
+        entries.Set(Space.Garbage, blob.Id, new IndexEntry { Garbage = garbage });
+        return garbage;
+    }
+
+    /// <summary>
+    /// Publishes the usage after a commit to a bucket that has a quota. If the commit has discarded more data than can
+    /// remain as garbage, that data is removed at once.
+    /// </summary>
+    private async Task AccountAsync(string shardId, string key, KeyTransaction committed)
+    {
+        BucketUsage delta = committed.Delta;
+        if (delta.Objects != 0 || delta.Bytes != 0)
+        {
+            await Index.Map.PublishAsync(shardId, CancellationToken.None);
+            if (Quotas.HasOwnerQuota)
             {
-                await BucketMaintenance.CollectAsync(this, key, id, garbage, default);
+                await Store.RefreshUserUsageAsync(Record);
+            }
+        }
+
+        foreach (KeyTransaction.DiscardedData data in committed.Discarded)
+        {
+            (string? account, long limit) = Quotas.GetSizeLimit();
+            long chargedBytes = Math.Max(data.Bytes, Store.Options.InlineBytes);
+            bool canRemain = account is null || Store.Ledger.TryKeepGarbage(account, chargedBytes, limit);
+            if (!canRemain)
+            {
+                await BucketMaintenance.CollectAsync(this, key, data.Id, data.Garbage, CancellationToken.None);
             }
         }
     }
 
-    private static void CheckQuota(BucketUsage headroom, long objects, long bytes)
+    /// <summary>Cancels any attempt to remove the bucket, or throws if the bucket has been removed.</summary>
+    private Task CancelRemovalAsync(CancellationToken token) =>
+        Store.Catalog.UpdateBucketAsync(Record, static bucket => bucket.Removal = "", token);
+
+    private async Task AbortUploadsAsync(CancellationToken token)
     {
-        if (objects > Math.Max(headroom.Objects, 0) || bytes > Math.Max(headroom.Bytes, 0))
+        while (true)
         {
-            throw new S3Exception(S3Error.QuotaExceeded, "The quota of the bucket or of its owner would be exceeded.");
+            BucketListing page = await ListAsync(new ListingQuery(ListingKind.Uploads, AbortBatch), token);
+            if (page.Items.Count == 0)
+            {
+                return;
+            }
+
+            var aborts = page.Items.Select(upload => Uploads.AbortIfOpenAsync(upload.Key, upload.Object!.Id, token));
+            await Task.WhenAll(aborts);
         }
     }
 
-    private static string[] GetNamesForDeletion(string key, string? versionId) =>
-        [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
-
-    private ObjectRecord? Delete(
-        KeyTransaction entries,
-        ObjectRecord? version,
-        bool isPermanent,
-        string user,
-        bool bypassGovernance,
-        long nowMs
-    )
+    /// <summary>Returns whether a deletion without a version ID adds a delete marker, or removes the version.</summary>
+    private bool NeedsDeleteMarker(ObjectRecord? latest)
     {
-        // A version that is not null shows that versioning has been enabled since this request began.
-        if (!isPermanent && (Record.Versioning != Versioning.Unversioned || version is { IsNull: false }))
+        if (Record.Versioning != Versioning.Unversioned)
         {
-            ObjectRecord marker = new() { IsDeleteMarker = true, Owner = user };
-            return entries.Add(marker, Record.Versioning != Versioning.Suspended, nowMs, Store.Options.NewId());
+            return true;
         }
 
-        if (version is not null)
-        {
-            entries.Remove(version, nowMs, bypassGovernance);
-        }
+        // A version other than the null version shows that versioning has been enabled since this request began.
+        return latest is { IsNull: false };
+    }
 
-        return version;
+    private ObjectRecord AddDeleteMarker(KeyTransaction entries, string user, long nowMs)
+    {
+        ObjectRecord marker = new() { IsDeleteMarker = true, Owner = user };
+        bool isVersioned = Record.Versioning != Versioning.Suspended;
+        return entries.Add(marker, isVersioned, nowMs, Store.Options.NewId());
     }
 }

@@ -23,13 +23,17 @@ public sealed record ListingQuery(
     string AfterId = ""
 )
 {
-    /// <returns>Null if the key is listed itself.</returns>
-    internal string? GetCommonPrefix(string key) =>
-        Delimiter.Length > 0
-        && key.StartsWith(Prefix, StringComparison.Ordinal)
-        && key.IndexOf(Delimiter, Prefix.Length, StringComparison.Ordinal) is >= 0 and var index
-            ? key[..(index + Delimiter.Length)]
-            : null;
+    /// <summary>Returns the common prefix that a key is rolled up into, or null if the key itself is listed.</summary>
+    internal string? GetCommonPrefix(string key)
+    {
+        if (Delimiter.Length == 0 || !key.StartsWith(Prefix, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        int index = key.IndexOf(Delimiter, Prefix.Length, StringComparison.Ordinal);
+        return index < 0 ? null : key[..(index + Delimiter.Length)];
+    }
 }
 
 /// <summary>A version, an upload or a common prefix.</summary>
@@ -42,59 +46,88 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
 {
     internal static async Task<BucketListing> ReadAsync(BucketIndex index, ListingQuery query, CancellationToken token)
     {
-        string id =
-            query.AfterId == VersionRules.NullId && query.Kind == ListingKind.Versions
-                ? await index.RunAsync(
-                    query.AfterKey,
-                    VersionRules.GetNames(query.AfterKey),
-                    static key => key.GetLatest()?.NullId ?? "",
-                    token
-                )
-                : query.AfterId;
-        Space[] spaces = query.Kind switch
-        {
-            ListingKind.Objects => [Space.Current],
-            ListingKind.Versions => [Space.Current, Space.Marker, Space.Noncurrent],
-            _ => [Space.Upload],
-        };
-        IndexCursor cursor = new(
-            index.Map,
-            spaces,
-            query.Prefix,
-            query.AfterId.Length > 0 ? $"{query.AfterKey}\0{id}" : IndexNames.After(query.AfterKey),
-            query.Max + 2
-        );
+        string after = await GetStartPositionAsync(index, query, token);
+        IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, batch: query.Max + 2);
+
         List<ListedItem> items = [];
-        for (string? last = query.GetCommonPrefix(query.AfterKey); await cursor.NextAsync(token) is { } item; )
+        string? lastCommonPrefix = query.GetCommonPrefix(query.AfterKey);
+        while (true)
         {
-            string? common = query.GetCommonPrefix(item.Key);
+            IndexItem? item = await cursor.NextAsync(token);
+            if (item is null)
+            {
+                return new BucketListing(items, IsTruncated: false);
+            }
+
             if (item.Entry.Upload is { IsFinished: true })
             {
                 continue;
             }
 
-            if (common is null || common != last)
+            string? commonPrefix = query.GetCommonPrefix(item.Key);
+            bool isAlreadyListed = commonPrefix is not null && commonPrefix == lastCommonPrefix;
+            if (!isAlreadyListed)
             {
                 if (items.Count == query.Max)
                 {
-                    return new(items, query.Max > 0);
+                    return new BucketListing(items, IsTruncated: query.Max > 0);
                 }
 
-                ObjectRecord listed = item.Entry.Object ?? item.Entry.Upload.Template;
-                listed.Content = null; // A page would otherwise hold on to megabytes of inline data.
-                items.Add(
-                    common is null
-                        ? new(item.Key, listed, item.IsLatest, item.Entry.Upload?.Initiator ?? "")
-                        : new(common, null)
-                );
+                items.Add(ToListedItem(item, commonPrefix));
             }
 
-            if (common is not null)
+            if (commonPrefix is not null)
             {
-                cursor.Seek((last = common) + IndexNames.Last);
+                // All other keys with this prefix are represented by the same item.
+                lastCommonPrefix = commonPrefix;
+                cursor.Seek(commonPrefix + IndexNames.Last);
             }
         }
+    }
 
-        return new(items, false);
+    /// <summary>Returns the position in the index after which the page starts.</summary>
+    private static async ValueTask<string> GetStartPositionAsync(
+        BucketIndex index,
+        ListingQuery query,
+        CancellationToken token
+    )
+    {
+        string key = query.AfterKey;
+        string id = query.AfterId;
+        if (id.Length == 0)
+        {
+            return IndexNames.After(key);
+        }
+
+        if (id == VersionRules.NullId && query.Kind == ListingKind.Versions)
+        {
+            // The null version is stored under an ordinary ID, which the latest version records.
+            string[] names = VersionRules.GetNames(key);
+            id = await index.RunAsync(key, names, static entries => entries.GetLatest()?.NullId ?? "", token);
+        }
+
+        return IndexNames.FormatPosition(key, id);
+    }
+
+    private static Space[] GetSpaces(ListingKind kind) =>
+        kind switch
+        {
+            ListingKind.Objects => [Space.Current],
+            ListingKind.Versions => [Space.Current, Space.Marker, Space.Noncurrent],
+            _ => [Space.Upload],
+        };
+
+    private static ListedItem ToListedItem(IndexItem item, string? commonPrefix)
+    {
+        if (commonPrefix is not null)
+        {
+            return new ListedItem(commonPrefix, Object: null);
+        }
+
+        ObjectRecord listed = item.Entry.Object ?? item.Entry.Upload.Template;
+        listed.Content = null; // A page would otherwise hold on to megabytes of inline data.
+
+        string initiator = item.Entry.Upload?.Initiator ?? "";
+        return new ListedItem(item.Key, listed, item.IsLatest, initiator);
     }
 }

@@ -11,22 +11,38 @@ namespace Cairn.Buckets;
 public sealed class BucketMaintenance(BucketStore store)
 {
     internal const string ObjectName = "maintenance";
+    private const string ClockName = "clock";
+
+    /// <summary>The number of garbage entries that are collected at once.</summary>
     private const int Concurrency = 8;
+
+    /// <summary>The number of index entries that are read at once.</summary>
+    private const int PageEntries = 1000;
 
     /// <summary>
     /// How much faster than real time the trusted clock can run to catch up, for example after all gateways were down.
     /// </summary>
     private const int CatchUpRate = 10;
 
-    private (long Timestamp, long ClockMs)? _seen;
+    private ClockReading? _lastReading;
 
     /// <summary>Runs a pass, unless another gateway is running one.</summary>
     public async Task RunExclusivelyAsync(Func<Task> pass, CancellationToken token)
     {
         Task<IObjectLock?> locking = store.Pool.TryLockAsync(ObjectName, null, token);
         await locking.SkipIfFullAsync();
-        await using IObjectLock? held = locking.IsFaulted ? null : await locking;
-        await (held is not null || locking.IsFaulted ? pass() : Task.CompletedTask);
+        if (locking.IsFaulted)
+        {
+            // The cluster is too full for the lock. The pass is safe without it, and may free space.
+            await pass();
+            return;
+        }
+
+        await using IObjectLock? held = await locking;
+        if (held is not null)
+        {
+            await pass();
+        }
     }
 
     /// <summary>
@@ -35,25 +51,28 @@ public sealed class BucketMaintenance(BucketStore store)
     /// </summary>
     public async Task<long> AdvanceClockAsync(CancellationToken token)
     {
-        long now = store.NowMs,
-            stored = await ReadTimeAsync("clock", token);
-        long allowed =
-            stored == 0 ? now
-            : _seen is var (timestamp, clockMs)
-                ? clockMs + (long)(store.Time.GetElapsedTime(timestamp).TotalMilliseconds * CatchUpRate)
-            : stored;
-        long next = Math.Max(stored, Math.Min(now, allowed));
-        _seen = (store.Time.GetTimestamp(), next);
-        await WriteTimeAsync("clock", next, token);
-        return Math.Min(now, next);
+        long hostMs = store.NowMs;
+        long storedMs = await ReadTimeAsync(ClockName, token);
+        long limitMs = storedMs == 0 ? hostMs : GetClockLimit(storedMs);
+
+        // The stored clock follows this host's clock up to the limit, and never runs backward.
+        long targetMs = Math.Min(hostMs, limitMs);
+        long nextMs = Math.Max(storedMs, targetMs);
+
+        _lastReading = new ClockReading(store.Time.GetTimestamp(), nextMs);
+        await WriteTimeAsync(ClockName, nextMs, token);
+        return Math.Min(hostMs, nextMs);
     }
 
-    /// <returns>Zero if the time has never been written.</returns>
-    public async Task<long> ReadTimeAsync(string name, CancellationToken token) =>
-        (await store.Pool.GetOmapAsync(ObjectName, [name], token)).GetValueOrDefault(name) is { } value
-            ? BinaryPrimitives.ReadInt64LittleEndian(value)
-            : 0;
+    /// <summary>Reads a time that all gateways share, or returns zero if it has never been written.</summary>
+    public async Task<long> ReadTimeAsync(string name, CancellationToken token)
+    {
+        var values = await store.Pool.GetOmapAsync(ObjectName, [name], token);
+        byte[]? value = values.GetValueOrDefault(name);
+        return value is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(value);
+    }
 
+    /// <summary>Writes a time that all gateways share, unless the cluster is full.</summary>
     public Task WriteTimeAsync(string name, long timeMs, CancellationToken token)
     {
         byte[] value = new byte[sizeof(long)];
@@ -69,19 +88,29 @@ public sealed class BucketMaintenance(BucketStore store)
     {
         await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
         {
-            await (visit is null ? Task.CompletedTask : TryAsync(record, visit));
-            await TryAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
+            if (visit is not null)
+            {
+                await RunOnBucketAsync(record, visit);
+            }
+
+            await RunOnBucketAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
         }
 
-        await foreach (OrphanRecord orphan in store.Catalog.ListAsync<OrphanRecord>(S3Catalog.Orphans, "", token))
+        await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
         {
-            if (!orphan.IsPending || IsOlder(orphan.Bucket.CreatedMs, nowMs, store.Options.PendingTimeout))
+            bool isBeingCreated =
+                orphan.IsPending && !IsOlder(orphan.Bucket.CreatedMs, nowMs, store.Options.PendingTimeout);
+            if (!isBeingCreated)
             {
-                await TryAsync(orphan.Bucket, bucket => PurgeAsync(bucket, nowMs, token));
+                await RunOnBucketAsync(orphan.Bucket, bucket => PurgeAsync(bucket, nowMs, token));
             }
         }
     }
 
+    /// <summary>
+    /// Removes the data of a garbage entry, and then the entry. So an interrupted attempt is repeated.
+    /// </summary>
+    /// <param name="found">The garbage entry as the caller has read it.</param>
     internal static async Task CollectAsync(
         Bucket bucket,
         string key,
@@ -91,55 +120,99 @@ public sealed class BucketMaintenance(BucketStore store)
     )
     {
         string[] names = [IndexNames.Format(Space.Garbage, key, id)];
-        GarbageRecord garbage = found.Clone();
-        garbage.IsPending = false;
+        GarbageRecord claimed = found.Clone();
+        claimed.IsPending = false;
 
-        // This is what makes the commit of a writer that is only slow fail.
-        if (found.IsPending && !await ReplaceAsync(found, new() { Garbage = garbage }))
+        if (found.IsPending)
         {
-            return;
+            // The writer may be slow rather than dead. Clearing the pending flag makes its commit fail.
+            bool isClaimed = await TryReplaceAsync(found, new IndexEntry { Garbage = claimed });
+            if (!isClaimed)
+            {
+                return;
+            }
         }
 
-        Content content = garbage.Content;
-        try
+        await RemoveContentAsync(bucket, claimed.Content, token);
+        await TryReplaceAsync(claimed, next: null);
+
+        Task<bool> TryReplaceAsync(GarbageRecord expected, IndexEntry? next) =>
+            bucket.Index.ForCleanup.RunAsync(key, names, entries => TryReplace(entries, id, expected, next), token);
+    }
+
+    /// <summary>Replaces or removes a garbage entry, and returns false instead if it is not the expected one.</summary>
+    private static bool TryReplace(KeyTransaction entries, string id, GarbageRecord expected, IndexEntry? next)
+    {
+        GarbageRecord? current = entries.Get(Space.Garbage, id)?.Garbage;
+        if (!expected.Equals(current))
         {
-            content = content.Manifest is null ? content : await bucket.ReadManifestAsync(content.Manifest, token);
-        }
-        catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
-        {
-            // An earlier attempt has removed all parts, and begun to remove the manifest. Or the pool has been removed.
+            return false;
         }
 
-        foreach (Blob blob in content.Blobs.Append(garbage.Content.Manifest).OfType<Blob>())
+        entries.Set(Space.Garbage, id, next);
+        return true;
+    }
+
+    /// <summary>Removes blobs from the data pool. A manifest is removed after the blobs that it lists.</summary>
+    private static async Task RemoveContentAsync(Bucket bucket, Content content, CancellationToken token)
+    {
+        Blob? manifest = content.Manifest;
+        if (manifest is not null)
+        {
+            try
+            {
+                content = await bucket.ReadManifestAsync(manifest, token);
+            }
+            catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
+            {
+                // Either an earlier attempt has removed all parts and begun to remove the manifest, or the pool has
+                // been removed.
+            }
+        }
+
+        foreach (Blob blob in content.Blobs)
         {
             await bucket.Blobs.RemoveAsync(blob, token);
         }
 
-        await ReplaceAsync(garbage, null);
-
-        Task<bool> ReplaceAsync(GarbageRecord expected, IndexEntry? next) =>
-            bucket.Index.ForCleanup.RunAsync(
-                key,
-                names,
-                entries =>
-                {
-                    bool isUnchanged = expected.Equals(entries.Get(Space.Garbage, id)?.Garbage);
-                    if (isUnchanged)
-                    {
-                        entries.Set(Space.Garbage, id, next);
-                    }
-
-                    return isUnchanged;
-                },
-                token
-            );
+        if (manifest is not null)
+        {
+            await bucket.Blobs.RemoveAsync(manifest, token);
+        }
     }
 
-    /// <summary>A time far in the future comes from a wrong clock, and would keep the garbage for years.</summary>
-    private bool IsOlder(long sinceMs, long nowMs, TimeSpan age) =>
-        nowMs - sinceMs >= age.TotalMilliseconds || sinceMs - store.NowMs > TimeSpan.MillisecondsPerDay;
+    /// <summary>Returns the latest time to which this gateway can advance the stored clock.</summary>
+    private long GetClockLimit(long storedMs)
+    {
+        if (_lastReading is not ClockReading last)
+        {
+            return storedMs;
+        }
 
-    private async Task TryAsync(BucketRecord record, Func<Bucket, Task> work)
+        TimeSpan elapsed = store.Time.GetElapsedTime(last.Timestamp);
+        return last.ClockMs + (long)(elapsed.TotalMilliseconds * CatchUpRate);
+    }
+
+    /// <summary>Returns whether something that was recorded at a given time has reached an age.</summary>
+    private bool IsOlder(long sinceMs, long nowMs, TimeSpan age)
+    {
+        if (nowMs - sinceMs >= age.TotalMilliseconds)
+        {
+            return true;
+        }
+
+        // A time far in the future comes from a wrong clock, and would keep the garbage for years.
+        return sinceMs - store.NowMs > TimeSpan.MillisecondsPerDay;
+    }
+
+    private bool IsDue(GarbageRecord garbage, long nowMs)
+    {
+        TimeSpan delay = garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay;
+        return IsOlder(garbage.SinceMs, nowMs, delay);
+    }
+
+    /// <summary>Runs work on a bucket, and reports a failure instead of throwing it.</summary>
+    private async Task RunOnBucketAsync(BucketRecord record, Func<Bucket, Task> work)
     {
         try
         {
@@ -147,7 +220,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
         catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
         {
-            // It has just been removed.
+            // The bucket has just been removed.
         }
         catch (Exception e) when (e is CairnException or S3Exception or InvalidProtocolBufferException)
         {
@@ -155,80 +228,112 @@ public sealed class BucketMaintenance(BucketStore store)
         }
     }
 
+    /// <summary>Cleans up the entries of a bucket's index, and then maintains its shards.</summary>
+    /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
     private async Task TidyAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
     {
+        await CleanUpEntriesAsync(bucket, nowMs, isRemoved, token);
+
         ShardMap map = bucket.Index.Map;
-        IndexCursor cursor = new(map, [Space.Garbage, Space.Upload], "", "", 1000);
-        List<IndexItem> due = [];
-        for (
-            IndexItem? item = await cursor.NextAsync(token);
-            item is not null || due.Count > 0;
-            item = await cursor.NextAsync(token)
-        )
+        await foreach (IndexShard shard in map.WalkAsync(token))
         {
-            if (item?.Entry.Upload is { } upload && (upload.IsFinished || isRemoved))
+            await MaintainShardAsync(map, shard, token);
+        }
+    }
+
+    /// <summary>Removes the entries of finished uploads, and collects the garbage that is due.</summary>
+    private async Task CleanUpEntriesAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
+    {
+        IndexCursor cursor = new(bucket.Index.Map, [Space.Garbage, Space.Upload], prefix: "", after: "", PageEntries);
+        List<IndexItem> due = [];
+        while (true)
+        {
+            IndexItem? item = await cursor.NextAsync(token);
+            if (item is null)
             {
-                await (
-                    upload.IsFinished
-                        ? bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token)
-                        : bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token)
-                );
+                break;
             }
-            else if (
-                item?.Entry.Garbage is { } garbage
-                && IsOlder(
-                    garbage.SinceMs,
-                    nowMs,
-                    garbage.IsPending ? store.Options.PendingTimeout : store.Options.GarbageDelay
-                )
-            )
+
+            UploadRecord? upload = item.Entry.Upload;
+            GarbageRecord? garbage = item.Entry.Garbage;
+            if (upload is { IsFinished: true })
+            {
+                await bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token);
+            }
+            else if (upload is not null && isRemoved)
+            {
+                await bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token);
+            }
+            else if (garbage is not null && IsDue(garbage, nowMs))
             {
                 due.Add(item);
             }
 
-            if (item is null || due.Count == Concurrency)
+            if (due.Count == Concurrency)
             {
-                await Task.WhenAll(
-                    due.Select(async next =>
-                    {
-                        try
-                        {
-                            await CollectAsync(bucket, next.Key, next.Suffix, next.Entry.Garbage, token);
-                        }
-                        catch (CairnException e) when (e.Status == CairnStatus.IoError)
-                        {
-                            store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
-                        }
-                    })
-                );
+                await CollectBatchAsync(bucket, due, token);
                 due.Clear();
             }
         }
 
-        await foreach (IndexShard shard in map.WalkAsync(token))
-        {
-            long weight = ShardMap.GetUsage(shard).Weight;
-            await map.PublishAsync(shard.Id, token);
-            if (shard.Steps[1].Info?.Size != weight)
-            {
-                // A pool's quota and statistics ignore omaps, but count the size of a sparse object.
-                await map.TryAsync(shard.Id, new ObjectOperation().AssertExists().Truncate(weight), token)
-                    .SkipIfFullAsync();
-            }
+        await CollectBatchAsync(bucket, due, token);
+    }
 
-            await (
-                shard.Header.State != ShardState.Active ? map.Editor.FinishAsync(shard, token)
-                : weight > store.Options.ShardWeight ? map.Editor.SplitAsync(shard.Header.Low, token)
-                : weight == 0 && shard.Id.Length > 0 ? map.Editor.RetireAsync(shard, token)
-                : Task.CompletedTask
-            ).SkipIfFullAsync();
+    private Task CollectBatchAsync(Bucket bucket, List<IndexItem> items, CancellationToken token) =>
+        Task.WhenAll(items.Select(item => CollectOrReportAsync(bucket, item, token)));
+
+    /// <summary>
+    /// Collects a garbage entry. An I/O error is only reported, so the other entries are still collected.
+    /// </summary>
+    private async Task CollectOrReportAsync(Bucket bucket, IndexItem item, CancellationToken token)
+    {
+        try
+        {
+            await CollectAsync(bucket, item.Key, item.Suffix, item.Entry.Garbage, token);
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.IoError)
+        {
+            store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
         }
     }
 
+    /// <summary>Publishes the usage of a shard, and splits or retires the shard if its weight calls for it.</summary>
+    private async Task MaintainShardAsync(ShardMap map, IndexShard shard, CancellationToken token)
+    {
+        long weight = ShardMap.GetUsage(shard).Weight;
+        await map.PublishAsync(shard.Id, token);
+
+        if (ShardMap.GetObjectSize(shard) != weight)
+        {
+            // A pool's quota and statistics ignore omaps, but count the size of a sparse object.
+            ObjectOperation resize = new ObjectOperation().AssertExists().Truncate(weight);
+            await map.TryAsync(shard.Id, resize, token).SkipIfFullAsync();
+        }
+
+        if (!shard.IsActive)
+        {
+            await map.Editor.FinishAsync(shard, token).SkipIfFullAsync();
+        }
+        else if (weight > store.Options.ShardWeight)
+        {
+            await map.Editor.SplitAsync(shard.Header.Low, token).SkipIfFullAsync();
+        }
+        else if (weight == 0 && shard.Id != ShardMap.RootId)
+        {
+            await map.Editor.RetireAsync(shard, token).SkipIfFullAsync();
+        }
+    }
+
+    /// <summary>
+    /// Removes the index of an orphan, and then the orphan record. If the index is not empty yet, a later pass
+    /// continues.
+    /// </summary>
     private async Task PurgeAsync(Bucket bucket, long nowMs, CancellationToken token)
     {
-        // This is what makes a creation that is only slow fail.
-        if (!await SetOrphanAsync(new OrphanRecord { Bucket = bucket.Record }))
+        // The bucket's creator may be slow rather than dead. Clearing the pending flag makes the creation fail.
+        OrphanRecord claimed = new() { Bucket = bucket.Record, IsPending = false };
+        bool isClaimed = await TryReplaceOrphanAsync(bucket.Record.Id, claimed, token);
+        if (!isClaimed)
         {
             return;
         }
@@ -236,7 +341,8 @@ public sealed class BucketMaintenance(BucketStore store)
         try
         {
             await TidyAsync(bucket, nowMs, isRemoved: true, token);
-            if (!await bucket.Index.Map.Editor.TryRemoveRootAsync(token))
+            bool isIndexRemoved = await bucket.Index.Map.Editor.TryRemoveRootAsync(token);
+            if (!isIndexRemoved)
             {
                 return;
             }
@@ -246,21 +352,39 @@ public sealed class BucketMaintenance(BucketStore store)
             // The index was never created, or an earlier attempt removed it.
         }
 
-        await SetOrphanAsync(null);
-
-        Task<bool> SetOrphanAsync(OrphanRecord? next) =>
-            store.Catalog.UpdateAsync(
-                async transaction =>
-                {
-                    OrphanRecord? old = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Record.Id);
-                    if (old is not null && !old.Equals(next))
-                    {
-                        transaction.Set(S3Catalog.Orphans + bucket.Record.Id, next);
-                    }
-
-                    return old is not null;
-                },
-                token
-            );
+        await TryReplaceOrphanAsync(bucket.Record.Id, next: null, token);
     }
+
+    /// <summary>Replaces an orphan record, and returns false instead if it no longer exists.</summary>
+    /// <param name="next">Null removes the record.</param>
+    private Task<bool> TryReplaceOrphanAsync(string bucketId, OrphanRecord? next, CancellationToken token)
+    {
+        string name = S3Catalog.Orphans + bucketId;
+        return store.Catalog.UpdateAsync(ReplaceAsync, token);
+
+        async Task<bool> ReplaceAsync(CatalogTransaction transaction)
+        {
+            OrphanRecord? current = await transaction.GetAsync<OrphanRecord>(name);
+            if (current is null)
+            {
+                return false;
+            }
+
+            if (next is null)
+            {
+                transaction.Remove(name);
+            }
+            else if (!current.Equals(next))
+            {
+                transaction.Set(name, next);
+            }
+
+            return true;
+        }
+    }
+
+    /// <summary>
+    /// The value that this gateway last gave the stored clock, and the monotonic timestamp of that moment.
+    /// </summary>
+    private readonly record struct ClockReading(long Timestamp, long ClockMs);
 }

@@ -15,7 +15,10 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// </summary>
     public const string Name = "s3";
 
-    private readonly BoundedCache<ShardMap> _maps = new(1024);
+    private const int CachedShardMaps = 1024;
+    private const int CachedManifests = 16;
+
+    private readonly BoundedCache<ShardMap> _maps = new(CachedShardMaps);
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
     private UserUsageCache? _userUsage;
 
@@ -33,8 +36,10 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     internal QuotaLedger Ledger { get; } = new(client.Time, options.GarbageDelay);
 
-    /// <summary>A manifest has up to 1 MB, and is needed for each range that a client reads.</summary>
-    internal BoundedCache<Content> Manifests { get; } = new(16);
+    /// <summary>
+    /// The manifests that were read recently. Each has up to 1 MB, and is needed for every range that a client reads.
+    /// </summary>
+    internal BoundedCache<Content> Manifests { get; } = new(CachedManifests);
 
     private UserUsageCache UserUsage =>
         LazyInitializer.EnsureInitialized(ref _userUsage, () => new(client.Time, ScanUserAsync));
@@ -44,15 +49,17 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     {
         try
         {
-            BucketStore store = new(client, await client.OpenPoolAsync(Name, token), options);
-            if (await store.Catalog.ReadAsync(S3Catalog.Settings, token) is not null)
+            PoolContext pool = await client.OpenPoolAsync(Name, token);
+            BucketStore store = new(client, pool, options);
+            byte[]? settings = await store.Catalog.ReadAsync(S3Catalog.Settings, token);
+            if (settings is not null)
             {
                 return store;
             }
         }
         catch (CairnException e) when (e is PoolNotFoundException or ObjectNotFoundException)
         {
-            // Reported below.
+            // A missing pool or catalog is reported below, like missing settings.
         }
 
         throw new CairnException(CairnStatus.NotFound, "S3 has not been set up; run 'cairn s3 setup'");
@@ -60,57 +67,36 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     /// <summary>Opens a bucket for one request.</summary>
     /// <param name="owner">The bucket's owner, if its quota applies.</param>
-    public Bucket Open(BucketRecord record, UserRecord? owner = null) =>
-        new(
-            this,
-            record,
-            owner,
-            GetMap(record),
-            new BlobStore(new(() => client.OpenPool(record.DataPool).WithNamespace(Name)), record, _buffers)
-        );
+    public Bucket Open(BucketRecord record, UserRecord? owner = null)
+    {
+        Lazy<PoolContext> dataPool = new(() => client.OpenPool(record.DataPool).WithNamespace(Name));
+        BlobStore blobs = new(dataPool, record, _buffers);
+        return new Bucket(this, record, owner, GetMap(record), blobs);
+    }
 
+    /// <summary>Creates a bucket.</summary>
+    /// <remarks>
+    /// The index is recorded as a pending orphan before it is created, so maintenance removes it if this process dies.
+    /// One transaction then replaces the orphan with the bucket.
+    /// </remarks>
     /// <param name="template">The name, the owner and the configuration.</param>
     public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
     {
         BucketRecord bucket = template.Clone();
-        (bucket.Id, bucket.CreatedMs, bucket.PieceBytes) = (options.NewId(), NowMs, options.PieceBytes);
+        bucket.Id = options.NewId();
+        bucket.CreatedMs = NowMs;
+        bucket.PieceBytes = options.PieceBytes;
 
-        // The index is recorded as an orphan first, so that it is removed if this process dies.
-        await Catalog.UpdateAsync(
-            async transaction =>
-            {
-                bucket.DataPool = (await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings))!.DataPool;
-                client.OpenPool(bucket.DataPool); // Fails if the pool has been removed.
-                transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
-                return await CheckCreationAsync(transaction, bucket);
-            },
-            token
-        );
+        await Catalog.UpdateAsync(transaction => BeginCreationAsync(transaction, bucket), token);
         await GetMap(bucket).Editor.CreateRootAsync(token);
         try
         {
-            return await Catalog.UpdateAsync(
-                async transaction =>
-                {
-                    UserRecord owner = await CheckCreationAsync(transaction, bucket);
-                    if (
-                        await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id)
-                        is not { IsPending: true }
-                    )
-                    {
-                        throw new S3Exception(S3Error.RequestTimeout, "The creation of the bucket took too long.");
-                    }
-
-                    Link(transaction, bucket, owner, exists: true);
-                    return bucket;
-                },
-                token
-            );
+            return await Catalog.UpdateAsync(transaction => FinishCreationAsync(transaction, bucket), token);
         }
         catch (S3Exception)
         {
             // Maintenance may have removed the orphan record before the index existed.
-            await GetMap(bucket).TryAsync("", new ObjectOperation().Remove(), token);
+            await GetMap(bucket).TryAsync(ShardMap.RootId, new ObjectOperation().Remove(), token);
             throw;
         }
     }
@@ -125,28 +111,19 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public async Task RemoveAsync(BucketRecord bucket, CancellationToken token)
     {
         ShardMap map = GetMap(bucket);
-        for (bool isRemoved = false; !isRemoved; )
+        bool isRemoved = false;
+        while (!isRemoved)
         {
-            string id = options.NewId();
-            id = (
-                await Catalog.UpdateBucketAsync(bucket, b => b.Removal = b.Removal.Length > 0 ? b.Removal : id, token)
-            ).Removal;
-            if (!await map.Editor.TrySealAsync(token))
+            string attemptId = await BeginRemovalAsync(bucket, token);
+
+            bool isEmpty = await map.Editor.TrySealAsync(token);
+            if (!isEmpty)
             {
                 throw new S3Exception(S3Error.BucketNotEmpty, $"The bucket '{bucket.Name}' is not empty.");
             }
 
             isRemoved = await Catalog.UpdateAsync(
-                async transaction =>
-                {
-                    BucketRecord current = await transaction.GetBucketAsync(bucket);
-                    if (current.Removal == id)
-                    {
-                        Link(transaction, current, await transaction.GetUserAsync(current.Owner), exists: false);
-                    }
-
-                    return current.Removal == id;
-                },
+                transaction => TryFinishRemovalAsync(transaction, bucket, attemptId),
                 token
             );
         }
@@ -159,67 +136,144 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>Returns what can still be added to a bucket under its own quota and its owner's.</summary>
     internal async Task<BucketUsage> GetHeadroomAsync(BucketRecord bucket, UserRecord? owner, CancellationToken token)
     {
-        // In this order, because a scan of the other buckets can take long.
-        BucketUsage others = owner?.Quota is null
-            ? default
-            : await UserUsage.GetOthersAsync(owner.Name, bucket.Id, token);
-        BucketUsage own = (bucket.Quota ?? owner?.Quota) is null ? default : await GetMap(bucket).GetTotalAsync(token),
-            all = own + others;
-        (BucketUsage a, BucketUsage b) = (GetLimit(bucket.Quota) - own, GetLimit(owner?.Quota) - all);
-        return new(Math.Min(a.Objects, b.Objects), Math.Min(a.Bytes, b.Bytes));
+        BucketUsage otherBuckets = default;
+        if (owner?.Quota is not null)
+        {
+            otherBuckets = await UserUsage.GetOthersAsync(owner.Name, bucket.Id, token);
+        }
 
-        static BucketUsage GetLimit(QuotaRecord? quota) =>
-            new(
-                quota is { HasMaxObjects: true } ? quota.MaxObjects : long.MaxValue,
-                quota is { HasMaxBytes: true } ? quota.MaxBytes : long.MaxValue
-            );
+        // The bucket's own usage is read last, because a scan of the other buckets can take a long time.
+        BucketQuotas quotas = new(bucket, owner);
+        BucketUsage own = default;
+        if (quotas.HasAny)
+        {
+            own = await GetMap(bucket).GetTotalAsync(token);
+        }
+
+        return quotas.GetHeadroom(bucketUsage: own, ownerUsage: own + otherBuckets);
     }
 
+    /// <summary>
+    /// Checks that the name is free and that the owner can have another bucket, and returns the owner.
+    /// </summary>
     private static async Task<UserRecord> CheckCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
     {
         UserRecord owner = await transaction.GetUserAsync(bucket.Owner);
-        return await transaction.GetAsync<BucketRecord>(S3Catalog.Buckets + bucket.Name) is { } existing
-                ? throw new S3Exception(
-                    existing.Owner == bucket.Owner ? S3Error.BucketAlreadyOwnedByYou : S3Error.BucketAlreadyExists,
-                    $"The bucket '{bucket.Name}' already exists."
-                )
-            : owner.Buckets < owner.MaxBuckets ? owner
-            : throw new S3Exception(
+        BucketRecord? existing = await transaction.GetAsync<BucketRecord>(S3Catalog.Buckets + bucket.Name);
+        if (existing is not null)
+        {
+            bool hasSameOwner = existing.Owner == bucket.Owner;
+            S3Error error = hasSameOwner ? S3Error.BucketAlreadyOwnedByYou : S3Error.BucketAlreadyExists;
+            throw new S3Exception(error, $"The bucket '{bucket.Name}' already exists.");
+        }
+
+        if (owner.Buckets >= owner.MaxBuckets)
+        {
+            throw new S3Exception(
                 S3Error.TooManyBuckets,
                 $"The user '{owner.Name}' can own {owner.MaxBuckets} buckets."
             );
+        }
+
+        return owner;
     }
 
-    private static void Link(CatalogTransaction transaction, BucketRecord bucket, UserRecord owner, bool exists)
+    /// <summary>Replaces the pending orphan with the bucket, unless maintenance has claimed the orphan.</summary>
+    private static async Task<BucketRecord> FinishCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
     {
-        owner.Buckets += exists ? 1 : -1;
+        UserRecord owner = await CheckCreationAsync(transaction, bucket);
+        OrphanRecord? orphan = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id);
+        if (orphan is not { IsPending: true })
+        {
+            throw new S3Exception(S3Error.RequestTimeout, "The creation of the bucket took too long.");
+        }
+
+        ReferenceRecord reference = new() { Name = bucket.Name, CreatedMs = bucket.CreatedMs };
+        owner.Buckets++;
         transaction.Set(S3Catalog.Users + owner.Name, owner);
-        transaction.Set(S3Catalog.Buckets + bucket.Name, exists ? bucket : null);
-        transaction.Set(S3Catalog.Orphans + bucket.Id, exists ? null : new OrphanRecord { Bucket = bucket });
-        transaction.Set(
-            $"{S3Catalog.Owned}{owner.Name}/{bucket.Name}",
-            exists ? new ReferenceRecord { Name = bucket.Name, CreatedMs = bucket.CreatedMs } : null
-        );
+        transaction.Set(S3Catalog.Buckets + bucket.Name, bucket);
+        transaction.Remove(S3Catalog.Orphans + bucket.Id);
+        transaction.Set(S3Catalog.GetOwnedPrefix(owner.Name) + bucket.Name, reference);
+        return bucket;
+    }
+
+    /// <summary>Replaces the bucket with an orphan, whose index maintenance will remove.</summary>
+    /// <returns>False if a writer has canceled the attempt.</returns>
+    private static async Task<bool> TryFinishRemovalAsync(
+        CatalogTransaction transaction,
+        BucketRecord bucket,
+        string attemptId
+    )
+    {
+        BucketRecord current = await transaction.GetBucketAsync(bucket);
+        if (current.Removal != attemptId)
+        {
+            return false;
+        }
+
+        UserRecord owner = await transaction.GetUserAsync(current.Owner);
+        owner.Buckets--;
+        transaction.Set(S3Catalog.Users + owner.Name, owner);
+        transaction.Remove(S3Catalog.Buckets + current.Name);
+        transaction.Set(S3Catalog.Orphans + current.Id, new OrphanRecord { Bucket = current });
+        transaction.Remove(S3Catalog.GetOwnedPrefix(owner.Name) + current.Name);
+        return true;
+    }
+
+    /// <summary>
+    /// Chooses the data pool of a new bucket, records its index as a pending orphan, and returns the owner.
+    /// </summary>
+    private async Task<UserRecord> BeginCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
+    {
+        SettingsRecord? settings = await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings);
+        bucket.DataPool = settings!.DataPool;
+        client.OpenPool(bucket.DataPool); // This throws if the pool has been removed.
+
+        transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
+        return await CheckCreationAsync(transaction, bucket);
+    }
+
+    /// <summary>
+    /// Starts an attempt to remove a bucket, or joins the one in progress, and returns the attempt's ID.
+    /// </summary>
+    private async Task<string> BeginRemovalAsync(BucketRecord bucket, CancellationToken token)
+    {
+        string newAttemptId = options.NewId();
+        BucketRecord updated = await Catalog.UpdateBucketAsync(bucket, RecordAttempt, token);
+        return updated.Removal;
+
+        void RecordAttempt(BucketRecord current)
+        {
+            if (current.Removal.Length == 0)
+            {
+                current.Removal = newAttemptId;
+            }
+        }
     }
 
     private ShardMap GetMap(BucketRecord bucket) =>
         _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
 
-    /// <summary>It cannot be canceled, because requests share it.</summary>
+    /// <summary>
+    /// Reads the usage of all buckets of a user. The scan cannot be canceled, because requests share it.
+    /// </summary>
     private async Task ScanUserAsync(string user)
     {
         S3CatalogView view = await Catalog.GetViewAsync();
-        await foreach (ReferenceRecord owned in Catalog.ListOwnedAsync(user, "", default))
+        await foreach (ReferenceRecord owned in Catalog.ListOwnedAsync(user, after: "", CancellationToken.None))
         {
             try
             {
                 // The view is older than the list, so it can have another user's bucket of this name.
-                BucketRecord? bucket = await view.FindBucketAsync(owned.Name, default);
-                await (bucket?.Owner == user ? RefreshUserUsageAsync(bucket) : Task.CompletedTask);
+                BucketRecord? bucket = await view.FindBucketAsync(owned.Name, CancellationToken.None);
+                if (bucket?.Owner == user)
+                {
+                    await RefreshUserUsageAsync(bucket);
+                }
             }
             catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
             {
-                // It has just been removed.
+                // The bucket has just been removed.
             }
         }
     }

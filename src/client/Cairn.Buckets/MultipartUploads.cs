@@ -6,6 +6,11 @@ namespace Cairn.Buckets;
 /// The multipart uploads of a bucket. An upload and its parts are entries of the key, so completing, aborting and
 /// adding a part are transactions on one shard, and only one of two that conflict succeeds.
 /// </summary>
+/// <remarks>
+/// Completing or aborting an upload only marks its entry as finished, and records which parts are kept. The entries of
+/// the parts are then removed in batches, and the upload's entry with the last batch. So maintenance finds and resumes
+/// a cleanup that was interrupted.
+/// </remarks>
 public readonly struct MultipartUploads(Bucket bucket)
 {
     public const int MaxParts = 10_000;
@@ -13,29 +18,39 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// <summary>With the longest keys, the changes for this many parts still fit in one operation.</summary>
     private const int CleanupBatch = 64;
 
+    /// <summary>
+    /// The ID of an upload is its creation time in 12 hexadecimal digits, followed by this many random ones.
+    /// </summary>
+    private const int RandomIdDigits = 20;
+
+    private const int IdLength = 32;
+
+    /// <summary>Starts an upload.</summary>
     /// <returns>The ID of the upload. IDs sort by the time of their creation.</returns>
     public Task<string> CreateAsync(string key, ObjectRecord template, string initiator, CancellationToken token)
     {
         UploadRecord upload = new() { Template = template.Clone(), Initiator = initiator };
-        upload.Template.ModifiedMs = bucket.Store.NowMs;
-        string id = upload.Template.Id = $"{upload.Template.ModifiedMs:x12}{bucket.Store.Options.NewId()[..20]}";
-        return bucket.CommitAsync(
-            key,
-            [.. GetNames(key, id), .. VersionRules.GetNames(key)],
-            upload.CalculateSize(),
-            entries =>
-            {
-                entries.Set(Space.Upload, id, new() { Upload = upload });
-                return id;
-            },
-            token
-        );
+        long nowMs = bucket.Store.NowMs;
+        string random = bucket.Store.Options.NewId()[..RandomIdDigits];
+        string id = $"{nowMs:x12}{random}";
+        upload.Template.ModifiedMs = nowMs;
+        upload.Template.Id = id;
+
+        string[] names = [.. GetNames(key, id), .. VersionRules.GetNames(key)];
+        return bucket.CommitAsync(key, names, upload.CalculateSize(), AddUpload, token);
+
+        string AddUpload(KeyTransaction entries)
+        {
+            entries.Set(Space.Upload, id, new IndexEntry { Upload = upload });
+            return id;
+        }
     }
 
     /// <returns>Null if the upload is not open.</returns>
     public Task<UploadRecord?> FindAsync(string key, string id, CancellationToken token) =>
         bucket.Index.RunAsync(key, GetNames(key, id), entries => FindOpen(entries, id), token);
 
+    /// <summary>Adds a part to an upload, or replaces the part that has the same number.</summary>
     /// <param name="describe">Returns the part's ETag and checksum after the payload has been read.</param>
     public Task<PartRecord> PutPartAsync(
         string key,
@@ -46,34 +61,38 @@ public readonly struct MultipartUploads(Bucket bucket)
         CancellationToken token
     )
     {
-        (BucketStore store, string suffix) = (bucket.Store, GetSuffix(id, number));
-        return bucket.StoreAsync(
-            key,
-            payload,
-            isInline: false,
-            [.. GetNames(key, id), .. VersionRules.GetNames(key), IndexNames.Format(Space.Part, key, suffix)],
-            (entries, blob) =>
+        BucketStore store = bucket.Store;
+        string suffix = GetSuffix(id, number);
+        string partName = IndexNames.Format(Space.Part, key, suffix);
+        string[] names = [.. GetNames(key, id), .. VersionRules.GetNames(key), partName];
+        return bucket.StoreAsync(key, payload, isInline: false, names, AddPart, token);
+
+        PartRecord AddPart(KeyTransaction entries, Blob blob)
+        {
+            UploadRecord upload = GetOpen(entries, id).Clone();
+            upload.Revision++;
+
+            (string etag, ChecksumRecord checksum) = describe();
+            PartRecord part = new()
             {
-                UploadRecord upload = GetOpen(entries, id).Clone();
-                upload.Revision++;
-                (string etag, ChecksumRecord checksum) = describe();
-                PartRecord part = new()
-                {
-                    Blob = blob.Clone(),
-                    Etag = etag,
-                    ModifiedMs = store.NowMs,
-                    ChecksumAlgorithm = checksum.Algorithm,
-                };
-                (part.Blob.PartNumber, part.Blob.Checksum) = (number, checksum.Value);
-                Discard(entries, entries.Get(Space.Part, suffix), store.NowMs);
-                entries.Set(Space.Part, suffix, new() { Part = part });
-                entries.Set(Space.Upload, id, new() { Upload = upload });
-                return part;
-            },
-            token
-        );
+                Blob = blob.Clone(),
+                Etag = etag,
+                ModifiedMs = store.NowMs,
+                ChecksumAlgorithm = checksum.Algorithm,
+            };
+            part.Blob.PartNumber = number;
+            part.Blob.Checksum = checksum.Value;
+
+            // The client may be uploading this part again, in which case the earlier data becomes garbage.
+            DiscardPart(entries, suffix, store.NowMs);
+            entries.Set(Space.Part, suffix, new IndexEntry { Part = part });
+            entries.Set(Space.Upload, id, new IndexEntry { Upload = upload });
+            return part;
+        }
     }
 
+    /// <summary>Lists the parts of an upload in the order of their numbers.</summary>
+    /// <param name="after">The part number to start after.</param>
     public async Task<List<PartRecord>> ListPartsAsync(
         string key,
         string id,
@@ -82,16 +101,20 @@ public readonly struct MultipartUploads(Bucket bucket)
         CancellationToken token
     )
     {
-        IndexCursor cursor = new(
-            bucket.Index.Map,
-            [Space.Part],
-            $"{key}\0{id}",
-            $"{key}\0{GetSuffix(id, Math.Min(after, MaxParts))}",
-            max
-        );
+        string prefix = IndexNames.FormatPosition(key, id);
+        string afterSuffix = GetSuffix(id, Math.Min(after, MaxParts));
+        string afterPosition = IndexNames.FormatPosition(key, afterSuffix);
+        IndexCursor cursor = new(bucket.Index.Map, [Space.Part], prefix, afterPosition, batch: max);
+
         List<PartRecord> parts = [];
-        while (parts.Count < max && await cursor.NextAsync(token) is { } item)
+        while (parts.Count < max)
         {
+            IndexItem? item = await cursor.NextAsync(token);
+            if (item is null)
+            {
+                break;
+            }
+
             parts.Add(item.Entry.Part);
         }
 
@@ -112,37 +135,43 @@ public readonly struct MultipartUploads(Bucket bucket)
         while (true)
         {
             UploadRecord upload = await FindAsync(key, id, token) ?? throw CreateNoSuchUpload();
-            List<PartRecord> parts = await ListPartsAsync(key, id, 0, MaxParts, token);
-            if ((await FindAsync(key, id, token))?.Revision != upload.Revision)
+            List<PartRecord> parts = await ListPartsAsync(key, id, after: 0, MaxParts, token);
+
+            // The list takes several reads, so it is consistent only if the upload has not changed meanwhile.
+            UploadRecord? reread = await FindAsync(key, id, token);
+            if (reread is null || reread.Revision != upload.Revision)
             {
                 continue;
             }
 
             (ObjectRecord result, List<Blob> kept) = assemble(upload, parts);
-            (result.UploadId, result.Parts, result.Size) = (id, kept.Count, kept.Sum(static blob => blob.Size));
+            result.UploadId = id;
+            result.Parts = kept.Count;
+            result.Size = kept.Sum(static blob => blob.Size);
+
             try
             {
-                result = await CommitAsync(key, upload, result, new Content { Blobs = { kept } }, check, token);
+                Content content = new() { Blobs = { kept } };
+                result = await CommitAsync(key, upload, result, content, check, token);
             }
             catch (S3Exception e) when (e.Error == S3Error.OperationAborted)
             {
+                // A part has been uploaded since the list was read.
                 continue;
             }
 
-            await CleanUpLaterAsync(key, id);
+            await CleanUpOrDeferAsync(key, id);
             return result;
         }
     }
 
+    /// <summary>Aborts an open upload, and discards its parts.</summary>
     public async Task AbortAsync(string key, string id, CancellationToken token)
     {
-        await bucket.Index.ForCleanup.RunAsync(
-            key,
-            GetNames(key, id),
-            entries => Finish(entries, GetOpen(entries, id), []),
-            token
-        );
-        await CleanUpLaterAsync(key, id);
+        await bucket.Index.ForCleanup.UpdateAsync(key, GetNames(key, id), Abort, token);
+        await CleanUpOrDeferAsync(key, id);
+
+        void Abort(KeyTransaction entries) => MarkFinished(entries, GetOpen(entries, id), kept: []);
     }
 
     /// <summary>Aborts an upload that was listed, unless its owner has finished it since.</summary>
@@ -154,99 +183,140 @@ public readonly struct MultipartUploads(Bucket bucket)
         }
         catch (S3Exception e) when (e.Error == S3Error.NoSuchUpload)
         {
-            // The others in the list still have to be aborted.
+            // The upload is already finished, and the caller still has to abort the others that it has listed.
         }
     }
 
     /// <summary>Removes the entries of a finished upload, and discards the parts that it has not kept.</summary>
     internal async Task CleanUpAsync(string key, string id, CancellationToken token)
     {
-        BucketStore store = bucket.Store;
-        for (bool isLast = false; !isLast; )
+        bool isLastBatch = false;
+        while (!isLastBatch)
         {
-            int[] numbers =
-            [
-                .. (await ListPartsAsync(key, id, 0, CleanupBatch, token)).Select(static part => part.Blob.PartNumber),
-            ];
-            isLast = numbers.Length < CleanupBatch;
-            await bucket.Index.ForCleanup.RunAsync(
-                key,
-                [
-                    .. GetNames(key, id),
-                    .. numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number))),
-                ],
-                entries =>
-                {
-                    if (entries.Get(Space.Upload, id)?.Upload is not { IsFinished: true, KeptParts: var kept })
-                    {
-                        return false;
-                    }
+            List<PartRecord> parts = await ListPartsAsync(key, id, after: 0, CleanupBatch, token);
+            int[] numbers = [.. parts.Select(static part => part.Blob.PartNumber)];
+            isLastBatch = numbers.Length < CleanupBatch;
 
-                    foreach (int number in numbers)
-                    {
-                        bool isKept = number / 8 < kept.Length && (kept[number / 8] & (1 << (number % 8))) != 0;
-                        Discard(entries, isKept ? null : entries.Get(Space.Part, GetSuffix(id, number)), store.NowMs);
-                        entries.Set(Space.Part, GetSuffix(id, number), null);
-                    }
-
-                    if (isLast)
-                    {
-                        entries.Set(Space.Upload, id, null);
-                    }
-
-                    return true;
-                },
-                token
-            );
+            await RemovePartsAsync(key, id, numbers, removeUpload: isLastBatch, token);
         }
     }
 
+    /// <summary>Returns the suffix of a part's entry. The entries of an upload sort by part number.</summary>
     private static string GetSuffix(string id, int number) => $"{id}{number:d5}";
 
-    private static string[] GetNames(string key, string id) =>
-        id.Length == 32 && VersionRules.IsValidId(id)
-            ? [IndexNames.Format(Space.Upload, key, id)]
-            : throw CreateNoSuchUpload();
+    /// <summary>Returns the name of an upload's entry.</summary>
+    /// <exception cref="S3Exception">The ID is malformed.</exception>
+    private static string[] GetNames(string key, string id)
+    {
+        if (id.Length != IdLength || !VersionRules.IsValidId(id))
+        {
+            throw CreateNoSuchUpload();
+        }
+
+        return [IndexNames.Format(Space.Upload, key, id)];
+    }
 
     private static S3Exception CreateNoSuchUpload() =>
         new(S3Error.NoSuchUpload, "The upload does not exist. It may have been completed or aborted.");
 
-    private static void Discard(KeyTransaction entries, IndexEntry? part, long nowMs) =>
-        entries.Discard(part is null ? null : new() { Blobs = { part.Part.Blob } }, part?.Part.Blob.Size ?? 0, nowMs);
+    /// <summary>Hands the data of a part over to the garbage collector, if the part exists.</summary>
+    private static void DiscardPart(KeyTransaction entries, string suffix, long nowMs)
+    {
+        IndexEntry? entry = entries.Get(Space.Part, suffix);
+        if (entry is null)
+        {
+            return;
+        }
 
-    private static UploadRecord? FindOpen(KeyTransaction entries, string id) =>
-        entries.Get(Space.Upload, id)?.Upload is { IsFinished: false } upload ? upload : null;
+        Blob blob = entry.Part.Blob;
+        entries.Discard(new Content { Blobs = { blob } }, blob.Size, nowMs);
+    }
+
+    private static UploadRecord? FindOpen(KeyTransaction entries, string id)
+    {
+        UploadRecord? upload = entries.Get(Space.Upload, id)?.Upload;
+        return upload is { IsFinished: false } ? upload : null;
+    }
 
     private static UploadRecord GetOpen(KeyTransaction entries, string id) =>
         FindOpen(entries, id) ?? throw CreateNoSuchUpload();
 
-    private static bool Finish(KeyTransaction entries, UploadRecord upload, IEnumerable<Blob> kept)
+    /// <summary>Replaces the entry of an upload with one that records only which parts the object has kept.</summary>
+    private static void MarkFinished(KeyTransaction entries, UploadRecord upload, IEnumerable<Blob> kept)
     {
-        byte[] bitmap = new byte[(kept.Select(static blob => blob.PartNumber).DefaultIfEmpty().Max() / 8) + 1];
-        foreach (Blob blob in kept)
-        {
-            bitmap[blob.PartNumber / 8] |= (byte)(1 << (blob.PartNumber % 8));
-        }
-
-        entries.Set(
-            Space.Upload,
-            upload.Template.Id,
-            new()
-            {
-                Upload = new() { IsFinished = true, KeptParts = ByteString.CopyFrom(bitmap) },
-            }
-        );
-        return true;
+        UploadRecord finished = new() { IsFinished = true, KeptParts = CreatePartBitmap(kept) };
+        entries.Set(Space.Upload, upload.Template.Id, new IndexEntry { Upload = finished });
     }
 
-    private Task CleanUpLaterAsync(string key, string id)
+    /// <summary>Returns a bitmap in which the bit for each blob's part number is set.</summary>
+    private static ByteString CreatePartBitmap(IEnumerable<Blob> blobs)
     {
+        int highestNumber = blobs.Select(static blob => blob.PartNumber).DefaultIfEmpty().Max();
+        byte[] bitmap = new byte[(highestNumber / 8) + 1];
+        foreach (Blob blob in blobs)
+        {
+            (int index, int bit) = Math.DivRem(blob.PartNumber, 8);
+            bitmap[index] |= (byte)(1 << bit);
+        }
+
+        return ByteString.CopyFrom(bitmap);
+    }
+
+    private static bool ContainsPart(ByteString bitmap, int number)
+    {
+        (int index, int bit) = Math.DivRem(number, 8);
+        return index < bitmap.Length && (bitmap[index] & (1 << bit)) != 0;
+    }
+
+    /// <summary>Removes the entries of some parts of a finished upload in one transaction.</summary>
+    /// <param name="removeUpload">Whether the transaction also removes the upload's own entry.</param>
+    private Task RemovePartsAsync(string key, string id, int[] numbers, bool removeUpload, CancellationToken token)
+    {
+        BucketStore store = bucket.Store;
+        var partNames = numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number)));
+        string[] names = [.. GetNames(key, id), .. partNames];
+        return bucket.Index.ForCleanup.UpdateAsync(key, names, RemoveParts, token);
+
+        void RemoveParts(KeyTransaction entries)
+        {
+            UploadRecord? upload = entries.Get(Space.Upload, id)?.Upload;
+            if (upload is not { IsFinished: true })
+            {
+                return;
+            }
+
+            foreach (int number in numbers)
+            {
+                string suffix = GetSuffix(id, number);
+                if (!ContainsPart(upload.KeptParts, number))
+                {
+                    DiscardPart(entries, suffix, store.NowMs);
+                }
+
+                entries.Set(Space.Part, suffix, null);
+            }
+
+            if (removeUpload)
+            {
+                entries.Set(Space.Upload, id, null);
+            }
+        }
+    }
+
+    /// <summary>Cleans up a finished upload. If that fails, maintenance will repeat it.</summary>
+    private Task CleanUpOrDeferAsync(string key, string id)
+    {
+        // A lambda in a struct cannot capture 'this'.
         MultipartUploads uploads = this;
         return bucket.Index.DeferOnFailureAsync("remove the entries of an upload", token =>
             uploads.CleanUpAsync(key, id, token)
         );
     }
 
+    /// <summary>
+    /// Adds the object and finishes the upload in one transaction. If the object has too many parts for its index
+    /// entry, they are first listed in a manifest in the data pool.
+    /// </summary>
     private Task<ObjectRecord> CommitAsync(
         string key,
         UploadRecord upload,
@@ -256,30 +326,30 @@ public readonly struct MultipartUploads(Bucket bucket)
         CancellationToken token
     )
     {
-        (BucketStore store, bool isVersioned) = (bucket.Store, bucket.IsVersioned);
+        BucketStore store = bucket.Store;
+        bool isVersioned = bucket.IsVersioned;
         string[] names = [.. GetNames(key, upload.Template.Id), .. VersionRules.GetNames(key)];
-        byte[]? manifest = content.Blobs.Count > store.Options.InlineParts ? content.ToByteArray() : null;
-        return manifest is null
-            ? bucket.CommitAsync(key, names, 0, entries => Decide(entries, null), token)
-            : bucket.StoreAsync(
-                key,
-                new Payload(new MemoryStream(manifest), manifest.Length),
-                isInline: false,
-                names,
-                Decide,
-                token
-            );
-
-        ObjectRecord Decide(KeyTransaction entries, Blob? stored)
+        if (content.Blobs.Count <= store.Options.InlineParts)
         {
-            if (GetOpen(entries, upload.Template.Id).Revision != upload.Revision)
+            return bucket.CommitAsync(key, names, bytes: 0, entries => AddObject(entries, manifest: null), token);
+        }
+
+        byte[] serialized = content.ToByteArray();
+        Payload payload = new(new MemoryStream(serialized), serialized.Length);
+        return bucket.StoreAsync(key, payload, isInline: false, names, AddObject, token);
+
+        ObjectRecord AddObject(KeyTransaction entries, Blob? manifest)
+        {
+            UploadRecord current = GetOpen(entries, upload.Template.Id);
+            if (current.Revision != upload.Revision)
             {
                 throw new S3Exception(S3Error.OperationAborted, "A part was uploaded during the completion.");
             }
 
             check?.Invoke(entries.GetLatest());
-            Finish(entries, upload, content.Blobs);
-            result.Content = stored is null ? content : new() { Manifest = stored };
+
+            MarkFinished(entries, upload, content.Blobs);
+            result.Content = manifest is null ? content : new Content { Manifest = manifest };
             return entries.Add(result, isVersioned, store.NowMs, store.Options.NewId());
         }
     }

@@ -5,6 +5,7 @@ namespace Cairn.Buckets;
 /// </summary>
 internal static class OptionalWrites
 {
+    /// <summary>Waits for a write, and ignores its failure if the cause is a lack of space.</summary>
     public static async Task SkipIfFullAsync(this Task write)
     {
         try
@@ -13,7 +14,7 @@ internal static class OptionalWrites
         }
         catch (NoSpaceException)
         {
-            // Maintenance repeats it.
+            // A later maintenance pass repeats the write.
         }
     }
 }

@@ -2,7 +2,10 @@ using Cairn.Buckets.Index;
 
 namespace Cairn.Buckets;
 
-/// <summary>What this process has added under each quota that the published usage does not show.</summary>
+/// <summary>
+/// Tracks what this process has added under each quota that the published usage does not show: requests in progress,
+/// and recent garbage. An account is a string that identifies a quota.
+/// </summary>
 /// <param name="garbageDelay">The time for which garbage remains.</param>
 internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
 {
@@ -11,6 +14,7 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
     private long _periodStart = time.GetTimestamp();
 
     /// <summary>Adds to the usage of the requests in progress, and returns the previous sum.</summary>
+    /// <param name="account">Null if no quota applies.</param>
     public BucketUsage Reserve(string? account, BucketUsage change)
     {
         if (account is null)
@@ -21,13 +25,22 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
         lock (_reserved)
         {
             _reserved.Remove(account, out BucketUsage before);
-            _ = before + change == default || _reserved.TryAdd(account, before + change);
+            BucketUsage after = before + change;
+            if (after != default)
+            {
+                _reserved.Add(account, after);
+            }
+
             return before;
         }
     }
 
+    /// <summary>Undoes <see cref="Reserve"/> when a request has ended.</summary>
+    public void Release(string? account, BucketUsage reserved) => Reserve(account, -reserved);
+
     /// <summary>
-    /// Returns whether data can remain as garbage. Without a limit, overwriting one key could fill the cluster.
+    /// Counts new garbage, and returns whether its data can remain for the usual delay. Without a limit, overwriting
+    /// one key could fill the cluster.
     /// </summary>
     public bool TryKeepGarbage(string account, long bytes, long limit)
     {
@@ -39,7 +52,9 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
                 _garbage.Clear();
             }
 
-            return (_garbage[account] = _garbage.GetValueOrDefault(account) + bytes) <= limit;
+            long total = _garbage.GetValueOrDefault(account) + bytes;
+            _garbage[account] = total;
+            return total <= limit;
         }
     }
 }

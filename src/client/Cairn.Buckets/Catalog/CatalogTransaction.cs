@@ -5,13 +5,17 @@ namespace Cairn.Buckets.Catalog;
 /// </summary>
 internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken token)
 {
-    /// <summary>Stays below the limit on the omap entries in one operation, which is 224 KiB.</summary>
+    /// <summary>
+    /// The largest record. It stays below the limit on the omap entries in one operation, which is 224 KiB.
+    /// </summary>
     private const int MaxRecordBytes = 200 << 10;
 
+    /// <summary>The comparisons and the changes, in the order in which they were requested.</summary>
     public ObjectOperation Operation { get; } = new ObjectOperation().AssertExists();
 
     public bool HasChanges { get; private set; }
 
+    /// <summary>Reads an entry, which can be missing, and makes the transaction conditional on the result.</summary>
     public async Task<T?> GetAsync<T>(string name)
         where T : class, IMessage, new()
     {
@@ -20,28 +24,44 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
         return S3Catalog.Parse<T>(raw);
     }
 
-    public async Task<UserRecord> GetUserAsync(string name) =>
-        await GetAsync<UserRecord>(S3Catalog.Users + name)
-        ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{name}' does not exist.");
+    public async Task<UserRecord> GetUserAsync(string name)
+    {
+        UserRecord? user = await GetAsync<UserRecord>(S3Catalog.Users + name);
+        return user ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{name}' does not exist.");
+    }
 
-    /// <summary>Gets the current record of a bucket, unless the name now belongs to another.</summary>
-    public async Task<BucketRecord> GetBucketAsync(BucketRecord known) =>
-        await GetAsync<BucketRecord>(S3Catalog.Buckets + known.Name) is { } current && current.Id == known.Id
-            ? current
-            : throw S3Catalog.CreateNoSuchBucket(known.Name);
+    /// <summary>Gets the current record of a bucket.</summary>
+    /// <exception cref="S3Exception">The bucket has been removed, even if another one now has its name.</exception>
+    public async Task<BucketRecord> GetBucketAsync(BucketRecord known)
+    {
+        BucketRecord? current = await GetAsync<BucketRecord>(S3Catalog.Buckets + known.Name);
+        if (current is null || current.Id != known.Id)
+        {
+            throw S3Catalog.CreateNoSuchBucket(known.Name);
+        }
 
-    /// <param name="record">Null removes the entry.</param>
-    public void Set(string name, IMessage? record)
+        return current;
+    }
+
+    public void Set(string name, IMessage record)
     {
         HasChanges = true;
-        _ = record?.ToByteArray() switch
+
+        byte[] raw = record.ToByteArray();
+        if (raw.Length > MaxRecordBytes)
         {
-            null => Operation.RemoveOmapKeys([name]),
-            { Length: <= MaxRecordBytes } raw => Operation.SetOmap([new(name, raw)]),
-            _ => throw new S3Exception(
+            throw new S3Exception(
                 S3Error.MaxMessageLengthExceeded,
                 "All configurations of a bucket together are limited to 200 KiB."
-            ),
-        };
+            );
+        }
+
+        Operation.SetOmap([new(name, raw)]);
+    }
+
+    public void Remove(string name)
+    {
+        HasChanges = true;
+        Operation.RemoveOmapKeys([name]);
     }
 }

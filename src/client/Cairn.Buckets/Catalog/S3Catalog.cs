@@ -8,6 +8,7 @@ namespace Cairn.Buckets.Catalog;
 /// </summary>
 public sealed class S3Catalog
 {
+    // These are the name of the settings entry, and the prefixes of the names of all other entries.
     internal const string Settings = "settings";
     internal const string Users = "user/";
     internal const string RemovedUsers = "removed-user/";
@@ -21,8 +22,15 @@ public sealed class S3Catalog
 
     private readonly Lock _gate = new();
     private readonly PoolContext _pool;
+
+    /// <summary>The last refresh that has begun to read. It may miss the changes that a new caller must see.</summary>
     private Task<S3CatalogView>? _running;
+
+    /// <summary>
+    /// The refresh that waits for the running one. It has read nothing yet, so new callers can share it.
+    /// </summary>
     private Task<S3CatalogView>? _queued;
+
     private S3CatalogView? _view;
 
     internal S3Catalog(PoolContext pool) => _pool = pool;
@@ -37,7 +45,8 @@ public sealed class S3Catalog
     {
         lock (_gate)
         {
-            return _queued ??= RefreshAsync(_running ?? Task.CompletedTask);
+            _queued ??= RefreshAsync(_running ?? Task.CompletedTask);
+            return _queued;
         }
     }
 
@@ -48,30 +57,36 @@ public sealed class S3Catalog
     {
         await _pool.CreateAsync(BucketMaintenance.ObjectName, exclusive: false, token);
         await _pool.CreateAsync(ObjectName, exclusive: false, token);
-        return Parse<SettingsRecord>(await ReadAsync(Settings, token))?.DataPool ?? 0;
+
+        byte[]? raw = await ReadAsync(Settings, token);
+        SettingsRecord? settings = Parse<SettingsRecord>(raw);
+        return settings?.DataPool ?? 0;
     }
 
-    public Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token) =>
-        UpdateAsync(
-            async transaction =>
-            {
-                SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
-                change(settings);
-                transaction.Set(Settings, settings);
-                return settings;
-            },
-            token
-        );
+    /// <summary>Changes the settings, and creates them if necessary.</summary>
+    /// <param name="change">Can be called several times.</param>
+    public Task<SettingsRecord> ConfigureAsync(Action<SettingsRecord> change, CancellationToken token)
+    {
+        return UpdateAsync(ApplyAsync, token);
+
+        async Task<SettingsRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            SettingsRecord settings = await transaction.GetAsync<SettingsRecord>(Settings) ?? new();
+            change(settings);
+            transaction.Set(Settings, settings);
+            return settings;
+        }
+    }
 
     public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) =>
-        ListAsync<UserRecord>(Users, "", token);
+        ListAsync<UserRecord>(Users, after: "", token);
 
     public IAsyncEnumerable<BucketRecord> ListBucketsAsync(CancellationToken token) =>
-        ListAsync<BucketRecord>(Buckets, "", token);
+        ListAsync<BucketRecord>(Buckets, after: "", token);
 
     /// <summary>Lists the buckets of a user whose names come after a given one.</summary>
     public IAsyncEnumerable<ReferenceRecord> ListOwnedAsync(string user, string after, CancellationToken token) =>
-        ListAsync<ReferenceRecord>($"{Owned}{user}/", after, token);
+        ListAsync<ReferenceRecord>(GetOwnedPrefix(user), after, token);
 
     /// <summary>Changes the current record of a bucket.</summary>
     /// <param name="change">Can be called several times.</param>
@@ -79,88 +94,116 @@ public sealed class S3Catalog
         BucketRecord bucket,
         Action<BucketRecord> change,
         CancellationToken token
-    ) =>
-        UpdateAsync(
-            async transaction =>
-            {
-                BucketRecord old = await transaction.GetBucketAsync(bucket),
-                    next = old.Clone();
-                change(next);
-                if (!next.Equals(old))
-                {
-                    transaction.Set(Buckets + next.Name, next);
-                }
-
-                return next;
-            },
-            token
-        );
-
-    internal static T? Parse<T>(byte[]? raw)
-        where T : class, IMessage, new()
-    {
-        T? record = raw is null ? null : new();
-        record?.MergeFrom(raw);
-        return record;
-    }
-
-    internal async Task<byte[]?> ReadAsync(string name, CancellationToken token) =>
-        (await _pool.GetOmapAsync(ObjectName, [name], token)).GetValueOrDefault(name);
-
-    internal async IAsyncEnumerable<T> ListAsync<T>(
-        string prefix,
-        string after,
-        [EnumeratorCancellation] CancellationToken token
     )
-        where T : class, IMessage, new()
     {
-        await foreach (
-            (_, byte[] raw) in _pool.EnumerateOmapAsync(
-                ObjectName,
-                new() { Prefix = prefix, After = prefix + after },
-                token
-            )
-        )
+        return UpdateAsync(ApplyAsync, token);
+
+        async Task<BucketRecord> ApplyAsync(CatalogTransaction transaction)
         {
-            yield return Parse<T>(raw)!;
+            BucketRecord old = await transaction.GetBucketAsync(bucket);
+            BucketRecord next = old.Clone();
+            change(next);
+
+            if (!next.Equals(old))
+            {
+                transaction.Set(Buckets + next.Name, next);
+            }
+
+            return next;
         }
     }
 
+    /// <summary>Returns the prefix of the entries that refer to the buckets of a user.</summary>
+    internal static string GetOwnedPrefix(string user) => $"{Owned}{user}/";
+
+    /// <summary>Parses an entry, or returns null if it is missing.</summary>
+    internal static T? Parse<T>(byte[]? raw)
+        where T : class, IMessage, new()
+    {
+        if (raw is null)
+        {
+            return null;
+        }
+
+        T record = new();
+        record.MergeFrom(raw);
+        return record;
+    }
+
+    /// <summary>Reads an entry without using the cache, or returns null if it is missing.</summary>
+    internal async Task<byte[]?> ReadAsync(string name, CancellationToken token)
+    {
+        var values = await _pool.GetOmapAsync(ObjectName, [name], token);
+        return values.GetValueOrDefault(name);
+    }
+
+    /// <summary>
+    /// Lists the indexes that belong to no bucket, because the bucket was removed or is being created.
+    /// </summary>
+    internal IAsyncEnumerable<OrphanRecord> ListOrphansAsync(CancellationToken token) =>
+        ListAsync<OrphanRecord>(Orphans, after: "", token);
+
+    /// <summary>Runs a transaction, and repeats it until it commits without a conflict.</summary>
+    /// <param name="decide">Reads and changes entries. It can be called several times.</param>
     internal async Task<T> UpdateAsync<T>(Func<CatalogTransaction, Task<T>> decide, CancellationToken token)
     {
         while (true)
         {
             CatalogTransaction transaction = new(this, token);
             T result = await decide(transaction);
+            if (!transaction.HasChanges)
+            {
+                return result;
+            }
+
             try
             {
-                await (
-                    transaction.HasChanges
-                        ? _pool.OperateAsync(ObjectName, transaction.Operation, token)
-                        : Task.CompletedTask
-                );
+                await _pool.OperateAsync(ObjectName, transaction.Operation, token);
                 return result;
             }
             catch (ConditionFailedException)
             {
-                // Someone else has made progress.
+                // Another transaction has changed an entry that this one has read, so this one starts again.
             }
         }
     }
 
+    private async IAsyncEnumerable<T> ListAsync<T>(
+        string prefix,
+        string after,
+        [EnumeratorCancellation] CancellationToken token
+    )
+        where T : class, IMessage, new()
+    {
+        OmapQuery query = new() { Prefix = prefix, After = prefix + after };
+        await foreach ((_, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, query, token))
+        {
+            yield return Parse<T>(raw)!;
+        }
+    }
+
+    /// <summary>Reads the catalog's version after the previous refresh has ended, and returns a view of it.</summary>
     private async Task<S3CatalogView> RefreshAsync(Task previous)
     {
+        // Yielding lets the caller store this task in _queued and release the lock before the rest runs.
         await previous.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing
                 | ConfigureAwaitOptions.ForceYielding
                 | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
+
         lock (_gate)
         {
-            (_running, _queued) = (_queued, null);
+            _running = _queued;
+            _queued = null;
         }
 
-        ObjectVersion version = (await _pool.StatAsync(ObjectName)).Version;
-        return _view?.Version == version ? _view : _view = new(this, version);
+        ObjectInfo info = await _pool.StatAsync(ObjectName);
+        if (_view is null || _view.Version != info.Version)
+        {
+            _view = new S3CatalogView(this, info.Version);
+        }
+
+        return _view;
     }
 }

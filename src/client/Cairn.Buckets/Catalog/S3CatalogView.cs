@@ -6,21 +6,34 @@ namespace Cairn.Buckets.Catalog;
 /// </summary>
 public sealed class S3CatalogView
 {
-    private readonly BoundedCache<IMessage> _records = new(4096);
+    private const int CachedRecords = 4096;
+
+    /// <summary>No entry has a longer name, so longer names are not looked up.</summary>
+    private const int MaxNameLength = 255;
+
+    private readonly BoundedCache<IMessage> _records = new(CachedRecords);
     private readonly S3Catalog _catalog;
 
-    internal S3CatalogView(S3Catalog catalog, ObjectVersion version) => (_catalog, Version) = (catalog, version);
+    internal S3CatalogView(S3Catalog catalog, ObjectVersion version)
+    {
+        _catalog = catalog;
+        Version = version;
+    }
 
     internal ObjectVersion Version { get; }
 
     public async Task<SettingsRecord> GetSettingsAsync(CancellationToken token) =>
-        (await FindAsync<SettingsRecord>(S3Catalog.Settings, "", token))!;
+        (await FindAsync<SettingsRecord>(S3Catalog.Settings, name: "", token))!;
 
     public ValueTask<UserRecord?> FindUserAsync(string name, CancellationToken token) =>
         FindAsync<UserRecord>(S3Catalog.Users, name, token);
 
-    public async Task<string?> FindUserByEmailAsync(string email, CancellationToken token) =>
-        (await FindAsync<ReferenceRecord>(S3Catalog.Emails, email.ToLowerInvariant(), token))?.Name;
+    /// <summary>Returns the name of the user who has an email address, or null if there is none.</summary>
+    public async Task<string?> FindUserByEmailAsync(string email, CancellationToken token)
+    {
+        ReferenceRecord? user = await FindAsync<ReferenceRecord>(S3Catalog.Emails, email.ToLowerInvariant(), token);
+        return user?.Name;
+    }
 
     public ValueTask<AccessKeyRecord?> FindKeyAsync(string id, CancellationToken token) =>
         FindAsync<AccessKeyRecord>(S3Catalog.Keys, id, token);
@@ -34,29 +47,53 @@ public sealed class S3CatalogView
     /// <param name="key">Null if the request is anonymous.</param>
     public async Task RequireValidAsync((string Id, AccessKeyRecord Record)? key, CancellationToken token)
     {
-        if (
-            key is var (id, record)
-            && (
-                !record.Equals(await FindKeyAsync(id, token))
-                || (await FindUserAsync(record.User, token))?.IsSuspended != false
-            )
-        )
+        if (key is null)
         {
-            throw new S3Exception(
-                S3Error.AccessDenied,
-                "The access key was removed, or its user was suspended, during the request."
-            );
+            return;
+        }
+
+        (string id, AccessKeyRecord usedKey) = key.Value;
+        AccessKeyRecord? currentKey = await FindKeyAsync(id, token);
+        if (!usedKey.Equals(currentKey))
+        {
+            throw CreateAccessRevoked();
+        }
+
+        UserRecord? user = await FindUserAsync(usedKey.User, token);
+        if (user is null || user.IsSuspended)
+        {
+            throw CreateAccessRevoked();
         }
     }
 
-    private async ValueTask<T?> FindAsync<T>(string kind, string name, CancellationToken token)
-        where T : class, IMessage, new() =>
-        name.Length > 255
-            ? null
-            : (T?)_records.Find(kind + name)
-                ?? (
-                    S3Catalog.Parse<T>(await _catalog.ReadAsync(kind + name, token)) is { } found
-                        ? (T)_records.Add(kind + name, found)
-                        : null
-                );
+    private static S3Exception CreateAccessRevoked() =>
+        new(S3Error.AccessDenied, "The access key was removed, or its user was suspended, during the request.");
+
+    /// <summary>
+    /// Returns an entry from the cache or the catalog, or null if it is missing. A miss is not cached.
+    /// </summary>
+    private async ValueTask<T?> FindAsync<T>(string prefix, string name, CancellationToken token)
+        where T : class, IMessage, new()
+    {
+        if (name.Length > MaxNameLength)
+        {
+            return null;
+        }
+
+        string entryName = prefix + name;
+        T? cached = (T?)_records.Find(entryName);
+        if (cached is not null)
+        {
+            return cached;
+        }
+
+        byte[]? raw = await _catalog.ReadAsync(entryName, token);
+        T? record = S3Catalog.Parse<T>(raw);
+        if (record is not null)
+        {
+            _records.Add(entryName, record);
+        }
+
+        return record;
+    }
 }

@@ -4,7 +4,9 @@ namespace Cairn.Buckets.Catalog;
 public sealed class UserDirectory(S3Catalog catalog)
 {
     private const int MaxKeys = 100;
+    private const int MaxDisplayNameLength = 128;
 
+    /// <summary>Creates a user with one access key.</summary>
     /// <param name="keyId">The user's first access key.</param>
     /// <param name="reuseName">
     /// Whether to accept the name of a removed user, which ACLs and policies may still refer to.
@@ -15,157 +17,203 @@ public sealed class UserDirectory(S3Catalog catalog)
         string secret,
         bool reuseName,
         CancellationToken token
-    ) =>
-        catalog.UpdateAsync(
-            async transaction =>
+    )
+    {
+        return catalog.UpdateAsync(AddUserAsync, token);
+
+        async Task<UserRecord> AddUserAsync(CatalogTransaction transaction)
+        {
+            string name = user.Name;
+            Require(
+                IsToken(name, minLength: 1, maxLength: 64, "._-@+="),
+                $"The user name '{name}' is not 1 to 64 letters, digits and characters from ._-@+=."
+            );
+
+            UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + name);
+            RequireNew(existing, $"The user '{name}' already exists.");
+
+            if (!reuseName)
             {
-                Require(
-                    IsToken(user.Name, 1, 64, "._-@+="),
-                    $"The user name '{user.Name}' is not 1 to 64 letters, digits and characters from ._-@+=."
-                );
+                ReferenceRecord? removed = await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + name);
                 RequireNew(
-                    await transaction.GetAsync<UserRecord>(S3Catalog.Users + user.Name),
-                    $"The user '{user.Name}' already exists."
-                );
-                RequireNew(
-                    reuseName ? null : await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + user.Name),
-                    $"A user '{user.Name}' was removed, and a new one would get its rights in ACLs and policies; "
+                    removed,
+                    $"A user '{name}' was removed, and a new one would get its rights in ACLs and policies; "
                         + "use --reuse-name to accept that."
                 );
-                UserRecord created = user.Clone();
-                transaction.Set(S3Catalog.RemovedUsers + user.Name, null);
-                await AddKeyAsync(transaction, created, keyId, secret);
-                return await SaveAsync(transaction, "", created);
-            },
-            token
-        );
+            }
 
+            UserRecord created = user.Clone();
+            transaction.Remove(S3Catalog.RemovedUsers + name);
+            await AddKeyAsync(transaction, created, keyId, secret);
+            return await SaveAsync(transaction, oldEmail: "", created);
+        }
+    }
+
+    /// <summary>Changes the attributes of a user.</summary>
     /// <param name="change">Changes anything but the name and the keys. It can be called several times.</param>
-    public Task<UserRecord> UpdateAsync(string name, Action<UserRecord> change, CancellationToken token) =>
-        UpdateAsync(
-            name,
-            (_, user) =>
-            {
-                change(user);
-                return Task.CompletedTask;
-            },
-            token
-        );
+    public Task<UserRecord> UpdateAsync(string name, Action<UserRecord> change, CancellationToken token)
+    {
+        return UpdateAsync(name, ApplyAsync, token);
+
+        Task ApplyAsync(CatalogTransaction transaction, UserRecord user)
+        {
+            change(user);
+            return Task.CompletedTask;
+        }
+    }
 
     public Task<UserRecord> AddKeyAsync(string name, string keyId, string secret, CancellationToken token) =>
         UpdateAsync(name, (transaction, user) => AddKeyAsync(transaction, user, keyId, secret), token);
 
-    public Task<UserRecord> RemoveKeyAsync(string name, string keyId, CancellationToken token) =>
-        UpdateAsync(
-            name,
-            (transaction, user) =>
-            {
-                transaction.Set(
-                    user.AccessKeys.Remove(keyId)
-                        ? S3Catalog.Keys + keyId
-                        : throw new S3Exception(S3Error.NoSuchKey, $"The user '{name}' has no access key '{keyId}'."),
-                    null
-                );
-                return Task.CompletedTask;
-            },
-            token
-        );
+    public Task<UserRecord> RemoveKeyAsync(string name, string keyId, CancellationToken token)
+    {
+        return UpdateAsync(name, ApplyAsync, token);
 
+        Task ApplyAsync(CatalogTransaction transaction, UserRecord user)
+        {
+            if (!user.AccessKeys.Remove(keyId))
+            {
+                throw new S3Exception(S3Error.NoSuchKey, $"The user '{name}' has no access key '{keyId}'.");
+            }
+
+            transaction.Remove(S3Catalog.Keys + keyId);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>
+    /// Removes a user who owns no buckets. The name is recorded, so that it is not reused by accident.
+    /// </summary>
     public Task<UserRecord> RemoveAsync(string name, CancellationToken token) =>
-        catalog.UpdateAsync(
-            async transaction =>
-            {
-                UserRecord user = await transaction.GetUserAsync(name);
-                if (user.Buckets > 0)
-                {
-                    throw new S3Exception(
-                        S3Error.DeleteConflict,
-                        $"The user '{name}' owns buckets. Remove them first, or suspend the user."
-                    );
-                }
+        catalog.UpdateAsync(transaction => RemoveUserAsync(transaction, name), token);
 
-                foreach (string entry in user.AccessKeys.Select(static id => S3Catalog.Keys + id))
-                {
-                    transaction.Set(entry, null);
-                }
+    private static async Task<UserRecord> RemoveUserAsync(CatalogTransaction transaction, string name)
+    {
+        UserRecord user = await transaction.GetUserAsync(name);
+        if (user.Buckets > 0)
+        {
+            throw new S3Exception(
+                S3Error.DeleteConflict,
+                $"The user '{name}' owns buckets. Remove them first, or suspend the user."
+            );
+        }
 
-                transaction.Set(S3Catalog.Emails + user.Email, null);
-                transaction.Set(S3Catalog.Users + name, null);
-                transaction.Set(S3Catalog.RemovedUsers + name, new ReferenceRecord { Name = name });
-                return user;
-            },
-            token
-        );
+        foreach (string keyId in user.AccessKeys)
+        {
+            transaction.Remove(S3Catalog.Keys + keyId);
+        }
 
-    private static bool IsToken(string text, int min, int max, string punctuation) =>
-        text.Length >= min
-        && text.Length <= max
-        && text.All(c => char.IsAsciiLetterOrDigit(c) || punctuation.Contains(c, StringComparison.Ordinal));
+        transaction.Remove(S3Catalog.Emails + user.Email);
+        transaction.Remove(S3Catalog.Users + name);
+        transaction.Set(S3Catalog.RemovedUsers + name, new ReferenceRecord { Name = name });
+        return user;
+    }
 
-    private static void Require(bool isValid, string message) =>
-        _ = isValid ? 0 : throw new S3Exception(S3Error.InvalidArgument, message);
+    /// <summary>
+    /// Returns whether a text has a valid length, and only ASCII letters, digits and the given punctuation.
+    /// </summary>
+    private static bool IsToken(string text, int minLength, int maxLength, string punctuation)
+    {
+        if (text.Length < minLength || text.Length > maxLength)
+        {
+            return false;
+        }
 
-    private static void RequireNew(object? existing, string message) =>
-        _ = existing is null ? 0 : throw new S3Exception(S3Error.EntityAlreadyExists, message);
+        return text.All(c => char.IsAsciiLetterOrDigit(c) || punctuation.Contains(c, StringComparison.Ordinal));
+    }
 
+    private static void Require(bool isValid, string message)
+    {
+        if (!isValid)
+        {
+            throw new S3Exception(S3Error.InvalidArgument, message);
+        }
+    }
+
+    private static void RequireNew(object? existing, string message)
+    {
+        if (existing is not null)
+        {
+            throw new S3Exception(S3Error.EntityAlreadyExists, message);
+        }
+    }
+
+    /// <summary>Adds an access key to the catalog and to the user's record, which the caller must then save.</summary>
     private static async Task AddKeyAsync(CatalogTransaction transaction, UserRecord user, string id, string secret)
     {
-        Require(IsToken(id, 3, 128, "._-"), "An access key is 3 to 128 letters, digits and characters from ._-.");
         Require(
-            IsToken(secret, 16, 128, "._-+/="),
+            IsToken(id, minLength: 3, maxLength: 128, "._-"),
+            "An access key is 3 to 128 letters, digits and characters from ._-."
+        );
+        Require(
+            IsToken(secret, minLength: 16, maxLength: 128, "._-+/="),
             "A secret key is 16 to 128 letters, digits and characters from ._-+/=."
         );
         Require(user.AccessKeys.Count < MaxKeys, $"A user can have {MaxKeys} access keys.");
-        RequireNew(
-            await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id),
-            $"The access key '{id}' already exists."
-        );
+
+        AccessKeyRecord? existing = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
+        RequireNew(existing, $"The access key '{id}' already exists.");
+
         user.AccessKeys.Add(id);
         transaction.Set(S3Catalog.Keys + id, new AccessKeyRecord { User = user.Name, Secret = secret });
     }
 
+    private static void ValidateAttributes(UserRecord user)
+    {
+        bool isValidDisplayName =
+            user.DisplayName.Length <= MaxDisplayNameLength && !user.DisplayName.Any(char.IsControl);
+        Require(isValidDisplayName, "A display name has up to 128 printable characters.");
+
+        bool isValidEmail = IsToken(user.Email, minLength: 0, maxLength: 254, "._-@+=");
+        Require(isValidEmail, $"The email address '{user.Email}' is invalid.");
+
+        QuotaRecord? quota = user.Quota;
+        bool hasNegativeQuota = quota is not null && (quota.MaxBytes < 0 || quota.MaxObjects < 0);
+        Require(user.MaxBuckets >= 0 && !hasNegativeQuota, "A limit cannot be negative.");
+    }
+
+    /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>
     private static async Task<UserRecord> SaveAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
     {
-        Require(
-            user.DisplayName.Length <= 128 && !user.DisplayName.Any(char.IsControl),
-            "A display name has up to 128 printable characters."
-        );
-        Require(IsToken(user.Email, 0, 254, "._-@+="), $"The email address '{user.Email}' is invalid.");
-        Require(
-            user.MaxBuckets >= 0 && user.Quota is not ({ MaxBytes: < 0 } or { MaxObjects: < 0 }),
-            "A limit cannot be negative."
-        );
+        ValidateAttributes(user);
+
         user.Email = user.Email.ToLowerInvariant();
         if (user.Email != oldEmail)
         {
-            RequireNew(
-                await transaction.GetAsync<ReferenceRecord>(S3Catalog.Emails + user.Email),
-                $"Another user has the address '{user.Email}'."
-            );
-            transaction.Set(S3Catalog.Emails + oldEmail, null);
-            transaction.Set(
-                S3Catalog.Emails + user.Email,
-                user.Email.Length == 0 ? null : new ReferenceRecord { Name = user.Name }
-            );
+            string emailEntry = S3Catalog.Emails + user.Email;
+            ReferenceRecord? otherUser = await transaction.GetAsync<ReferenceRecord>(emailEntry);
+            RequireNew(otherUser, $"Another user has the address '{user.Email}'.");
+
+            transaction.Remove(S3Catalog.Emails + oldEmail);
+            if (user.Email.Length == 0)
+            {
+                transaction.Remove(emailEntry);
+            }
+            else
+            {
+                transaction.Set(emailEntry, new ReferenceRecord { Name = user.Name });
+            }
         }
 
         transaction.Set(S3Catalog.Users + user.Name, user);
         return user;
     }
 
+    /// <summary>Reads, changes and saves a user in one transaction.</summary>
     private Task<UserRecord> UpdateAsync(
         string name,
         Func<CatalogTransaction, UserRecord, Task> change,
         CancellationToken token
-    ) =>
-        catalog.UpdateAsync(
-            async transaction =>
-            {
-                UserRecord user = await transaction.GetUserAsync(name);
-                string email = user.Email;
-                await change(transaction, user);
-                return await SaveAsync(transaction, email, user);
-            },
-            token
-        );
+    )
+    {
+        return catalog.UpdateAsync(ApplyAsync, token);
+
+        async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            UserRecord user = await transaction.GetUserAsync(name);
+            string oldEmail = user.Email;
+            await change(transaction, user);
+            return await SaveAsync(transaction, oldEmail, user);
+        }
+    }
 }

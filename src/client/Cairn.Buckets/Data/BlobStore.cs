@@ -7,8 +7,13 @@ namespace Cairn.Buckets.Data;
 /// <summary>
 /// Streams blobs to and from the data pool, where each is cut into pieces. It knows nothing about keys.
 /// </summary>
+/// <remarks>
+/// A transfer keeps several reads or writes in flight while it can get large buffers from the budget. Otherwise it
+/// continues with one small buffer at a time. No read or write crosses the end of a piece.
+/// </remarks>
 /// <param name="pool">
-/// Opened only for data, so that a bucket can be listed and emptied after its pool has been removed.
+/// The data pool. It is opened only when data is accessed, so that a bucket can be listed and emptied after its pool
+/// has been removed.
 /// </param>
 internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, BufferBudget budget)
 {
@@ -17,48 +22,56 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
 
     /// <summary>Reads a stream to its end, and stores it.</summary>
     /// <param name="blob">
-    /// Has the ID and the maximum size. Its size is then what has been sent to the pool, even after a failure.
+    /// Has the ID and the maximum size. Afterward, its size is what has been sent to the pool, even after a failure.
     /// </param>
     public async Task WriteAsync(Blob blob, Stream source, byte[]? key, CancellationToken token)
     {
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
-        (long limit, blob.Size) = (blob.Size, 0);
+        long limit = blob.Size;
+        blob.Size = 0;
+
         byte[] small = ArrayPool<byte>.Shared.Rent(BufferBudget.SmallBytes);
         Queue<Task> writes = new();
         try
         {
-            for (bool isFull = true; isFull; )
+            bool hasMore = true;
+            while (hasMore)
             {
-                while (writes.Count >= Window || writes.TryPeek(out Task? oldest) && oldest.IsCompleted)
+                while (ShouldAwaitOldest(writes))
                 {
                     await writes.Dequeue();
                 }
 
                 long offset = SegmentCipher.GetStoredSize(blob);
-                byte[] buffer = (
-                    limit - blob.Size > SegmentCipher.PlainBytes && !blob.HasInline ? budget.TryRent() : null
-                ) ?? small;
+                byte[]? large = TryRentLargeBuffer(blob, limit);
                 Task write = Task.CompletedTask;
                 try
                 {
-                    Memory<byte> room = buffer.AsMemory(
-                        0,
-                        (int)Math.Min(buffer.Length, bucket.PieceBytes - (offset % bucket.PieceBytes))
-                    );
-                    (int size, int stored) = await FillAsync(source, room, cipher, offset, token);
-                    blob.Size +=
-                        size <= limit - blob.Size
-                            ? size
-                            : throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {limit} bytes.");
-                    isFull = stored == room.Length;
-                    write = stored == 0 ? write : StoreAsync(blob, offset, room[..stored]);
+                    Memory<byte> room = LimitToPiece(large ?? small, offset);
+                    (int plainBytes, int storedBytes) = await FillAsync(source, room, cipher, offset, token);
+                    if (plainBytes > limit - blob.Size)
+                    {
+                        throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {limit} bytes.");
+                    }
+
+                    blob.Size += plainBytes;
+                    hasMore = storedBytes == room.Length;
+                    if (storedBytes > 0)
+                    {
+                        write = StoreAsync(blob, offset, room[..storedBytes]);
+                    }
                 }
                 finally
                 {
-                    writes.Enqueue(buffer == small ? Task.CompletedTask : ReturnAfterAsync(write, buffer));
+                    Task inFlight = large is null ? Task.CompletedTask : ReturnAfterAsync(write, large);
+                    writes.Enqueue(inFlight);
                 }
 
-                await (buffer == small ? write : Task.CompletedTask);
+                // The transfer has only one small buffer, which cannot be refilled until it has been written.
+                if (large is null)
+                {
+                    await write;
+                }
             }
         }
         finally
@@ -80,53 +93,38 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         [EnumeratorCancellation] CancellationToken token
     )
     {
-        Queue<(Task<ReadBuffer> Data, Blob Blob, long Start, long Skip, long Count, bool IsLarge)> reads = new();
+        RemainingRange rest = new() { Offset = offset, Length = length };
+        Queue<PendingRead> reads = new();
         byte[]? plain = key is null ? null : ArrayPool<byte>.Shared.Rent(SegmentCipher.PlainBytes);
         try
         {
-            for (int index = 0; length > 0 || reads.Count > 0; )
+            while (rest.Length > 0 || reads.Count > 0)
             {
-                while (
-                    length > 0
-                    && reads.Count < Window
-                    && (length > BufferBudget.SmallBytes && budget.TryReserve()) is var isLarge
-                    && (isLarge || reads.Count == 0)
-                )
-                {
-                    for (; offset >= blobs[index].Size; index++)
-                    {
-                        offset -= blobs[index].Size;
-                    }
+                StartReads(blobs, ref rest, reads, token);
 
-                    (long start, int stored, long skip, long count) = PlanRead(blobs[index], offset, length, isLarge);
-                    reads.Enqueue(
-                        (LoadAsync(blobs[index], start, stored, token), blobs[index], start, skip, count, isLarge)
-                    );
-                    (offset, length) = (offset + count, length - count);
-                }
-
-                var next = reads.Peek();
-                ReadOnlyMemory<byte> data = (await next.Data).Memory;
+                // The read stays in the queue while the caller uses its data, so that it is released if the caller
+                // stops early.
+                PendingRead next = reads.Peek();
+                ReadBuffer buffer = await next.Data;
+                ReadOnlyMemory<byte> data = buffer.Memory;
                 using SegmentCipher? cipher = next.Blob.IsEncrypted ? new(key!, next.Blob.Id) : null;
-                for (
-                    long at = 0, skip = next.Skip, left = next.Count;
-                    left > 0;
-                    at += SegmentCipher.StoredBytes, skip = 0
-                )
+                if (cipher is null)
                 {
-                    ReadOnlyMemory<byte> chunk = data[(int)at..];
-                    if (cipher is not null)
+                    yield return data;
+                }
+                else
+                {
+                    long returned = 0;
+                    while (returned < next.Plan.PlainBytes)
                     {
-                        chunk = chunk[..Math.Min(chunk.Length, SegmentCipher.StoredBytes)];
-                        cipher.Decrypt((next.Start + at) / SegmentCipher.StoredBytes, chunk.Span, plain);
-                        chunk = plain.AsMemory((int)skip, (int)Math.Min(left, SegmentCipher.PlainBytes - skip));
+                        ReadOnlyMemory<byte> chunk = DecryptNextChunk(cipher, next.Plan, data, returned, plain);
+                        returned += chunk.Length;
+                        yield return chunk;
                     }
-
-                    left -= chunk.Length;
-                    yield return chunk;
                 }
 
-                await ReleaseAsync(reads.Dequeue().Data, next.IsLarge);
+                reads.Dequeue();
+                await ReleaseAsync(next.Data, next.IsLarge);
             }
         }
         finally
@@ -140,28 +138,40 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>Removes the pieces of a blob that exist, from the first to the last.</summary>
     public async Task RemoveAsync(Blob blob, CancellationToken token)
     {
-        long pieces = blob.HasInline
-            ? 0
-            : (SegmentCipher.GetStoredSize(blob) + bucket.PieceBytes - 1) / bucket.PieceBytes;
-        foreach (int[] batch in Enumerable.Range(0, (int)pieces).Chunk(Window))
+        if (blob.HasInline)
         {
-            await Task.WhenAll(
-                batch.Select(async piece =>
-                {
-                    try
-                    {
-                        await pool.Value.RemoveAsync(GetName(blob, (long)piece * bucket.PieceBytes), token);
-                    }
-                    catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
-                    {
-                        // It was never written, or it has been removed.
-                    }
-                })
-            );
+            return;
+        }
+
+        long storedSize = SegmentCipher.GetStoredSize(blob);
+        int pieces = (int)((storedSize + bucket.PieceBytes - 1) / bucket.PieceBytes);
+        foreach (int[] batch in Enumerable.Range(0, pieces).Chunk(Window))
+        {
+            await Task.WhenAll(batch.Select(piece => RemovePieceAsync(blob, piece, token)));
         }
     }
 
-    private static async ValueTask<(int Size, int Stored)> FillAsync(
+    /// <summary>
+    /// Returns whether the window is full, or the oldest write has ended and its result can be checked.
+    /// </summary>
+    private static bool ShouldAwaitOldest(Queue<Task> writes)
+    {
+        if (writes.Count >= Window)
+        {
+            return true;
+        }
+
+        return writes.TryPeek(out Task? oldest) && oldest.IsCompleted;
+    }
+
+    /// <summary>
+    /// Reads from a stream until the buffer is full or the stream ends, and encrypts the data in place.
+    /// </summary>
+    /// <param name="offset">The offset of the buffer in the stored blob.</param>
+    /// <returns>
+    /// The number of bytes read, and the number that they take in the buffer together with their tags.
+    /// </returns>
+    private static async ValueTask<(int PlainBytes, int StoredBytes)> FillAsync(
         Stream source,
         Memory<byte> buffer,
         SegmentCipher? cipher,
@@ -169,84 +179,192 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         CancellationToken token
     )
     {
-        int size = 0,
-            stored = 0;
-        for (bool isFull = true; isFull && stored < buffer.Length; )
+        int plainBytes = 0;
+        int storedBytes = 0;
+        while (storedBytes < buffer.Length)
         {
-            Memory<byte> room = cipher is null ? buffer : buffer.Slice(stored, SegmentCipher.PlainBytes);
+            // Without encryption, one read fills the buffer. With encryption, each read fills one segment.
+            Memory<byte> room = cipher is null ? buffer : buffer.Slice(storedBytes, SegmentCipher.PlainBytes);
             int read = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
-            int length = cipher is null || read == 0 ? read : read + SegmentCipher.TagBytes;
-            if (length > read)
+
+            int length = read;
+            if (cipher is not null && read > 0)
             {
-                cipher!.Encrypt((offset + stored) / SegmentCipher.StoredBytes, buffer.Span.Slice(stored, length));
+                length += SegmentCipher.TagBytes;
+                long segmentNumber = (offset + storedBytes) / SegmentCipher.StoredBytes;
+                cipher.Encrypt(segmentNumber, buffer.Span.Slice(storedBytes, length));
             }
 
-            (size, stored, isFull) = (size + read, stored + length, read == room.Length);
+            plainBytes += read;
+            storedBytes += length;
+            if (read < room.Length)
+            {
+                break;
+            }
         }
 
-        return (size, stored);
+        return (plainBytes, storedBytes);
+    }
+
+    /// <summary>Decrypts the next segment of a read, and returns the part of it that is wanted.</summary>
+    /// <param name="data">The stored bytes that the read has returned.</param>
+    /// <param name="returned">The number of wanted bytes that earlier chunks of this read have covered.</param>
+    /// <param name="plain">The buffer for the result.</param>
+    private static ReadOnlyMemory<byte> DecryptNextChunk(
+        SegmentCipher cipher,
+        in ReadPlan plan,
+        ReadOnlyMemory<byte> data,
+        long returned,
+        Memory<byte> plain
+    )
+    {
+        (long segmentIndex, long skip) = Math.DivRem(plan.Skip + returned, SegmentCipher.PlainBytes);
+        int segmentStart = (int)(segmentIndex * SegmentCipher.StoredBytes);
+        int segmentLength = Math.Min(data.Length - segmentStart, SegmentCipher.StoredBytes);
+
+        long segmentNumber = (plan.StoredOffset + segmentStart) / SegmentCipher.StoredBytes;
+        cipher.Decrypt(segmentNumber, data.Span.Slice(segmentStart, segmentLength), plain.Span);
+
+        long count = Math.Min(plan.PlainBytes - returned, SegmentCipher.PlainBytes - skip);
+        return plain.Slice((int)skip, (int)count);
     }
 
     /// <summary>
-    /// Returns the stored range for the next read, and the range of its decrypted data that is wanted.
+    /// Returns a large buffer if the rest of a blob may not fit in a small one, and the budget has one.
     /// </summary>
-    private (long Start, int Stored, long Skip, long Count) PlanRead(Blob blob, long offset, long length, bool isLarge)
+    private byte[]? TryRentLargeBuffer(Blob blob, long limit)
     {
-        (int plain, int stored) = blob.IsEncrypted ? (SegmentCipher.PlainBytes, SegmentCipher.StoredBytes) : (1, 1);
-        (long segment, long skip) = Math.DivRem(offset, plain);
-        long start = segment * stored;
-        long room = Math.Min(
-            isLarge ? BufferBudget.LargeBytes : BufferBudget.SmallBytes,
-            bucket.PieceBytes - (start % bucket.PieceBytes)
-        );
-        long count = Math.Min(Math.Min(length, blob.Size - offset), (room / stored * plain) - skip);
-        return (
-            start,
-            (int)Math.Min((skip + count + plain - 1) / plain * stored, SegmentCipher.GetStoredSize(blob) - start),
-            skip,
-            count
-        );
+        bool needsLarge = limit - blob.Size > SegmentCipher.PlainBytes && !blob.HasInline;
+        return needsLarge ? budget.TryRent() : null;
     }
 
+    /// <summary>
+    /// Returns the part of a buffer that can be written at a stored offset without leaving the piece.
+    /// </summary>
+    private Memory<byte> LimitToPiece(byte[] buffer, long offset)
+    {
+        long length = Math.Min(buffer.Length, GetRestOfPiece(offset));
+        return buffer.AsMemory(0, (int)length);
+    }
+
+    /// <summary>Returns the number of bytes from a stored offset to the end of its piece.</summary>
+    private long GetRestOfPiece(long offset) => bucket.PieceBytes - (offset % bucket.PieceBytes);
+
+    /// <summary>
+    /// Starts as many reads as the window and the budget allow, and removes their data from the range.
+    /// </summary>
+    private void StartReads(
+        IReadOnlyList<Blob> blobs,
+        ref RemainingRange rest,
+        Queue<PendingRead> reads,
+        CancellationToken token
+    )
+    {
+        while (rest.Length > 0 && reads.Count < Window)
+        {
+            // A small read is not covered by the budget, so it starts only if no other read is in flight.
+            bool isLarge = rest.Length > BufferBudget.SmallBytes && budget.TryReserve();
+            if (!isLarge && reads.Count > 0)
+            {
+                return;
+            }
+
+            while (rest.Offset >= blobs[rest.BlobIndex].Size)
+            {
+                rest.Offset -= blobs[rest.BlobIndex].Size;
+                rest.BlobIndex++;
+            }
+
+            Blob blob = blobs[rest.BlobIndex];
+            int bufferBytes = isLarge ? BufferBudget.LargeBytes : BufferBudget.SmallBytes;
+            ReadPlan plan = PlanRead(blob, rest.Offset, rest.Length, bufferBytes);
+            Task<ReadBuffer> data = LoadAsync(blob, plan.StoredOffset, plan.StoredBytes, token);
+            reads.Enqueue(new PendingRead(data, blob, plan, isLarge));
+
+            rest.Offset += plan.PlainBytes;
+            rest.Length -= plan.PlainBytes;
+        }
+    }
+
+    /// <summary>
+    /// Plans the longest read of the start of a range that fits in the buffer, the piece and the blob.
+    /// </summary>
+    private ReadPlan PlanRead(Blob blob, long offset, long length, int bufferBytes)
+    {
+        // A read consists of whole segments. An unencrypted blob is treated as if each byte were a segment.
+        int plainPerSegment = blob.IsEncrypted ? SegmentCipher.PlainBytes : 1;
+        int storedPerSegment = blob.IsEncrypted ? SegmentCipher.StoredBytes : 1;
+        (long firstSegment, long skip) = Math.DivRem(offset, plainPerSegment);
+        long storedOffset = firstSegment * storedPerSegment;
+
+        long maxSegments = Math.Min(bufferBytes, GetRestOfPiece(storedOffset)) / storedPerSegment;
+        long wantedBytes = Math.Min(length, blob.Size - offset);
+        long plainBytes = Math.Min(wantedBytes, (maxSegments * plainPerSegment) - skip);
+
+        // The last segment of a blob can be shorter than the others.
+        long segments = (skip + plainBytes + plainPerSegment - 1) / plainPerSegment;
+        long restOfBlob = SegmentCipher.GetStoredSize(blob) - storedOffset;
+        int storedBytes = (int)Math.Min(segments * storedPerSegment, restOfBlob);
+
+        return new ReadPlan(storedOffset, storedBytes, skip, plainBytes);
+    }
+
+    /// <summary>Returns the name of the piece that contains a stored offset.</summary>
     private string GetName(Blob blob, long offset) => $"{bucket.Id}.{blob.Id}.{offset / bucket.PieceBytes}";
 
     /// <summary>
-    /// Cannot be canceled, because the write could then arrive after the caller has removed the pieces.
+    /// Stores part of a blob. It cannot be canceled, because the write could then arrive after the caller has removed
+    /// the pieces.
     /// </summary>
     private async Task StoreAsync(Blob blob, long offset, ReadOnlyMemory<byte> data)
     {
         if (blob.HasInline)
         {
             blob.Inline = ByteString.CopyFrom([.. blob.Inline.Span, .. data.Span]);
+            return;
         }
-        else
-        {
-            await pool.Value.WriteAsync(
-                GetName(blob, offset),
-                offset % bucket.PieceBytes,
-                data,
-                CancellationToken.None
-            );
-        }
+
+        long offsetInPiece = offset % bucket.PieceBytes;
+        await pool.Value.WriteAsync(GetName(blob, offset), offsetInPiece, data, CancellationToken.None);
     }
 
+    /// <summary>Reads a stored range that is within one piece.</summary>
     private async Task<ReadBuffer> LoadAsync(Blob blob, long offset, int length, CancellationToken token)
     {
-        ReadBuffer data = blob.HasInline
-            ? new(blob.Inline.Memory.Slice((int)offset, length))
-            : await pool.Value.ReadBufferAsync(GetName(blob, offset), offset % bucket.PieceBytes, length, token);
-        if (data.Memory.Length == length)
+        if (blob.HasInline)
         {
-            return data;
+            return new ReadBuffer(blob.Inline.Memory.Slice((int)offset, length));
         }
 
-        data.Dispose();
-        throw new CairnException(
-            CairnStatus.IoError,
-            $"the object {GetName(blob, offset)} in pool {pool.Value.PoolName} is too short"
-        );
+        string name = GetName(blob, offset);
+        long offsetInPiece = offset % bucket.PieceBytes;
+        ReadBuffer data = await pool.Value.ReadBufferAsync(name, offsetInPiece, length, token);
+        if (data.Memory.Length != length)
+        {
+            data.Dispose();
+            throw new CairnException(
+                CairnStatus.IoError,
+                $"the object {name} in pool {pool.Value.PoolName} is too short"
+            );
+        }
+
+        return data;
     }
 
+    private async Task RemovePieceAsync(Blob blob, int piece, CancellationToken token)
+    {
+        long offset = (long)piece * bucket.PieceBytes;
+        try
+        {
+            await pool.Value.RemoveAsync(GetName(blob, offset), token);
+        }
+        catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
+        {
+            // The piece was never written, or it has already been removed.
+        }
+    }
+
+    /// <summary>Returns a large buffer to the budget when the write that uses it has ended.</summary>
     private async Task ReturnAfterAsync(Task write, byte[] buffer)
     {
         try
@@ -259,15 +377,46 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         }
     }
 
+    /// <summary>
+    /// Waits until a read has ended, ignores any failure, and frees the read's buffer and reservation.
+    /// </summary>
     private async Task ReleaseAsync(Task<ReadBuffer> read, bool isLarge)
     {
         await ((Task)read).ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
-        (read.IsCompletedSuccessfully ? await read : null)?.Dispose();
+
+        if (read.IsCompletedSuccessfully)
+        {
+            ReadBuffer buffer = await read;
+            buffer.Dispose();
+        }
+
         if (isLarge)
         {
             budget.Release();
         }
+    }
+
+    /// <summary>
+    /// The stored range that one read fetches from a blob, and the part of its decrypted data that is wanted.
+    /// </summary>
+    /// <param name="Skip">The number of decrypted bytes that precede the wanted ones.</param>
+    /// <param name="PlainBytes">The number of wanted bytes.</param>
+    private readonly record struct ReadPlan(long StoredOffset, int StoredBytes, long Skip, long PlainBytes);
+
+    /// <summary>A read that has been started.</summary>
+    /// <param name="IsLarge">Whether it holds a reservation in the budget.</param>
+    private readonly record struct PendingRead(Task<ReadBuffer> Data, Blob Blob, ReadPlan Plan, bool IsLarge);
+
+    /// <summary>The part of a requested range for which no read has been started yet.</summary>
+    private struct RemainingRange
+    {
+        public int BlobIndex { get; set; }
+
+        /// <summary>The offset from the start of that blob. It can be beyond the blob's end.</summary>
+        public long Offset { get; set; }
+
+        public long Length { get; set; }
     }
 }

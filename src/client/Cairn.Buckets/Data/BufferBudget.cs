@@ -4,7 +4,7 @@ using Cairn.Common;
 namespace Cairn.Buckets.Data;
 
 /// <summary>
-/// The large buffers that all transfers share. Nobody waits for one: a transfer that gets none uses a single small
+/// The large buffers that all transfers share. No transfer waits for one: a transfer that gets none uses a single small
 /// buffer, so slow clients can slow others down but never block them.
 /// </summary>
 internal sealed class BufferBudget(int buffers)
@@ -15,7 +15,7 @@ internal sealed class BufferBudget(int buffers)
     private readonly ConcurrentStack<byte[]> _free = new();
     private int _available = buffers;
 
-    /// <summary>Reserves the memory of a large buffer, for a read that brings its own.</summary>
+    /// <summary>Reserves the memory of a large buffer, for a read that allocates its own buffer.</summary>
     public bool TryReserve()
     {
         if (Interlocked.Decrement(ref _available) >= 0)
@@ -27,12 +27,24 @@ internal sealed class BufferBudget(int buffers)
         return false;
     }
 
+    /// <summary>Undoes <see cref="TryReserve"/>.</summary>
     public void Release() => Interlocked.Increment(ref _available);
 
-    public byte[]? TryRent() =>
-        !TryReserve() ? null
-        : _free.TryPop(out byte[]? buffer) ? buffer
-        : GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
+    /// <summary>Returns a large buffer, or null if the budget is exhausted.</summary>
+    public byte[]? TryRent()
+    {
+        if (!TryReserve())
+        {
+            return null;
+        }
+
+        if (_free.TryPop(out byte[]? buffer))
+        {
+            return buffer;
+        }
+
+        return GC.AllocateUninitializedArray<byte>(LargeBytes, pinned: true);
+    }
 
     public void Return(byte[] buffer)
     {

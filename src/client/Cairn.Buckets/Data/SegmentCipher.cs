@@ -10,36 +10,56 @@ namespace Cairn.Buckets.Data;
 /// </summary>
 internal sealed class SegmentCipher(byte[] key, string blobId) : IDisposable
 {
+    /// <summary>The size of a full segment in the data pool, including its tag.</summary>
     public const int StoredBytes = 64 << 10;
+
     public const int TagBytes = 16;
+
+    /// <summary>The size of the data in a full segment.</summary>
     public const int PlainBytes = StoredBytes - TagBytes;
 
-    private readonly AesGcm _aes = new(
-        HKDF.DeriveKey(HashAlgorithmName.SHA256, key, 32, info: Encoding.ASCII.GetBytes(blobId)),
-        TagBytes
-    );
+    private const int KeyBytes = 32;
+    private const int NonceBytes = 12;
 
-    public static long GetStoredSize(Blob blob) =>
-        blob.Size + (blob.IsEncrypted ? (blob.Size + PlainBytes - 1) / PlainBytes * TagBytes : 0);
+    private readonly AesGcm _aes = new(DeriveBlobKey(key, blobId), TagBytes);
 
+    /// <summary>Returns the size of a blob including the tags of its segments, if it is encrypted.</summary>
+    public static long GetStoredSize(Blob blob)
+    {
+        if (!blob.IsEncrypted)
+        {
+            return blob.Size;
+        }
+
+        long segments = (blob.Size + PlainBytes - 1) / PlainBytes;
+        return blob.Size + (segments * TagBytes);
+    }
+
+    /// <summary>Encrypts a segment in place.</summary>
     /// <param name="segment">The data, followed by room for the tag.</param>
-    public void Encrypt(long number, Span<byte> segment) =>
-        _aes.Encrypt(GetNonce(number), segment[..^TagBytes], segment[..^TagBytes], segment[^TagBytes..]);
+    public void Encrypt(long number, Span<byte> segment)
+    {
+        Span<byte> data = segment[..^TagBytes];
+        Span<byte> tag = segment[^TagBytes..];
+        _aes.Encrypt(GetNonce(number), plaintext: data, ciphertext: data, tag);
+    }
 
     /// <exception cref="CryptographicException">The key is wrong, or the segment has been altered.</exception>
-    public void Decrypt(long number, ReadOnlySpan<byte> segment, Span<byte> plain) =>
-        _aes.Decrypt(
-            GetNonce(number),
-            segment[..^TagBytes],
-            segment[^TagBytes..],
-            plain[..(segment.Length - TagBytes)]
-        );
+    public void Decrypt(long number, ReadOnlySpan<byte> segment, Span<byte> plain)
+    {
+        ReadOnlySpan<byte> ciphertext = segment[..^TagBytes];
+        ReadOnlySpan<byte> tag = segment[^TagBytes..];
+        _aes.Decrypt(GetNonce(number), ciphertext, tag, plain[..ciphertext.Length]);
+    }
 
     public void Dispose() => _aes.Dispose();
 
+    private static byte[] DeriveBlobKey(byte[] key, string blobId) =>
+        HKDF.DeriveKey(HashAlgorithmName.SHA256, key, KeyBytes, info: Encoding.ASCII.GetBytes(blobId));
+
     private static byte[] GetNonce(long number)
     {
-        byte[] nonce = new byte[12];
+        byte[] nonce = new byte[NonceBytes];
         BinaryPrimitives.WriteInt64LittleEndian(nonce, number);
         return nonce;
     }

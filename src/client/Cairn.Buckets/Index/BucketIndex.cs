@@ -6,6 +6,10 @@ namespace Cairn.Buckets.Index;
 /// Runs transactions on the entries of one key. All of them are in one shard, so a transaction is one read and one
 /// conditional write.
 /// </summary>
+/// <remarks>
+/// The write compares the shard's header and the entries that were read. If any of them has changed, the transaction
+/// starts again. A crash therefore leaves either all of a transaction's changes or none.
+/// </remarks>
 /// <param name="cancelRemoval">
 /// Cancels any attempt to remove the bucket, or throws if it has been removed. Null for cleanup.
 /// </param>
@@ -17,7 +21,18 @@ internal sealed class BucketIndex(
     Func<string, string, KeyTransaction, Task>? account
 )
 {
-    /// <summary>A split takes much less. After this time, a waiting writer assumes that its gateway has died.</summary>
+    /// <summary>The number of conflicts after which a transaction is still repeated without a delay.</summary>
+    private const int ImmediateRetries = 2;
+
+    /// <summary>The delay after a conflict is less than 2 to this power, in milliseconds.</summary>
+    private const int MaxBackoffExponent = 6;
+
+    private static readonly TimeSpan SplitPollInterval = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>
+    /// The time after which a waiting writer assumes that the gateway that began a split has died. A split normally
+    /// takes much less.
+    /// </summary>
     private static readonly TimeSpan SplitTimeout = TimeSpan.FromMilliseconds(500);
 
     public ShardMap Map => map;
@@ -25,7 +40,7 @@ internal sealed class BucketIndex(
     /// <summary>
     /// The same index for writes that add nothing that a client can see, and so are allowed in sealed shards.
     /// </summary>
-    public BucketIndex ForCleanup => new(map, time, null, account);
+    public BucketIndex ForCleanup => new(map, time, cancelRemoval: null, account);
 
     /// <summary>Reads a key's entries, and commits the changes that a function makes, atomically.</summary>
     /// <param name="names">The entries that the function probably needs.</param>
@@ -41,59 +56,59 @@ internal sealed class BucketIndex(
     )
     {
         long? frozenAt = null;
-        for (int conflicts = 0; ; )
+        int conflicts = 0;
+        while (true)
         {
             (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, names, token);
-            T result = default!;
-            try
-            {
-                result = decide(transaction);
-            }
-            catch (S3Exception) when (transaction.Missing.Count > 0)
-            {
-                // The decision was based on an incomplete snapshot.
-            }
-
+            T result = DecideOnSnapshot(transaction, decide);
             if (transaction.Missing.Count > 0)
             {
                 names = [.. names.Union(transaction.Missing)];
+                continue;
             }
-            else if (!transaction.HasChanges)
+
+            if (!transaction.HasChanges)
             {
                 return result;
             }
-            else if (shard.IsFrozen(key))
+
+            if (shard.IsFrozen(key))
             {
-                await Task.Delay(TimeSpan.FromMilliseconds(5), time, token);
-                if (time.GetElapsedTime(frozenAt ??= time.GetTimestamp()) > SplitTimeout)
-                {
-                    await map.EditOnceAsync(shard.Id, () => map.Editor.FinishAsync(shard, token));
-                }
+                frozenAt = await WaitForSplitAsync(shard, frozenAt, token);
+                continue;
             }
-            else if (shard.Header.IsSealed && cancelRemoval is not null)
+
+            if (shard.Header.IsSealed && cancelRemoval is not null)
             {
                 await cancelRemoval(token);
-                await map.TryAsync(shard.Id, shard.Change(static h => h.IsSealed = false), token);
+                await map.TryAsync(shard.Id, shard.Change(static header => header.IsSealed = false), token);
+                continue;
             }
-            else if (
-                await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), CancellationToken.None) is { } committed
-            )
+
+            // The write cannot be canceled, or a client could skip the accounting by disconnecting.
+            ObjectOperation write = transaction.AddTo(shard.Guard());
+            OperationResult? committed = await map.TryAsync(shard.Id, write, CancellationToken.None);
+            if (committed is not null)
             {
-                // The write cannot be canceled, or a client could skip the accounting by disconnecting.
-                await FollowUpAsync(
-                    shard,
-                    key,
-                    BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span),
-                    transaction
-                );
+                long newWeight = BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span);
+                await FollowUpAsync(shard, key, newWeight, transaction);
                 return result;
             }
-            else if (++conflicts > 2)
-            {
-                // Many writers of one key would otherwise keep invalidating each other's snapshots.
-                int delayMs = Convert.ToInt32(map.Options.NewId()[..4], 16) % (1 << Math.Min(conflicts, 6));
-                await Task.Delay(TimeSpan.FromMilliseconds(delayMs), time, token);
-            }
+
+            conflicts++;
+            await BackOffAsync(conflicts, token);
+        }
+    }
+
+    /// <summary>Like <see cref="RunAsync"/>, for a change that has no result.</summary>
+    public Task UpdateAsync(string key, string[] names, Action<KeyTransaction> change, CancellationToken token)
+    {
+        return RunAsync(key, names, Apply, token);
+
+        bool Apply(KeyTransaction entries)
+        {
+            change(entries);
+            return true;
         }
     }
 
@@ -113,41 +128,96 @@ internal sealed class BucketIndex(
         }
     }
 
+    /// <summary>Runs a decision. Its result is meaningless if the transaction then has missing entries.</summary>
+    private static T DecideOnSnapshot<T>(KeyTransaction transaction, Func<KeyTransaction, T> decide)
+    {
+        try
+        {
+            return decide(transaction);
+        }
+        catch (S3Exception) when (transaction.Missing.Count > 0)
+        {
+            // The refusal was based on an incomplete snapshot, so the caller will repeat the decision.
+            return default!;
+        }
+    }
+
+    /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
     private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] names, CancellationToken token)
     {
-        string newest = IndexNames.Format(Space.Noncurrent, key);
-        bool needsNewest = names.Contains(newest);
-        IndexShard shard = await map.ReadAsync(
-            key,
-            read =>
-                _ = needsNewest
-                    ? read.GetOmapKeys(names).GetOmapRange(new OmapQuery { Prefix = newest }, 1)
-                    : read.GetOmapKeys(names),
-            token
-        );
+        // No entry has this name. It stands for the newest noncurrent version, which is the first with this prefix.
+        string newestName = IndexNames.Format(Space.Noncurrent, key);
+        bool needsNewest = names.Contains(newestName);
+        IndexShard shard = await map.ReadAsync(key, AddSteps, token);
+
+        // The read omits the entries that do not exist, but the snapshot must record their absence.
         KeyTransaction transaction = new(key);
-        Array.ForEach(names, name => transaction.Load(name, default));
+        foreach (string name in names)
+        {
+            transaction.Load(name, ReadOnlyMemory<byte>.Empty);
+        }
+
         foreach ((string name, ReadOnlyMemory<byte> raw) in shard.Steps[0].Entries)
         {
             transaction.Load(name, raw);
         }
 
-        if (needsNewest && shard.Steps[1].Entries is [var first])
+        if (needsNewest && shard.Steps[1].Entries is [var newest])
         {
-            transaction.Load(newest, first.Value);
-            transaction.Load(first.Key, first.Value);
+            transaction.Load(newestName, newest.Value);
+            transaction.Load(newest.Key, newest.Value);
         }
 
         return (shard, transaction);
+
+        void AddSteps(ObjectOperation read)
+        {
+            read.GetOmapKeys(names);
+            if (needsNewest)
+            {
+                read.GetOmapRange(new OmapQuery { Prefix = newestName }, max: 1);
+            }
+        }
     }
 
-    private async Task FollowUpAsync(IndexShard shard, string key, long weight, KeyTransaction committed)
+    /// <summary>Waits briefly for a split, and finishes the split if the transaction has waited for too long.</summary>
+    /// <param name="frozenAt">The result of the transaction's previous call, or null if this is the first.</param>
+    /// <returns>The timestamp from which the timeout is measured.</returns>
+    private async Task<long> WaitForSplitAsync(IndexShard shard, long? frozenAt, CancellationToken token)
     {
-        // Only the write that crosses a step splits the shard. If its gateway dies, the one that crosses the next step
-        // does.
-        int limit = map.Options.ShardWeight,
-            step = limit / 4;
-        if (weight > limit && weight / step > (weight - committed.Delta.Weight) / step)
+        await Task.Delay(SplitPollInterval, time, token);
+
+        long since = frozenAt ?? time.GetTimestamp();
+        if (time.GetElapsedTime(since) > SplitTimeout)
+        {
+            await map.EditOnceAsync(shard.Id, () => map.Editor.FinishAsync(shard, token));
+        }
+
+        return since;
+    }
+
+    /// <summary>
+    /// Waits for a random time after repeated conflicts. Many writers of one key would otherwise keep invalidating each
+    /// other's snapshots.
+    /// </summary>
+    private Task BackOffAsync(int conflicts, CancellationToken token)
+    {
+        if (conflicts <= ImmediateRetries)
+        {
+            return Task.CompletedTask;
+        }
+
+        int random = Convert.ToInt32(map.Options.NewId()[..4], fromBase: 16);
+        int limitMs = 1 << Math.Min(conflicts, MaxBackoffExponent);
+        return Task.Delay(TimeSpan.FromMilliseconds(random % limitMs), time, token);
+    }
+
+    /// <summary>
+    /// Starts a split in the background if a commit has made its shard too heavy, and accounts for the commit.
+    /// </summary>
+    private async Task FollowUpAsync(IndexShard shard, string key, long newWeight, KeyTransaction committed)
+    {
+        if (ShouldSplit(newWeight, committed))
         {
             _ = DeferOnFailureAsync("split an index shard", token =>
                 map.EditOnceAsync(shard.Id, () => map.Editor.SplitAsync(key, token))
@@ -158,5 +228,20 @@ internal sealed class BucketIndex(
         {
             await DeferOnFailureAsync("account for a write", _ => account(shard.Id, key, committed));
         }
+    }
+
+    private bool ShouldSplit(long newWeight, KeyTransaction committed)
+    {
+        int limit = map.Options.ShardWeight;
+        if (newWeight <= limit)
+        {
+            return false;
+        }
+
+        // Only a write that crosses a multiple of a quarter of the limit splits the shard. If its gateway dies, the
+        // write that crosses the next multiple does.
+        int quarter = limit / 4;
+        long oldWeight = newWeight - committed.Delta.Weight;
+        return newWeight / quarter > oldWeight / quarter;
     }
 }

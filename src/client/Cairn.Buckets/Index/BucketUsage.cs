@@ -9,10 +9,11 @@ namespace Cairn.Buckets.Index;
 public readonly record struct BucketUsage(long Objects, long Bytes, long Weight = 0)
 {
     internal const string ObjectsName = "#objects";
+    internal const string BytesName = "#bytes";
     internal const string WeightName = "#weight";
 
     /// <summary>The counters in a shard. Each write updates them in the same operation.</summary>
-    internal static readonly string[] Names = [ObjectsName, "#bytes", WeightName];
+    internal static readonly string[] Names = [ObjectsName, BytesName, WeightName];
 
     /// <summary>Approximates what an entry costs an OSD regardless of its size.</summary>
     private const int EntryOverhead = 256;
@@ -23,30 +24,58 @@ public readonly record struct BucketUsage(long Objects, long Bytes, long Weight 
     public static BucketUsage operator -(BucketUsage a, BucketUsage b) =>
         new(a.Objects - b.Objects, a.Bytes - b.Bytes, a.Weight - b.Weight);
 
-    internal static BucketUsage Of(string name, int length, IndexEntry? entry) =>
-        entry is null
-            ? default
-            : new(
-                entry.Object is null ? 0 : 1,
-                entry.Object?.Size
-                    ?? (
-                        entry.Part is { } part
-                            ? Math.Max(part.Blob.Size, length)
-                            : entry.Upload?.Template?.CalculateSize() ?? 0
-                    ),
-                name.Length + length + EntryOverhead
-            );
+    public static BucketUsage operator -(BucketUsage usage) => default(BucketUsage) - usage;
 
-    internal static BucketUsage Parse(StepOutput counters, string[] names)
+    /// <summary>Returns the usage of one index entry, which is zero if the entry does not exist.</summary>
+    /// <param name="length">The size of the serialized entry.</param>
+    internal static BucketUsage Of(string name, int length, IndexEntry? entry)
     {
-        long Get(int i) =>
-            counters.Entries.FirstOrDefault(e => e.Key == names[i]).Value is { Length: > 0 } value
-                ? BinaryPrimitives.ReadInt64LittleEndian(value.Span)
-                : 0;
-        return new(Get(0), Get(1), Get(2));
+        if (entry is null)
+        {
+            return default;
+        }
+
+        long objects = entry.Object is null ? 0 : 1;
+        long weight = name.Length + length + EntryOverhead;
+        return new BucketUsage(objects, GetBytes(entry, length), weight);
     }
 
-    /// <summary>Adds three steps, of which the last returns the new weight.</summary>
+    /// <summary>Returns the usage of a shard from a step that has read <see cref="Names"/>.</summary>
+    internal static BucketUsage Parse(StepOutput counters)
+    {
+        long objects = ParseCounter(counters, ObjectsName);
+        long bytes = ParseCounter(counters, BytesName);
+        long weight = ParseCounter(counters, WeightName);
+        return new BucketUsage(objects, bytes, weight);
+    }
+
+    /// <summary>Returns the value of a counter that a step has read, or zero if the counter does not exist.</summary>
+    internal static long ParseCounter(StepOutput counters, string name)
+    {
+        ReadOnlyMemory<byte> value = counters.Entries.FirstOrDefault(entry => entry.Key == name).Value;
+        return value.IsEmpty ? 0 : BinaryPrimitives.ReadInt64LittleEndian(value.Span);
+    }
+
+    /// <summary>
+    /// Appends three steps that add this usage to a shard's counters. The last returns the new weight.
+    /// </summary>
     internal ObjectOperation AddTo(ObjectOperation operation) =>
-        operation.AddOmap(Names[0], Objects).AddOmap(Names[1], Bytes).AddOmap(Names[2], Weight);
+        operation.AddOmap(ObjectsName, Objects).AddOmap(BytesName, Bytes).AddOmap(WeightName, Weight);
+
+    /// <summary>Returns the number of bytes with which an entry counts toward a quota.</summary>
+    private static long GetBytes(IndexEntry entry, int length)
+    {
+        if (entry.Object is not null)
+        {
+            return entry.Object.Size;
+        }
+
+        if (entry.Part is not null)
+        {
+            return Math.Max(entry.Part.Blob.Size, length);
+        }
+
+        // Garbage counts as nothing, and so does a finished upload, which has no template.
+        return entry.Upload?.Template?.CalculateSize() ?? 0;
+    }
 }

@@ -9,9 +9,10 @@ internal sealed class IndexItem
         Entry = IndexEntry.Parser.ParseFrom(stored.Value.Span);
         Usage = BucketUsage.Of(stored.Key, stored.Value.Length, Entry);
 
-        // A version keeps its position when it becomes or ceases to be the latest, so a listing neither repeats nor
-        // skips it.
-        Position = IsLatest ? stored.Key[1..] + Entry.Object.Id : stored.Key[1..];
+        // The omap key of the latest version lacks its ID. With the ID, a version keeps its position when it becomes or
+        // ceases to be the latest, so a listing neither repeats nor skips it.
+        string storedPosition = stored.Key[1..];
+        Position = IsLatest ? storedPosition + Entry.Object.Id : storedPosition;
         Key = IndexNames.GetKey(Position);
     }
 
@@ -21,16 +22,22 @@ internal sealed class IndexItem
 
     public BucketUsage Usage { get; }
 
+    /// <summary>The object key, a NUL and the suffix. Listings are sorted by it.</summary>
     public string Position { get; }
 
     public string Key { get; }
 
+    /// <summary>What identifies the version, upload, part or garbage among the entries of its key.</summary>
     public string Suffix => Position[(Key.Length + 1)..];
 
     public bool IsLatest => Space is Space.Current or Space.Marker;
 }
 
 /// <summary>Reads the entries of some spaces in the order of their positions, across shards.</summary>
+/// <remarks>
+/// Each read fetches one page for each space from one shard, and merges the pages. If a page is truncated, the entries
+/// after its end are dropped from all pages and read again, because entries that precede them may be missing.
+/// </remarks>
 /// <param name="prefix">What the positions must start with.</param>
 /// <param name="after">The position to start after.</param>
 /// <param name="batch">The number of entries to read at once.</param>
@@ -38,34 +45,51 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
 {
     private const int MinBatch = 8;
     private const int MaxBatch = 1024;
+
+    /// <summary>The number of shards that are read concurrently to skip empty ones.</summary>
     private const int LookAhead = 64;
 
+    /// <summary>The entries that have been read but not returned yet.</summary>
     private readonly Queue<IndexItem> _items = new();
+
+    /// <summary>The position after which the next read starts.</summary>
     private string _after = after;
 
     /// <summary>A key of the shard to read next, or null at the end.</summary>
-    private string? _key = IndexNames.Max(IndexNames.GetKey(prefix), IndexNames.GetKey(after));
+    private string? _nextKey = IndexNames.Max(IndexNames.GetKey(prefix), IndexNames.GetKey(after));
 
     private int _batch = Math.Clamp(batch, MinBatch, MaxBatch);
-    private int _used;
 
+    /// <summary>The number of entries that the caller has taken since the last read.</summary>
+    private int _taken;
+
+    /// <summary>Returns the next entry, or null at the end.</summary>
     public async ValueTask<IndexItem?> NextAsync(CancellationToken token)
     {
-        for (int empty = 0; _items.Count == 0 && _key is not null; )
+        int emptyShards = 0;
+        while (_items.Count == 0 && _nextKey is not null)
         {
-            IndexShard shard = await map.ReadAsync(_key, read => AddSteps(read, _batch), token);
+            IndexShard shard = await map.ReadAsync(_nextKey, read => AddSteps(read, _batch), token);
             Accept(shard);
-            if (_items.Count == 0 && _key == shard.Header.High && ++empty > 1)
+
+            bool wasEmpty = _items.Count == 0 && _nextKey == shard.Header.High;
+            if (!wasEmpty)
+            {
+                continue;
+            }
+
+            emptyShards++;
+            if (emptyShards > 1)
             {
                 await SkipEmptyShardsAsync(shard, token);
             }
         }
 
-        _used++;
+        _taken++;
         return _items.TryDequeue(out IndexItem? item) ? item : null;
     }
 
-    /// <summary>Skips the entries up to a position.</summary>
+    /// <summary>Skips the entries up to and including a position.</summary>
     public void Seek(string position)
     {
         while (_items.TryPeek(out IndexItem? next) && IndexNames.Compare(next.Position, position) <= 0)
@@ -73,81 +97,123 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             _items.Dequeue();
         }
 
-        if (_items.Count == 0 && _key is not null)
+        if (_items.Count == 0 && _nextKey is not null)
         {
             // If most of a batch was skipped, most of the next one will be too.
-            _batch = Math.Clamp(2 * _used, MinBatch, MaxBatch);
+            _batch = Math.Clamp(2 * _taken, MinBatch, MaxBatch);
             _after = IndexNames.Max(_after, position);
-            _key = IndexNames.Max(_key, IndexNames.GetKey(_after));
+            _nextKey = IndexNames.Max(_nextKey, IndexNames.GetKey(_after));
         }
     }
 
+    /// <summary>Returns whether a shard that has been read is active, and has no entries for this cursor.</summary>
+    private static bool IsEmptyAndActive(IndexShard shard) =>
+        shard.IsActive && shard.Steps.All(static step => step.Entries.Count == 0);
+
+    /// <summary>Adds a step for each space, which reads the next page of that space.</summary>
     private void AddSteps(ObjectOperation read, int count)
     {
         foreach (Space space in spaces)
         {
             // The omap key of the latest version lacks its ID.
             string from = space is Space.Current or Space.Marker ? IndexNames.GetKey(_after) : _after;
-            read.GetOmapRange(
-                new OmapQuery { Prefix = $"{(char)space}{prefix}", After = $"{(char)space}{from}" },
-                count
-            );
+            OmapQuery query = new() { Prefix = $"{(char)space}{prefix}", After = $"{(char)space}{from}" };
+            read.GetOmapRange(query, count);
         }
     }
 
+    /// <summary>Queues the entries that have been read from a shard, and decides where the next read starts.</summary>
     private void Accept(IndexShard shard)
     {
-        List<IndexItem> items = [];
-        string? limit = null;
-        foreach (StepOutput page in shard.Steps.Take(spaces.Length))
-        {
-            items.AddRange(page.Entries.Select(static entry => new IndexItem(entry)));
-            if (
-                page.More
-                && shard.EndsAfter(items[^1].Key)
-                && (limit is null || IndexNames.Compare(items[^1].Position, limit) < 0)
-            )
-            {
-                limit = items[^1].Position;
-            }
-        }
-
-        items.RemoveAll(item =>
-            IndexNames.Compare(item.Position, _after) <= 0
-            || !shard.EndsAfter(item.Key)
-            || (limit is not null && IndexNames.Compare(item.Position, limit) > 0)
-        );
+        List<IndexItem> items = ParsePages(shard, out string? truncatedAt);
+        items.RemoveAll(item => !IsWanted(item, shard, truncatedAt));
         if (spaces.Length > 1)
         {
             items.Sort(static (a, b) => IndexNames.Compare(a.Position, b.Position));
         }
 
-        items.ForEach(_items.Enqueue);
-        (_after, _used) = (limit ?? items.LastOrDefault()?.Position ?? _after, 0);
+        foreach (IndexItem item in items)
+        {
+            _items.Enqueue(item);
+        }
+
+        _taken = 0;
         _batch = Math.Min(2 * _batch, MaxBatch);
-        _key =
-            limit is not null ? IndexNames.Max(_key!, IndexNames.GetKey(limit))
-            : !shard.IsLast && shard.Header.High.StartsWith(prefix, StringComparison.Ordinal) ? shard.Header.High
-            : null;
+
+        if (truncatedAt is not null)
+        {
+            _after = truncatedAt;
+            _nextKey = IndexNames.Max(_nextKey!, IndexNames.GetKey(truncatedAt));
+            return;
+        }
+
+        if (items.Count > 0)
+        {
+            _after = items[^1].Position;
+        }
+
+        bool continuesInNextShard = !shard.IsLast && shard.Header.High.StartsWith(prefix, StringComparison.Ordinal);
+        _nextKey = continuesInNextShard ? shard.Header.High : null;
+    }
+
+    /// <summary>Returns the entries of all pages that have been read from a shard.</summary>
+    /// <param name="truncatedAt">
+    /// The lowest position at which a page was truncated within the shard's range, or null if none was.
+    /// </param>
+    private List<IndexItem> ParsePages(IndexShard shard, out string? truncatedAt)
+    {
+        List<IndexItem> items = [];
+        truncatedAt = null;
+        foreach (StepOutput page in shard.Steps.Take(spaces.Length))
+        {
+            items.AddRange(page.Entries.Select(static entry => new IndexItem(entry)));
+
+            bool isTruncated = page.More && shard.EndsAfter(items[^1].Key);
+            if (!isTruncated)
+            {
+                continue;
+            }
+
+            string pageEnd = items[^1].Position;
+            if (truncatedAt is null || IndexNames.Compare(pageEnd, truncatedAt) < 0)
+            {
+                truncatedAt = pageEnd;
+            }
+        }
+
+        return items;
+    }
+
+    private bool IsWanted(IndexItem item, IndexShard shard, string? truncatedAt)
+    {
+        if (IndexNames.Compare(item.Position, _after) <= 0)
+        {
+            return false;
+        }
+
+        // Until a split has trimmed the shard, it still has stale copies of the entries that have moved.
+        if (!shard.EndsAfter(item.Key))
+        {
+            return false;
+        }
+
+        return truncatedAt is null || IndexNames.Compare(item.Position, truncatedAt) <= 0;
     }
 
     /// <summary>
-    /// Reads the following shards concurrently. Millions of delete markers can fill hundreds of them.
+    /// Reads the following shards concurrently, and advances past those that are empty. Millions of delete markers can
+    /// fill hundreds of shards.
     /// </summary>
     private async Task SkipEmptyShardsAsync(IndexShard last, CancellationToken token)
     {
         string[] ids = await map.GetHintsAsync(last.Header.Low, LookAhead, token);
-        foreach (
-            IndexShard? shard in await Task.WhenAll(
-                ids.Select(id => map.TryReadAsync(id, read => AddSteps(read, 1), token))
-            )
-        )
+        var reads = ids.Select(id => map.TryReadAsync(id, read => AddSteps(read, count: 1), token));
+        IndexShard?[] shards = await Task.WhenAll(reads);
+
+        foreach (IndexShard? shard in shards)
         {
-            if (
-                shard is not { Header.State: ShardState.Active }
-                || shard.Header.Low != _key
-                || shard.Steps.Any(static s => s.Entries.Count > 0)
-            )
+            // The hints may be out of date, so each shard must start where the previous one ends.
+            if (shard is null || shard.Header.Low != _nextKey || !IsEmptyAndActive(shard))
             {
                 return;
             }

@@ -29,8 +29,14 @@ internal static class IndexNames
 
     public static string Format(Space space, string key, string suffix = "") => $"{(char)space}{key}\0{suffix}";
 
-    public static string GetKey(string position) =>
-        position.IndexOf('\0', StringComparison.Ordinal) is >= 0 and var end ? position[..end] : position;
+    public static string FormatPosition(string key, string suffix) => $"{key}\0{suffix}";
+
+    /// <summary>Returns the object key of a position. A string without a NUL is returned as it is.</summary>
+    public static string GetKey(string position)
+    {
+        int end = position.IndexOf('\0', StringComparison.Ordinal);
+        return end < 0 ? position : position[..end];
+    }
 
     /// <summary>Returns a position after all entries of a key, and before those of any later key.</summary>
     public static string After(string key) => $"{key}\0{Last}";
@@ -40,11 +46,17 @@ internal static class IndexNames
     /// </summary>
     public static int Compare(string a, string b)
     {
-        int i = a.AsSpan().CommonPrefixLength(b);
-        return i == a.Length || i == b.Length ? a.Length - b.Length : GetRank(a[i]) - GetRank(b[i]);
+        int common = a.AsSpan().CommonPrefixLength(b);
+        if (common == a.Length || common == b.Length)
+        {
+            return a.Length - b.Length;
+        }
 
-        static int GetRank(char c) => char.IsSurrogate(c) ? c + 0x10000 : c;
+        return GetRank(a[common]) - GetRank(b[common]);
     }
 
     public static string Max(string a, string b) => Compare(a, b) >= 0 ? a : b;
+
+    /// <summary>Ranks surrogates above all other UTF-16 code units, like the code points that they encode.</summary>
+    private static int GetRank(char c) => char.IsSurrogate(c) ? c + 0x10000 : c;
 }

@@ -10,21 +10,31 @@ internal sealed record IndexShard(
     IReadOnlyList<StepOutput> Steps
 )
 {
+    /// <summary>The name of the xattr that holds the header.</summary>
     public const string HeaderName = "shard";
 
     public ShardHeader Header { get; } = ShardHeader.Parser.ParseFrom(RawHeader.Span);
 
     public bool IsLast => Header.High.Length == 0;
 
+    /// <summary>Whether the shard is in use, and no split or merge is in progress.</summary>
+    public bool IsActive => Header.State == ShardState.Active;
+
+    public bool IsRetired => Header.State == ShardState.Retired;
+
+    /// <summary>Returns whether a key is before the end of the shard's range.</summary>
     public bool EndsAfter(string key) => IsLast || IndexNames.Compare(key, Header.High) < 0;
 
+    /// <summary>Returns whether a key is read-only, because a split is copying it to another shard.</summary>
     public bool IsFrozen(string key) =>
         Header.State == ShardState.Splitting && IndexNames.Compare(key, Header.Boundary) >= 0;
 
     /// <summary>Starts an operation that fails if the header has changed.</summary>
     public ObjectOperation Guard() => new ObjectOperation().CompareXattr(HeaderName, ValueComparison.Equal, RawHeader);
 
-    /// <summary>Starts an operation that changes the header, and fails if someone else has.</summary>
+    /// <summary>
+    /// Starts an operation that changes the header, and fails if the header has changed since the read.
+    /// </summary>
     public ObjectOperation Change(Action<ShardHeader> change)
     {
         ShardHeader next = Header.Clone();

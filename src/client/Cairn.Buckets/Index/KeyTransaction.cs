@@ -6,34 +6,42 @@ namespace Cairn.Buckets.Index;
 /// </summary>
 internal sealed class KeyTransaction(string key)
 {
-    private readonly SortedDictionary<string, (ReadOnlyMemory<byte> Raw, IndexEntry? Entry)> _snapshot = new(
-        StringComparer.Ordinal
-    );
-    private readonly SortedDictionary<string, (ReadOnlyMemory<byte> Raw, IndexEntry? Entry)> _changes = new(
-        StringComparer.Ordinal
-    );
+    private readonly SortedDictionary<string, StoredEntry> _snapshot = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, StoredEntry> _changes = new(StringComparer.Ordinal);
 
+    /// <summary>The names of the entries that have been read but are not in the snapshot.</summary>
     public List<string> Missing { get; } = [];
 
-    /// <summary>The garbage entries that the changes add, with the sizes of their data.</summary>
-    public List<(string Id, GarbageRecord Garbage, long Bytes)> Discarded { get; } = [];
+    /// <summary>The garbage entries that the changes add.</summary>
+    public List<DiscardedData> Discarded { get; } = [];
 
     public bool HasChanges => _changes.Count > 0;
 
-    public BucketUsage Delta =>
-        _changes.Aggregate(default(BucketUsage), (sum, change) =>
-            sum
-            + BucketUsage.Of(change.Key, change.Value.Raw.Length, change.Value.Entry)
-            - (
-                _snapshot.TryGetValue(change.Key, out var old)
-                    ? BucketUsage.Of(change.Key, old.Raw.Length, old.Entry)
-                    : default
-            )
-        );
+    /// <summary>What the changes add to the usage of the shard.</summary>
+    public BucketUsage Delta
+    {
+        get
+        {
+            BucketUsage delta = default;
+            foreach ((string name, StoredEntry changed) in _changes)
+            {
+                delta += changed.GetUsage(name);
+                if (_snapshot.TryGetValue(name, out StoredEntry old))
+                {
+                    delta -= old.GetUsage(name);
+                }
+            }
+
+            return delta;
+        }
+    }
 
     /// <summary>Adds an entry to the snapshot. An empty value means that it does not exist.</summary>
-    public void Load(string name, ReadOnlyMemory<byte> raw) =>
-        _snapshot[name] = (raw, raw.IsEmpty ? null : IndexEntry.Parser.ParseFrom(raw.Span));
+    public void Load(string name, ReadOnlyMemory<byte> raw)
+    {
+        IndexEntry? entry = raw.IsEmpty ? null : IndexEntry.Parser.ParseFrom(raw.Span);
+        _snapshot[name] = new StoredEntry(raw, entry);
+    }
 
     /// <summary>
     /// Reads the snapshot, regardless of changes. The noncurrent version without a suffix is the newest one.
@@ -41,43 +49,69 @@ internal sealed class KeyTransaction(string key)
     public IndexEntry? Get(Space space, string suffix = "")
     {
         string name = IndexNames.Format(space, key, suffix);
-        if (!_snapshot.TryGetValue(name, out var found))
+        if (!_snapshot.TryGetValue(name, out StoredEntry found))
         {
             Missing.Add(name);
+            return null;
         }
 
         return found.Entry;
     }
 
     /// <summary>Sets an entry that has been read or is known not to exist. Null removes it.</summary>
-    public void Set(Space space, string suffix, IndexEntry? entry) =>
-        _changes[IndexNames.Format(space, key, suffix)] = (entry?.ToByteArray(), entry);
+    public void Set(Space space, string suffix, IndexEntry? entry)
+    {
+        string name = IndexNames.Format(space, key, suffix);
+        _changes[name] = new StoredEntry(entry?.ToByteArray(), entry);
+    }
 
     /// <summary>
     /// Adds the steps that apply the changes if the snapshot is still current. The last one returns the shard's weight.
     /// </summary>
     public ObjectOperation AddTo(ObjectOperation operation)
     {
-        // A newer noncurrent version cannot appear without a change to the latest version.
-        foreach (
-            var (name, (raw, _)) in _snapshot.Where(entry => entry.Key != IndexNames.Format(Space.Noncurrent, key))
-        )
+        // This name only stands for the newest noncurrent version. It needs no comparison, because a newer one cannot
+        // appear without a change to the latest version.
+        string newestName = IndexNames.Format(Space.Noncurrent, key);
+        foreach ((string name, StoredEntry read) in _snapshot)
         {
-            operation.CompareOmap(name, ValueComparison.Equal, raw);
+            if (name != newestName)
+            {
+                operation.CompareOmap(name, ValueComparison.Equal, read.Raw);
+            }
         }
 
-        string[] removed = [.. _changes.Where(static c => c.Value.Entry is null).Select(static c => c.Key)];
-        if (removed.Length > 0)
+        List<string> removed = [];
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> written = [];
+        foreach ((string name, StoredEntry changed) in _changes)
+        {
+            if (changed.Entry is null)
+            {
+                removed.Add(name);
+            }
+            else
+            {
+                written.Add(KeyValuePair.Create(name, changed.Raw));
+            }
+        }
+
+        if (removed.Count > 0)
         {
             operation.RemoveOmapKeys(removed);
         }
 
-        return Delta.AddTo(
-            operation.SetOmap(
-                _changes
-                    .Where(static c => c.Value.Entry is not null)
-                    .Select(static c => KeyValuePair.Create(c.Key, c.Value.Raw))
-            )
-        );
+        operation.SetOmap(written);
+        return Delta.AddTo(operation);
+    }
+
+    /// <summary>A new garbage entry.</summary>
+    /// <param name="Id">The suffix of the entry.</param>
+    /// <param name="Bytes">The size of its data.</param>
+    public readonly record struct DiscardedData(string Id, GarbageRecord Garbage, long Bytes);
+
+    /// <summary>An entry in serialized and in parsed form. The two are empty and null if it does not exist.</summary>
+    private readonly record struct StoredEntry(ReadOnlyMemory<byte> Raw, IndexEntry? Entry)
+    {
+        public BucketUsage GetUsage(string name) => BucketUsage.Of(name, Raw.Length, Entry);
     }
 }

@@ -6,33 +6,64 @@ namespace Cairn.Buckets.Index;
 /// Splits shards, and merges empty ones into their predecessors. Each step is recorded in the header and guarded by it,
 /// so any number of gateways can work on the same change, and any of them can finish what a dead one began.
 /// </summary>
+/// <remarks>
+/// <para>
+/// A split creates the shard's spare in the state Filling. In the state Splitting, the shard's keys from the boundary
+/// on are read-only while they are copied to the spare, which is then activated. One change of the header gives up
+/// those keys and links to the new shard. In the state Trimming, the shard removes its copies of them.
+/// </para>
+/// <para>
+/// A merge starts when an empty shard enters the state Retired. One change of its predecessor's header takes over its
+/// range and its link. In the state Merging, the predecessor removes the retired shard.
+/// </para>
+/// </remarks>
 internal readonly struct ShardEditor(ShardMap map)
 {
     private const int PageEntries = 1000;
 
-    /// <summary>Stays below the limit on the omap entries in one operation, which is 224 KiB.</summary>
-    private const int BatchWeight = 192 << 10;
+    /// <summary>
+    /// The size of one write. It stays below the limit on the omap entries in one operation, which is 224 KiB.
+    /// </summary>
+    private const int BatchBytes = 192 << 10;
 
-    private static readonly byte[] Filling = new ShardHeader { Generation = 1 }.ToByteArray();
+    private const int MaxUtf8BytesPerChar = 3;
+
+    /// <summary>What an entry is assumed to add to a write besides its name and its value.</summary>
+    private const int EntryOverheadBytes = 16;
+
+    private const long FillingGeneration = 1;
+
+    /// <summary>The header of the target of a split, until that shard is activated.</summary>
+    private static readonly byte[] FillingHeader = new ShardHeader { Generation = FillingGeneration }.ToByteArray();
+
     private static readonly byte[] Zero = new byte[sizeof(long)];
 
-    public Task CreateRootAsync(CancellationToken token) =>
-        map.TryAsync("", Activate(new ObjectOperation().Create(exclusive: true), new ShardHeader(), default), token);
+    public Task CreateRootAsync(CancellationToken token)
+    {
+        ObjectOperation create = new ObjectOperation().Create(exclusive: true);
+        AddActivation(create, new ShardHeader(), usage: default);
+        return map.TryAsync(ShardMap.RootId, create, token);
+    }
 
-    /// <returns>Whether the index was empty, and has been removed.</returns>
+    /// <summary>Removes the index if only an empty root remains of it.</summary>
+    /// <returns>Whether the index has been removed.</returns>
     public async Task<bool> TryRemoveRootAsync(CancellationToken token)
     {
-        IndexShard root = await map.ReadAsync("", null, token);
-        if (root is not { IsLast: true, Header.State: ShardState.Active })
+        IndexShard root = await map.ReadAsync(key: "", addSteps: null, token);
+        if (!root.IsLast || !root.IsActive)
         {
             return false;
         }
 
         await RemoveAsync(root.Header.Spare, token);
-        return await map.TryAsync("", RequireZero(root.Guard(), BucketUsage.WeightName).Remove(), token) is not null;
+
+        ObjectOperation remove = RequireZero(root.Guard(), BucketUsage.WeightName).Remove();
+        OperationResult? result = await map.TryAsync(ShardMap.RootId, remove, token);
+        return result is not null;
     }
 
     /// <summary>Moves the upper part of a shard to a new one, unless a single key has made it large.</summary>
+    /// <param name="key">A key of the shard. If a write has caused the split, it is the key of that write.</param>
     public async Task SplitAsync(string key, CancellationToken token)
     {
         IndexShard shard = await ReadActiveAsync(key, token);
@@ -41,42 +72,39 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        IndexCursor cursor = new(map, IndexNames.AllSpaces, "", shard.Header.Low, PageEntries);
-        IndexItem? item = null;
-
-        // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
-        long eighth = map.Options.ShardWeight / 8;
-        long GetTarget() => eighth * (item is not null && IndexNames.Compare(item.Key, key) < 0 ? 7 : 4);
-        for (long weight = 0; weight < GetTarget() && (item = await cursor.NextAsync(token)) is not null; )
+        string? boundary = await FindBoundaryAsync(shard, key, token);
+        if (boundary is null || !shard.EndsAfter(boundary))
         {
-            weight += item.Usage.Weight;
+            return;
         }
 
-        cursor.Seek(IndexNames.After(item?.Key ?? ""));
-        if (item is not null && await cursor.NextAsync(token) is { Key: var boundary } && shard.EndsAfter(boundary))
+        ObjectOperation createTarget = new ObjectOperation()
+            .Create(exclusive: true)
+            .SetXattr(IndexShard.HeaderName, FillingHeader);
+        await map.TryAsync(shard.Header.Spare, createTarget, token);
+
+        ObjectOperation freeze = shard.Change(header =>
         {
-            await map.TryAsync(
-                shard.Header.Spare,
-                new ObjectOperation().Create(exclusive: true).SetXattr(IndexShard.HeaderName, Filling),
-                token
-            );
-            await ApplyAsync(shard, shard.Change(h => (h.State, h.Boundary) = (ShardState.Splitting, boundary)), token);
-        }
+            header.State = ShardState.Splitting;
+            header.Boundary = boundary;
+        });
+        await BeginAndFinishAsync(shard, freeze, token);
     }
 
     /// <summary>Gives the range of a shard to its predecessor if the shard is empty.</summary>
-    public Task RetireAsync(IndexShard shard, CancellationToken token) =>
-        ApplyAsync(
-            shard,
-            RequireZero(shard.Change(static h => h.State = ShardState.Retired), BucketUsage.WeightName),
-            token
-        );
+    public Task RetireAsync(IndexShard shard, CancellationToken token)
+    {
+        ObjectOperation retire = shard.Change(static header => header.State = ShardState.Retired);
+        RequireZero(retire, BucketUsage.WeightName);
+        return BeginAndFinishAsync(shard, retire, token);
+    }
 
     /// <summary>Seals every shard, so that no object can be added without the catalog's knowledge.</summary>
     /// <returns>False if a shard contains an object.</returns>
     public async Task<bool> TrySealAsync(CancellationToken token)
     {
-        for (string key = ""; ; )
+        string key = "";
+        while (true)
         {
             IndexShard shard = await ReadActiveAsync(key, token);
             if (ShardMap.GetUsage(shard).Objects != 0)
@@ -84,228 +112,369 @@ internal readonly struct ShardEditor(ShardMap map)
                 return false;
             }
 
-            if (
-                await map.TryAsync(
-                    shard.Id,
-                    RequireZero(shard.Change(static h => h.IsSealed = true), BucketUsage.ObjectsName),
-                    token
-                )
-                    is not null
-                && (key = shard.Header.High).Length == 0
-            )
+            ObjectOperation seal = shard.Change(static header => header.IsSealed = true);
+            RequireZero(seal, BucketUsage.ObjectsName);
+            OperationResult? result = await map.TryAsync(shard.Id, seal, token);
+            if (result is null)
+            {
+                // The shard has changed since it was read, so it is examined again.
+                continue;
+            }
+
+            if (shard.IsLast)
             {
                 return true;
             }
+
+            key = shard.Header.High;
         }
     }
 
-    /// <summary>Reads a shard and its usage after finishing any change that is in progress.</summary>
+    /// <summary>
+    /// Reads the shard that owns a key, and its usage, after finishing any change that is in progress.
+    /// </summary>
+    /// <param name="isBefore">Whether to read the shard that owns the keys just before the key instead.</param>
     public async Task<IndexShard> ReadActiveAsync(string key, CancellationToken token, bool isBefore = false)
     {
-        IndexShard shard;
-        while (
-            (shard = await map.ReadAsync(key, ShardMap.ReadUsage, token, isBefore)).Header.State != ShardState.Active
-        )
+        while (true)
         {
+            IndexShard shard = await map.ReadAsync(key, ShardMap.ReadUsage, token, isBefore);
+            if (shard.IsActive)
+            {
+                return shard;
+            }
+
             await FinishAsync(shard, token);
         }
-
-        return shard;
     }
 
-    /// <summary>Finishes the change that the header records.</summary>
+    /// <summary>Runs the steps of the change that the header records, until the shard is active or removed.</summary>
     public async Task FinishAsync(IndexShard? shard, CancellationToken token)
     {
-        for (; shard is { Header.State: not ShardState.Active }; shard = await map.TryReadAsync(shard.Id, null, token))
+        while (shard is { IsActive: false })
         {
-            await (
-                shard.Header.State switch
-                {
-                    ShardState.Splitting => CopyAsync(shard, token),
-                    ShardState.Trimming => TrimAsync(shard, token),
-                    ShardState.Retired => MergeAsync(shard, token),
-                    ShardState.Merging => RemoveMergedAsync(shard, token),
-                    _ => throw new CairnException(
-                        CairnStatus.IoError,
-                        $"the index shard {shard.Id} is in the state {shard.Header.State}"
-                    ),
-                }
-            );
+            await RunStepAsync(shard, token);
+            shard = await map.TryReadAsync(shard.Id, addSteps: null, token);
         }
     }
 
+    /// <summary>Makes an operation conditional on one of the shard's counters being zero.</summary>
     private static ObjectOperation RequireZero(ObjectOperation operation, string counter) =>
         operation.CompareOmap(counter, ValueComparison.Equal, Zero);
 
+    /// <summary>Starts an operation on the target of a split that fails if the target has been activated.</summary>
     private static ObjectOperation WhileFilling() =>
-        new ObjectOperation().CompareXattr(IndexShard.HeaderName, ValueComparison.Equal, Filling);
+        new ObjectOperation().CompareXattr(IndexShard.HeaderName, ValueComparison.Equal, FillingHeader);
 
-    private ObjectOperation Activate(ObjectOperation operation, ShardHeader header, BucketUsage usage)
-    {
-        (header.Generation, header.State, header.Spare) = (2, ShardState.Active, map.Options.NewId());
-        return usage.AddTo(operation.SetXattr(IndexShard.HeaderName, header.ToByteArray()));
-    }
-
-    private async Task ApplyAsync(IndexShard shard, ObjectOperation change, CancellationToken token) =>
-        await FinishAsync(
-            await map.TryAsync(shard.Id, change, token) is null ? null : await map.TryReadAsync(shard.Id, null, token),
-            token
-        );
-
-    private Task RemoveAsync(string id, CancellationToken token) =>
-        map.TryAsync(id, new ObjectOperation().Remove(), token);
-
-    /// <returns>Null if the header has changed.</returns>
-    private async Task<StepOutput?> ReadPageAsync(
-        IndexShard shard,
-        Space space,
-        string after,
-        bool keysOnly,
-        CancellationToken token
-    ) =>
-        (
-            await map.TryAsync(
-                shard.Id,
-                shard
-                    .Guard()
-                    .GetOmapRange(
-                        new OmapQuery
-                        {
-                            Prefix = $"{(char)space}",
-                            After = after,
-                            KeysOnly = keysOnly,
-                        },
-                        PageEntries
-                    ),
-                token
-            )
-        )?.Steps[1];
-
-    private async Task CopyAsync(IndexShard shard, CancellationToken token)
-    {
-        ShardHeader header = shard.Header;
-        BucketUsage copied = default;
-        foreach (Space space in IndexNames.AllSpaces)
-        {
-            for (string? after = $"{(char)space}{header.Boundary}"; after is not null; )
-            {
-                if (await ReadPageAsync(shard, space, after, keysOnly: false, token) is not { } page)
-                {
-                    return;
-                }
-
-                await WritePageAsync(header.Spare, page.Entries, static batch => WhileFilling().SetOmap(batch), token);
-                copied = page.Entries.Aggregate(copied, static (sum, entry) => sum + new IndexItem(entry).Usage);
-                after = page.More ? page.Entries[^1].Key : null;
-            }
-        }
-
-        ShardHeader target = new()
-        {
-            Low = header.Boundary,
-            High = header.High,
-            Next = header.Next,
-        };
-        await map.TryAsync(header.Spare, Activate(WhileFilling(), target, copied), token);
-        if (await map.TryReadAsync(header.Spare, null, token) is not { Header.State: not ShardState.Filling })
-        {
-            // Unless the split was finished long ago, the only copy of the entries is the one that would be trimmed.
-            _ = await map.TryAsync(shard.Id, shard.Guard(), token) is null
-                ? 0
-                : throw new CairnException(
-                    CairnStatus.IoError,
-                    $"the index shard {header.Spare}, the target of a split, is missing"
-                );
-            return;
-        }
-
-        string spare = map.Options.NewId();
-        ObjectOperation link = shard.Change(h =>
-            (h.State, h.High, h.Next, h.Spare) = (ShardState.Trimming, h.Boundary, h.Spare, spare)
-        );
-        await map.TryAsync(shard.Id, (default(BucketUsage) - copied).AddTo(link), token);
-    }
-
-    private async Task WritePageAsync(
-        string target,
-        IReadOnlyList<OmapEntry> entries,
-        Func<List<OmapEntry>, ObjectOperation> createWrite,
-        CancellationToken token
-    )
+    /// <summary>Divides entries into batches that each fit in one operation.</summary>
+    private static List<List<OmapEntry>> CreateBatches(IReadOnlyList<OmapEntry> entries)
     {
         List<List<OmapEntry>> batches = [];
         long room = 0;
         foreach (OmapEntry entry in entries)
         {
-            int size = (entry.Key.Length * 3) + entry.Value.Length + 16;
-            if ((room -= size) < 0)
+            int size = (entry.Key.Length * MaxUtf8BytesPerChar) + entry.Value.Length + EntryOverheadBytes;
+            if (size > room)
             {
                 batches.Add([]);
-                room = BatchWeight - size;
+                room = BatchBytes;
             }
 
             batches[^1].Add(entry);
+            room -= size;
         }
 
-        // A write fails only if someone else has finished this step.
-        ShardMap shards = map;
-        await Task.WhenAll(batches.Select(batch => shards.TryAsync(target, createWrite(batch), token)));
+        return batches;
     }
 
+    private Task RunStepAsync(IndexShard shard, CancellationToken token) =>
+        shard.Header.State switch
+        {
+            ShardState.Splitting => CopyAsync(shard, token),
+            ShardState.Trimming => TrimAsync(shard, token),
+            ShardState.Retired => MergeAsync(shard, token),
+            ShardState.Merging => RemoveMergedAsync(shard, token),
+            _ => throw new CairnException(
+                CairnStatus.IoError,
+                $"the index shard {shard.Id} is in the state {shard.Header.State}"
+            ),
+        };
+
+    /// <summary>Adds the steps that give a new shard its first active header and its counters.</summary>
+    private void AddActivation(ObjectOperation operation, ShardHeader header, BucketUsage usage)
+    {
+        header.Generation = FillingGeneration + 1;
+        header.State = ShardState.Active;
+        header.Spare = map.Options.NewId();
+
+        operation.SetXattr(IndexShard.HeaderName, header.ToByteArray());
+        usage.AddTo(operation);
+    }
+
+    /// <summary>
+    /// Records the first step of a change in a shard's header and, if that succeeds, finishes the change.
+    /// </summary>
+    private async Task BeginAndFinishAsync(IndexShard shard, ObjectOperation begin, CancellationToken token)
+    {
+        OperationResult? result = await map.TryAsync(shard.Id, begin, token);
+        if (result is null)
+        {
+            return;
+        }
+
+        IndexShard? changed = await map.TryReadAsync(shard.Id, addSteps: null, token);
+        await FinishAsync(changed, token);
+    }
+
+    private Task RemoveAsync(string id, CancellationToken token) =>
+        map.TryAsync(id, new ObjectOperation().Remove(), token);
+
+    /// <summary>
+    /// Returns the first key after those that a split would leave in a shard, or null if there is none.
+    /// </summary>
+    private async Task<string?> FindBoundaryAsync(IndexShard shard, string writtenKey, CancellationToken token)
+    {
+        IndexCursor cursor = new(map, IndexNames.AllSpaces, prefix: "", after: shard.Header.Low, PageEntries);
+        IndexItem? lastKept = null;
+        long keptWeight = 0;
+        while (keptWeight < GetWeightToKeep(lastKept, writtenKey))
+        {
+            lastKept = await cursor.NextAsync(token);
+            if (lastKept is null)
+            {
+                break;
+            }
+
+            keptWeight += lastKept.Usage.Weight;
+        }
+
+        if (lastKept is null)
+        {
+            return null;
+        }
+
+        // All entries of one key must stay in one shard.
+        cursor.Seek(IndexNames.After(lastKept.Key));
+        IndexItem? firstMoved = await cursor.NextAsync(token);
+        return firstMoved?.Key;
+    }
+
+    /// <summary>
+    /// Returns the weight that a split leaves in a shard: half of the limit, or up to seven eighths until the written
+    /// key is reached.
+    /// </summary>
+    private long GetWeightToKeep(IndexItem? lastKept, string writtenKey)
+    {
+        // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
+        bool isBeforeWrittenKey = lastKept is not null && IndexNames.Compare(lastKept.Key, writtenKey) < 0;
+        long eighth = map.Options.ShardWeight / 8;
+        return isBeforeWrittenKey ? 7 * eighth : 4 * eighth;
+    }
+
+    /// <summary>Reads a page of entries, or returns null if the shard's header has changed.</summary>
+    private async Task<StepOutput?> ReadPageAsync(IndexShard shard, OmapQuery query, CancellationToken token)
+    {
+        ObjectOperation read = shard.Guard().GetOmapRange(query, PageEntries);
+        OperationResult? result = await map.TryAsync(shard.Id, read, token);
+        return result?.Steps[1];
+    }
+
+    /// <summary>Runs one write for each batch of a page's entries, concurrently.</summary>
+    private async Task WritePageAsync(
+        string targetId,
+        IReadOnlyList<OmapEntry> entries,
+        Func<List<OmapEntry>, ObjectOperation> createWrite,
+        CancellationToken token
+    )
+    {
+        List<Task<OperationResult?>> writes = [];
+        foreach (List<OmapEntry> batch in CreateBatches(entries))
+        {
+            ObjectOperation write = createWrite(batch);
+            writes.Add(map.TryAsync(targetId, write, token));
+        }
+
+        // The results are ignored, because a write's condition fails only if another gateway has finished this step.
+        await Task.WhenAll(writes);
+    }
+
+    /// <summary>
+    /// The step for the state Splitting: fills and activates the new shard, and links it into the list.
+    /// </summary>
+    private async Task CopyAsync(IndexShard shard, CancellationToken token)
+    {
+        BucketUsage? copied = await CopyEntriesAsync(shard, token);
+        if (copied is null)
+        {
+            return;
+        }
+
+        bool isActivated = await TryActivateTargetAsync(shard, copied.Value, token);
+        if (!isActivated)
+        {
+            return;
+        }
+
+        string newSpare = map.Options.NewId();
+        ObjectOperation link = shard.Change(header =>
+        {
+            header.State = ShardState.Trimming;
+            header.High = header.Boundary;
+            header.Next = header.Spare;
+            header.Spare = newSpare;
+        });
+        BucketUsage usageChange = -copied.Value;
+        usageChange.AddTo(link);
+        await map.TryAsync(shard.Id, link, token);
+    }
+
+    /// <summary>Copies the entries from the boundary on to the spare shard.</summary>
+    /// <returns>Their usage, or null if the shard's header has changed.</returns>
+    private async Task<BucketUsage?> CopyEntriesAsync(IndexShard shard, CancellationToken token)
+    {
+        string targetId = shard.Header.Spare;
+        BucketUsage copied = default;
+        foreach (Space space in IndexNames.AllSpaces)
+        {
+            string prefix = $"{(char)space}";
+            string? after = prefix + shard.Header.Boundary;
+            while (after is not null)
+            {
+                StepOutput? page = await ReadPageAsync(shard, new OmapQuery { Prefix = prefix, After = after }, token);
+                if (page is null)
+                {
+                    return null;
+                }
+
+                await WritePageAsync(targetId, page.Entries, static batch => WhileFilling().SetOmap(batch), token);
+                foreach (OmapEntry entry in page.Entries)
+                {
+                    copied += new IndexItem(entry).Usage;
+                }
+
+                after = page.More ? page.Entries[^1].Key : null;
+            }
+        }
+
+        return copied;
+    }
+
+    /// <summary>Activates the target of a split, unless another gateway already has.</summary>
+    /// <returns>False if the target no longer exists, because the split was finished long ago.</returns>
+    private async Task<bool> TryActivateTargetAsync(IndexShard shard, BucketUsage copied, CancellationToken token)
+    {
+        string targetId = shard.Header.Spare;
+        ShardHeader targetHeader = new()
+        {
+            Low = shard.Header.Boundary,
+            High = shard.Header.High,
+            Next = shard.Header.Next,
+        };
+        ObjectOperation activate = WhileFilling();
+        AddActivation(activate, targetHeader, copied);
+        await map.TryAsync(targetId, activate, token);
+
+        IndexShard? target = await map.TryReadAsync(targetId, addSteps: null, token);
+        if (target is not null && target.Header.State != ShardState.Filling)
+        {
+            return true;
+        }
+
+        // If the split is still in progress, the only copy of the entries is the one that would be trimmed.
+        OperationResult? unchanged = await map.TryAsync(shard.Id, shard.Guard(), token);
+        if (unchanged is not null)
+        {
+            throw new CairnException(
+                CairnStatus.IoError,
+                $"the index shard {targetId}, the target of a split, is missing"
+            );
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// The step for the state Trimming: publishes both shards, and removes the entries that have moved.
+    /// </summary>
     private async Task TrimAsync(IndexShard shard, CancellationToken token)
     {
         await map.PublishAsync(shard.Id, token);
         await map.PublishAsync(shard.Header.Next, token);
+
         foreach (Space space in IndexNames.AllSpaces)
         {
-            string from = $"{(char)space}{shard.Header.High}";
-            while (await ReadPageAsync(shard, space, from, keysOnly: true, token) is { Entries.Count: > 0 } page)
-            {
-                await WritePageAsync(
-                    shard.Id,
-                    page.Entries,
-                    batch => shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key)),
-                    token
-                );
-            }
+            await TrimSpaceAsync(shard, space, token);
         }
 
-        await map.TryAsync(shard.Id, shard.Change(static h => (h.State, h.Boundary) = (ShardState.Active, "")), token);
+        ObjectOperation finish = shard.Change(static header =>
+        {
+            header.State = ShardState.Active;
+            header.Boundary = "";
+        });
+        await map.TryAsync(shard.Id, finish, token);
     }
 
+    /// <summary>Removes the entries of one space that are beyond the shard's range.</summary>
+    private async Task TrimSpaceAsync(IndexShard shard, Space space, CancellationToken token)
+    {
+        OmapQuery beyondRange = new()
+        {
+            Prefix = $"{(char)space}",
+            After = $"{(char)space}{shard.Header.High}",
+            KeysOnly = true,
+        };
+        while (true)
+        {
+            StepOutput? page = await ReadPageAsync(shard, beyondRange, token);
+            if (page is null || page.Entries.Count == 0)
+            {
+                return;
+            }
+
+            await WritePageAsync(shard.Id, page.Entries, CreateRemoval, token);
+        }
+
+        ObjectOperation CreateRemoval(List<OmapEntry> batch) =>
+            shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key));
+    }
+
+    /// <summary>The step for the state Retired: makes the predecessor take over the shard's range.</summary>
     private async Task MergeAsync(IndexShard retired, CancellationToken token)
     {
-        ShardHeader header = retired.Header;
-        IndexShard previous = await ReadActiveAsync(header.Low, token, isBefore: true);
-        await (
-            previous.Header.Next != retired.Id
-                ? RemoveAsync(retired.Id, token)
-                : ApplyAsync(
-                    previous,
-                    previous.Change(h =>
-                        (h.State, h.High, h.Next, h.Boundary, h.Merged, h.MergedSpare) = (
-                            ShardState.Merging,
-                            header.High,
-                            header.Next,
-                            header.Low,
-                            retired.Id,
-                            header.Spare
-                        )
-                    ),
-                    token
-                )
-        );
+        IndexShard previous = await ReadActiveAsync(retired.Header.Low, token, isBefore: true);
+        if (previous.Header.Next != retired.Id)
+        {
+            // The retired shard has already been unlinked.
+            await RemoveAsync(retired.Id, token);
+            return;
+        }
+
+        ObjectOperation takeOver = previous.Change(header =>
+        {
+            header.State = ShardState.Merging;
+            header.High = retired.Header.High;
+            header.Next = retired.Header.Next;
+            header.Boundary = retired.Header.Low;
+            header.Merged = retired.Id;
+            header.MergedSpare = retired.Header.Spare;
+        });
+        await BeginAndFinishAsync(previous, takeOver, token);
     }
 
+    /// <summary>The step for the state Merging: removes the retired shard, its hint and its spare.</summary>
     private async Task RemoveMergedAsync(IndexShard shard, CancellationToken token)
     {
         await map.RemoveHintAsync(shard.Header.Boundary, shard.Header.Merged, token);
         await RemoveAsync(shard.Header.MergedSpare, token);
         await RemoveAsync(shard.Header.Merged, token);
-        await map.TryAsync(
-            shard.Id,
-            shard.Change(static h => (h.State, h.Boundary, h.Merged, h.MergedSpare) = (ShardState.Active, "", "", "")),
-            token
-        );
+
+        ObjectOperation finish = shard.Change(static header =>
+        {
+            header.State = ShardState.Active;
+            header.Boundary = "";
+            header.Merged = "";
+            header.MergedSpare = "";
+        });
+        await map.TryAsync(shard.Id, finish, token);
     }
 }

@@ -1,3 +1,6 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+
 namespace Cairn.Buckets.Index;
 
 /// <summary>
@@ -8,29 +11,46 @@ namespace Cairn.Buckets.Index;
 /// <remarks>Source: Lehman and Yao, "Efficient Locking for Concurrent Operations on B-Trees" (1981).</remarks>
 internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions options)
 {
-    private const string HintSpace = "r";
-    private const int MaxCached = 4096;
+    /// <summary>The ID of the first shard, which also holds the hints and the bucket's total usage.</summary>
+    public const string RootId = "";
 
-    private static readonly string[] TotalNames = ["#total.objects", "#total.bytes", ""];
+    /// <summary>The name of a hint is this prefix, followed by the first key of its shard.</summary>
+    private const string HintSpace = "r";
+
+    private const string TotalObjectsName = "#total.objects";
+    private const string TotalBytesName = "#total.bytes";
+    private const int MaxCached = 4096;
 
     private static readonly Comparer<CachedRange> ByLow = Comparer<CachedRange>.Create(
         static (a, b) => IndexNames.Compare(a.Low, b.Low)
     );
 
+    /// <summary>The ranges of the shards that have been read, sorted by their first keys.</summary>
     private readonly List<CachedRange> _cached = [];
-    private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _editing = [];
+
+    /// <summary>The IDs of the shards that this process is changing. The values are unused.</summary>
+    private readonly ConcurrentDictionary<string, bool> _editing = [];
 
     public BucketOptions Options => options;
 
     public ShardEditor Editor => new(this);
 
+    /// <summary>Adds the steps that read the counters of a shard and the size of its object.</summary>
     public static void ReadUsage(ObjectOperation operation) => operation.GetOmapKeys(BucketUsage.Names).Stat();
 
     /// <summary>Returns the usage of a shard that was read with <see cref="ReadUsage"/>.</summary>
-    public static BucketUsage GetUsage(IndexShard shard) => BucketUsage.Parse(shard.Steps[0], BucketUsage.Names);
+    public static BucketUsage GetUsage(IndexShard shard) => BucketUsage.Parse(shard.Steps[0]);
+
+    /// <summary>Returns the object size of a shard that was read with <see cref="ReadUsage"/>.</summary>
+    public static long? GetObjectSize(IndexShard shard) => shard.Steps[1].Info?.Size;
 
     /// <summary>Reads the shard that owns a key.</summary>
-    /// <param name="isBefore">Whether to read the shard that owns the keys just before it instead.</param>
+    /// <remarks>
+    /// The search starts at a cached shard or at a hint, and follows the links from there. If it reaches a shard that
+    /// is missing or retired, it repairs what led there, and starts again at a hint.
+    /// </remarks>
+    /// <param name="addSteps">Adds the caller's steps to each read.</param>
+    /// <param name="isBefore">Whether to read the shard that owns the keys just before the key instead.</param>
     /// <exception cref="S3Exception">The index has been removed.</exception>
     public async Task<IndexShard> ReadAsync(
         string key,
@@ -40,50 +60,49 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     )
     {
         string? id = isBefore ? null : FindCached(key);
-        (string Id, long Generation) brokenLink = default;
-        for (IndexShard? previous = null; ; )
+        IndexShard? previous = null;
+        ShardLink brokenLink = default;
+        while (true)
         {
-            string? hinted = null;
+            string? hintedLow = null;
             if (id is null)
             {
-                (hinted, id) = await FindHintAsync(key, isBefore, token);
+                (hintedLow, id) = await FindHintAsync(key, isBefore, token);
                 previous = null;
             }
 
             IndexShard? shard = await TryReadAsync(id, addSteps, token);
-            if (shard is null || shard.Header.State == ShardState.Retired)
+            if (shard is null)
             {
-                if (shard is null && previous is not null)
-                {
-                    // A shard is removed only after the link to it has changed.
-                    brokenLink =
-                        brokenLink == (previous.Id, previous.Header.Generation)
-                            ? throw new CairnException(
-                                CairnStatus.IoError,
-                                $"the index object {GetName(id)} is missing"
-                            )
-                            : (previous.Id, previous.Header.Generation);
-                }
-
-                Evict(id);
-                await (
-                    shard is not null ? Editor.FinishAsync(shard, token)
-                    : hinted is not null ? RemoveHintAsync(hinted, id, token)
-                    : Task.CompletedTask
-                );
+                brokenLink = CheckBrokenLink(previous, brokenLink);
+                await ForgetMissingShardAsync(id, hintedLow, token);
                 id = null;
+                continue;
             }
-            else if (shard.EndsAfter(key) || (isBefore && key == shard.Header.High))
+
+            if (shard.IsRetired)
             {
-                Remember(shard);
-                await (previous is null ? Task.CompletedTask : PublishAsync(shard.Id, token));
-                return shard;
+                Evict(id);
+                await Editor.FinishAsync(shard, token);
+                id = null;
+                continue;
             }
-            else
+
+            Remember(shard);
+            if (!EndsSearch(shard, key, isBefore))
             {
-                Remember(shard);
-                (previous, id) = (shard, shard.Header.Next);
+                previous = shard;
+                id = shard.Header.Next;
+                continue;
             }
+
+            // The search had to follow a link to this shard, so the shard's hint may be missing.
+            if (previous is not null)
+            {
+                await PublishAsync(shard.Id, token);
+            }
+
+            return shard;
         }
     }
 
@@ -92,41 +111,63 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     /// </summary>
     public async Task EditOnceAsync(string id, Func<Task> edit)
     {
-        if (_editing.TryAdd(id, true))
+        if (!_editing.TryAdd(id, true))
         {
-            try
-            {
-                await edit();
-            }
-            finally
-            {
-                _editing.TryRemove(id, out _);
-            }
+            return;
+        }
+
+        try
+        {
+            await edit();
+        }
+        finally
+        {
+            _editing.TryRemove(id, out _);
         }
     }
 
     /// <summary>Reads every shard and its usage, in order.</summary>
-    public async IAsyncEnumerable<IndexShard> WalkAsync(
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken token
-    )
+    public async IAsyncEnumerable<IndexShard> WalkAsync([EnumeratorCancellation] CancellationToken token)
     {
-        for (IndexShard? shard = null; shard is not { IsLast: true }; )
+        string key = "";
+        while (true)
         {
-            yield return shard = await ReadAsync(shard?.Header.High ?? "", ReadUsage, token);
+            IndexShard shard = await ReadAsync(key, ReadUsage, token);
+            yield return shard;
+
+            if (shard.IsLast)
+            {
+                yield break;
+            }
+
+            key = shard.Header.High;
         }
     }
 
+    /// <summary>Runs the caller's steps on a shard and reads its header, in one operation.</summary>
     /// <returns>Null if the shard does not exist.</returns>
+    /// <exception cref="S3Exception">The shard is the root, and the index has been removed.</exception>
     public async Task<IndexShard?> TryReadAsync(string id, Action<ObjectOperation>? addSteps, CancellationToken token)
     {
         ObjectOperation read = new();
         addSteps?.Invoke(read);
-        return await TryAsync(id, read.GetXattr(IndexShard.HeaderName), token) is { } result
-                ? new IndexShard(id, result.Steps[^1].Data, result.Version, result.Steps)
-            : id.Length > 0 ? null
-            : throw CreateRemovedError();
+        read.GetXattr(IndexShard.HeaderName);
+
+        OperationResult? result = await TryAsync(id, read, token);
+        if (result is not null)
+        {
+            return new IndexShard(id, RawHeader: result.Steps[^1].Data, result.Version, result.Steps);
+        }
+
+        if (id == RootId)
+        {
+            throw new S3Exception(S3Error.NoSuchBucket, "The bucket does not exist.");
+        }
+
+        return null;
     }
 
+    /// <summary>Runs an operation on a shard.</summary>
     /// <returns>Null if a condition failed, or the shard does not exist, or it does and was to be created.</returns>
     public async Task<OperationResult?> TryAsync(string id, ObjectOperation operation, CancellationToken token)
     {
@@ -145,115 +186,208 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     /// Returns the IDs of the shards that probably follow, starting with the one whose first key is after the given
     /// one.
     /// </summary>
-    public async Task<string[]> GetHintsAsync(string after, int count, CancellationToken token) =>
-        [
-            .. (
-                await QueryHintsAsync(new OmapQuery { Prefix = HintSpace, After = HintSpace + after }, count, token)
-            ).Select(static hint => ShardHint.Parser.ParseFrom(hint.Value.Span).Id),
-        ];
+    public async Task<string[]> GetHintsAsync(string after, int count, CancellationToken token)
+    {
+        OmapQuery query = new() { Prefix = HintSpace, After = HintSpace + after };
+        IndexShard root = await ReadRootAsync(read => read.GetOmapRange(query, count), token);
+        return [.. root.Steps[0].Entries.Select(static hint => ParseHint(hint.Value).Id)];
+    }
 
     /// <summary>Returns the sum of the usage that the shards have published.</summary>
-    public async Task<BucketUsage> GetTotalAsync(CancellationToken token) =>
-        BucketUsage.Parse(
-            (await TryReadAsync("", static read => read.GetOmapKeys(TotalNames[..2]), token))!.Steps[0],
-            TotalNames
+    public async Task<BucketUsage> GetTotalAsync(CancellationToken token)
+    {
+        IndexShard root = await ReadRootAsync(
+            static read => read.GetOmapKeys([TotalObjectsName, TotalBytesName]),
+            token
         );
+
+        long objects = BucketUsage.ParseCounter(root.Steps[0], TotalObjectsName);
+        long bytes = BucketUsage.ParseCounter(root.Steps[0], TotalBytesName);
+        return new BucketUsage(objects, bytes);
+    }
 
     /// <summary>Brings a shard's hint, and with it the bucket's total, up to date.</summary>
     public async Task PublishAsync(string id, CancellationToken token)
     {
-        if (await TryReadAsync(id, ReadUsage, token) is { Header.State: not ShardState.Retired } shard)
+        IndexShard? shard = await TryReadAsync(id, ReadUsage, token);
+        if (shard is null || shard.IsRetired)
         {
-            (long objects, long bytes, _) = GetUsage(shard);
-            ShardHint next = new()
-            {
-                Id = id,
-                Objects = objects,
-                Bytes = bytes,
-                Epoch = shard.Version.Epoch,
-                Version = shard.Version.Number,
-            };
-            bool IsCurrent(ShardHint? old) =>
-                old?.Id == id
-                && (
-                    (old.Objects, old.Bytes) == (objects, bytes)
-                    || new ObjectVersion(old.Epoch, old.Version) > shard.Version
-                );
-            await UpdateHintAsync(shard.Header.Low, old => IsCurrent(old) ? old : next, token).SkipIfFullAsync();
+            return;
         }
+
+        BucketUsage usage = GetUsage(shard);
+        ShardHint next = new()
+        {
+            Id = id,
+            Objects = usage.Objects,
+            Bytes = usage.Bytes,
+            Epoch = shard.Version.Epoch,
+            Version = shard.Version.Number,
+        };
+        await UpdateHintAsync(shard.Header.Low, old => IsUpToDate(old, next) ? old : next, token).SkipIfFullAsync();
     }
 
+    /// <summary>Removes the hint for a first key, unless it refers to a shard other than the given one.</summary>
     public Task RemoveHintAsync(string low, string id, CancellationToken token) =>
         UpdateHintAsync(low, old => old?.Id == id ? null : old, token);
 
-    private static S3Exception CreateRemovedError() => new(S3Error.NoSuchBucket, "The bucket does not exist.");
+    /// <summary>Returns whether a search that moves toward greater keys has reached the shard that it wants.</summary>
+    private static bool EndsSearch(IndexShard shard, string key, bool isBefore) =>
+        shard.EndsAfter(key) || (isBefore && key == shard.Header.High);
 
-    private string GetName(string id) => id.Length == 0 ? $"index.{bucketId}" : $"index.{bucketId}.{id}";
+    /// <summary>
+    /// Returns whether a stored hint is for the same shard, and has the same usage or a more recent one.
+    /// </summary>
+    private static bool IsUpToDate(ShardHint? stored, ShardHint next)
+    {
+        if (stored is null || stored.Id != next.Id)
+        {
+            return false;
+        }
 
+        bool hasSameUsage = stored.Objects == next.Objects && stored.Bytes == next.Bytes;
+        bool isNewer = new ObjectVersion(stored.Epoch, stored.Version) > new ObjectVersion(next.Epoch, next.Version);
+        return hasSameUsage || isNewer;
+    }
+
+    private static ShardHint ParseHint(ReadOnlyMemory<byte> raw) => ShardHint.Parser.ParseFrom(raw.Span);
+
+    /// <summary>
+    /// Returns an operation that replaces or removes a hint if it is unchanged, and adjusts the total.
+    /// </summary>
+    private static ObjectOperation CreateHintUpdate(
+        string name,
+        ReadOnlyMemory<byte> oldRaw,
+        ShardHint? old,
+        ShardHint? next
+    )
+    {
+        long addedObjects = (next?.Objects ?? 0) - (old?.Objects ?? 0);
+        long addedBytes = (next?.Bytes ?? 0) - (old?.Bytes ?? 0);
+        ObjectOperation update = new ObjectOperation()
+            .AssertExists()
+            .CompareOmap(name, ValueComparison.Equal, oldRaw)
+            .AddOmap(TotalObjectsName, addedObjects)
+            .AddOmap(TotalBytesName, addedBytes);
+
+        if (next is null)
+        {
+            return update.RemoveOmapKeys([name]);
+        }
+
+        return update.SetOmap([new(name, next.ToByteArray())]);
+    }
+
+    private string GetName(string id) => id == RootId ? $"index.{bucketId}" : $"index.{bucketId}.{id}";
+
+    /// <exception cref="S3Exception">The index has been removed.</exception>
+    private Task<IndexShard> ReadRootAsync(Action<ObjectOperation> addSteps, CancellationToken token) =>
+        TryReadAsync(RootId, addSteps, token)!;
+
+    /// <summary>
+    /// Throws if a search has followed the same link to a missing shard twice. A shard is removed only after the link
+    /// to it has changed, so that shard has been lost.
+    /// </summary>
+    /// <param name="previous">The shard that links to the missing one, or null if no link was followed.</param>
+    /// <param name="lastBrokenLink">The result of the search's previous call.</param>
+    private ShardLink CheckBrokenLink(IndexShard? previous, ShardLink lastBrokenLink)
+    {
+        if (previous is null)
+        {
+            return lastBrokenLink;
+        }
+
+        ShardLink link = new(previous.Id, previous.Header.Generation);
+        if (link == lastBrokenLink)
+        {
+            string name = GetName(previous.Header.Next);
+            throw new CairnException(CairnStatus.IoError, $"the index object {name} is missing");
+        }
+
+        return link;
+    }
+
+    /// <summary>Removes a shard that does not exist from the cache, and removes the hint that has led to it.</summary>
+    /// <param name="hintedLow">The first key in that hint, or null if no hint was used.</param>
+    private Task ForgetMissingShardAsync(string id, string? hintedLow, CancellationToken token)
+    {
+        Evict(id);
+        if (hintedLow is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return RemoveHintAsync(hintedLow, id, token);
+    }
+
+    /// <summary>Changes a hint and the bucket's total atomically, and retries after a conflict.</summary>
+    /// <param name="change">Returns the new hint, null to remove the hint, or its argument to change nothing.</param>
     private async Task UpdateHintAsync(string low, Func<ShardHint?, ShardHint?> change, CancellationToken token)
     {
         string name = HintSpace + low;
         while (true)
         {
-            ReadOnlyMemory<byte> raw = (await TryReadAsync("", read => read.GetOmapKeys([name]), token))!
-                .Steps[0]
-                .Entries.FirstOrDefault()
-                .Value;
-            ShardHint? old = raw.IsEmpty ? null : ShardHint.Parser.ParseFrom(raw.Span),
-                next = change(old);
-            ObjectOperation write = new ObjectOperation()
-                .AssertExists()
-                .CompareOmap(name, ValueComparison.Equal, raw)
-                .AddOmap(TotalNames[0], (next?.Objects ?? 0) - (old?.Objects ?? 0))
-                .AddOmap(TotalNames[1], (next?.Bytes ?? 0) - (old?.Bytes ?? 0));
-            if (
-                ReferenceEquals(old, next)
-                || await TryAsync(
-                    "",
-                    next is null ? write.RemoveOmapKeys([name]) : write.SetOmap([new(name, next.ToByteArray())]),
-                    token
-                )
-                    is not null
-            )
+            IndexShard root = await ReadRootAsync(read => read.GetOmapKeys([name]), token);
+            ReadOnlyMemory<byte> raw = root.Steps[0].Entries.FirstOrDefault().Value;
+            ShardHint? old = raw.IsEmpty ? null : ParseHint(raw);
+            ShardHint? next = change(old);
+            if (ReferenceEquals(old, next))
+            {
+                return;
+            }
+
+            ObjectOperation update = CreateHintUpdate(name, raw, old, next);
+            OperationResult? result = await TryAsync(RootId, update, token);
+            if (result is not null)
             {
                 return;
             }
         }
     }
 
-    private async Task<(string Low, string Id)> FindHintAsync(string key, bool isBefore, CancellationToken token) =>
-        await QueryHintsAsync(
-            new OmapQuery
-            {
-                Prefix = HintSpace,
-                After = HintSpace + key + (isBefore ? "" : "\0"),
-                Reverse = true,
-            },
-            1,
-            token
-        )
-            is [var hint]
-            ? (hint.Key[HintSpace.Length..], ShardHint.Parser.ParseFrom(hint.Value.Span).Id)
-            : ("", "");
+    /// <summary>
+    /// Returns the first key and the ID of the last hinted shard that could own a key, or else of the root.
+    /// </summary>
+    private async Task<(string Low, string Id)> FindHintAsync(string key, bool isBefore, CancellationToken token)
+    {
+        // The bound is exclusive. Appending a NUL includes the shard that starts at the key itself.
+        string bound = isBefore ? key : key + "\0";
+        OmapQuery query = new()
+        {
+            Prefix = HintSpace,
+            After = HintSpace + bound,
+            Reverse = true,
+        };
 
-    private async Task<IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>>> QueryHintsAsync(
-        OmapQuery query,
-        int count,
-        CancellationToken token
-    ) => (await TryReadAsync("", read => read.GetOmapRange(query, count), token))!.Steps[0].Entries;
+        IndexShard root = await ReadRootAsync(read => read.GetOmapRange(query, max: 1), token);
+        if (root.Steps[0].Entries is not [var hint])
+        {
+            return (Low: "", RootId);
+        }
 
+        string low = hint.Key[HintSpace.Length..];
+        return (low, ParseHint(hint.Value).Id);
+    }
+
+    /// <summary>
+    /// Returns the ID of the shard that owned a key when it was last read, or null if none is cached.
+    /// </summary>
     private string? FindCached(string key)
     {
         lock (_cached)
         {
-            int found = _cached.BinarySearch(new(key, "", ""), ByLow),
-                index = found >= 0 ? found : ~found - 1;
-            return
-                index >= 0
-                && _cached[index] is var range
-                && (range.High == "" || IndexNames.Compare(key, range.High) < 0)
-                ? range.Id
-                : null;
+            int found = _cached.BinarySearch(new CachedRange(Low: key, High: "", Id: ""), ByLow);
+
+            // Unless a range starts at the key, the candidate is the last range that starts before it.
+            int index = found >= 0 ? found : ~found - 1;
+            if (index < 0)
+            {
+                return null;
+            }
+
+            CachedRange range = _cached[index];
+            bool containsKey = range.High == "" || IndexNames.Compare(key, range.High) < 0;
+            return containsKey ? range.Id : null;
         }
     }
 
@@ -273,6 +407,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             }
             else
             {
+                // The cache is full. Replacing a neighbor keeps it sorted.
                 _cached[Math.Min(~index, MaxCached - 1)] = range;
             }
         }
@@ -287,4 +422,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     private readonly record struct CachedRange(string Low, string High, string Id);
+
+    /// <summary>Identifies a link to the next shard by the header that contains it.</summary>
+    private readonly record struct ShardLink(string FromId, long Generation);
 }

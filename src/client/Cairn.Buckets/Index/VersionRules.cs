@@ -3,7 +3,14 @@ using System.Globalization;
 namespace Cairn.Buckets.Index;
 
 /// <summary>How writes and deletions change the versions of a key. These are pure functions.</summary>
-/// <remarks>Source: Amazon S3 User Guide, "How S3 Versioning works" and "Locking objects with Object Lock".</remarks>
+/// <remarks>
+/// <para>
+/// The latest version of a key is stored in <see cref="Space.Current"/> or <see cref="Space.Marker"/>, and the others
+/// under their IDs in <see cref="Space.Noncurrent"/>. An ID starts with the complement of a sequence number, so the
+/// versions sort from the newest to the oldest. The null version has such an ID too, which the latest version records.
+/// </para>
+/// <para>Source: Amazon S3 User Guide, "How S3 Versioning works" and "Locking objects with Object Lock".</para>
+/// </remarks>
 public static class VersionRules
 {
     /// <summary>The ID of a version that was written while versioning was not enabled.</summary>
@@ -12,129 +19,226 @@ public static class VersionRules
     public const string Governance = "GOVERNANCE";
     public const string Compliance = "COMPLIANCE";
 
+    // The ID of a version consists of these two groups of hexadecimal digits.
+    private const int SequenceDigits = 16;
+    private const int RandomDigits = 16;
+
     /// <summary>Returns the ID by which clients know a version.</summary>
     public static string GetVersionId(this ObjectRecord version) => version.IsNull ? NullId : version.Id;
 
-    public static bool IsValidId(string id) => id == NullId || (id.Length == 32 && id.All(char.IsAsciiHexDigitLower));
-
-    public static bool IsRetained(this ObjectRecord version, long nowMs, bool bypassGovernance) =>
-        version.RetainUntilMs > nowMs && !(bypassGovernance && version.RetentionMode == Governance);
-
-    internal static string[] GetNames(string key, string? versionId = null) =>
-        versionId is null or NullId
-            ? [IndexNames.Format(Space.Current, key), IndexNames.Format(Space.Marker, key)]
-            : [.. GetNames(key), IndexNames.Format(Space.Noncurrent, key, versionId)];
-
-    internal static ObjectRecord? GetLatest(this KeyTransaction key) =>
-        (key.Get(Space.Current) ?? key.Get(Space.Marker))?.Object;
-
-    /// <param name="versionId">Null for the latest version.</param>
-    internal static ObjectRecord? Find(this KeyTransaction key, string? versionId)
+    public static bool IsValidId(string id)
     {
-        ObjectRecord? latest = key.GetLatest();
-        string? id = versionId == NullId ? latest?.NullId : versionId;
-        return latest is null || id is null || id == latest.Id ? latest
-            : id.Length == 0 ? null
-            : key.Get(Space.Noncurrent, id)?.Object;
+        if (id == NullId)
+        {
+            return true;
+        }
+
+        return id.Length == SequenceDigits + RandomDigits && id.All(char.IsAsciiHexDigitLower);
+    }
+
+    /// <summary>Returns whether a retention period protects a version.</summary>
+    public static bool IsRetained(this ObjectRecord version, long nowMs, bool bypassGovernance)
+    {
+        bool isBypassed = bypassGovernance && version.RetentionMode == Governance;
+        return version.RetainUntilMs > nowMs && !isBypassed;
+    }
+
+    /// <summary>Returns whether a legal hold or a retention period protects a version.</summary>
+    internal static bool IsLocked(this ObjectRecord version, long nowMs, bool bypassGovernance) =>
+        version.LegalHold || version.IsRetained(nowMs, bypassGovernance);
+
+    /// <summary>Returns the names of the entries that are probably needed to find a version.</summary>
+    /// <param name="versionId">Null for the latest version.</param>
+    internal static string[] GetNames(string key, string? versionId = null)
+    {
+        string current = IndexNames.Format(Space.Current, key);
+        string marker = IndexNames.Format(Space.Marker, key);
+        if (versionId is null or NullId)
+        {
+            return [current, marker];
+        }
+
+        return [current, marker, IndexNames.Format(Space.Noncurrent, key, versionId)];
+    }
+
+    /// <summary>Returns the latest version, which can be a delete marker, or null if the key has no versions.</summary>
+    internal static ObjectRecord? GetLatest(this KeyTransaction entries)
+    {
+        IndexEntry? latest = entries.Get(Space.Current) ?? entries.Get(Space.Marker);
+        return latest?.Object;
+    }
+
+    /// <summary>Returns a version, or null if it does not exist.</summary>
+    /// <param name="versionId">Null for the latest version.</param>
+    internal static ObjectRecord? Find(this KeyTransaction entries, string? versionId)
+    {
+        ObjectRecord? latest = entries.GetLatest();
+        if (latest is null || versionId is null)
+        {
+            return latest;
+        }
+
+        string id = versionId == NullId ? latest.NullId : versionId;
+        if (id == latest.Id)
+        {
+            return latest;
+        }
+
+        // The ID of the null version is empty if the key has never had one.
+        if (id.Length == 0)
+        {
+            return null;
+        }
+
+        return entries.Get(Space.Noncurrent, id)?.Object;
     }
 
     /// <summary>Adds a version or a delete marker. Without versioning, it replaces the null version.</summary>
     /// <param name="random">At least 16 random hexadecimal digits.</param>
+    /// <returns>The version as it is stored.</returns>
     internal static ObjectRecord Add(
-        this KeyTransaction key,
+        this KeyTransaction entries,
         ObjectRecord added,
         bool isVersioned,
         long nowMs,
         string random
     )
     {
-        ObjectRecord? latest = key.GetLatest(),
-            replaced = isVersioned ? null : key.Find(NullId);
+        ObjectRecord? latest = entries.GetLatest();
+        ObjectRecord? replaced = isVersioned ? null : entries.Find(NullId);
         if (replaced is not null)
         {
-            key.Destroy(replaced, nowMs, bypassGovernance: false);
+            entries.Destroy(replaced, nowMs, bypassGovernance: false);
         }
 
         if (latest is not null && latest.Id != replaced?.Id)
         {
             ObjectRecord demoted = latest.Clone();
             demoted.NoncurrentMs = nowMs;
-            key.Set(Space.Noncurrent, latest.Id, new() { Object = demoted });
+            entries.Set(Space.Noncurrent, latest.Id, new IndexEntry { Object = demoted });
         }
 
-        // The order of the versions is that of their commits, however wrong a clock is.
-        ulong sequence = latest is null
-            ? 0
-            : ~ulong.Parse(latest.Id.AsSpan(0, 16), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+        string previousNullId = latest?.NullId ?? "";
         ObjectRecord next = added.Clone();
-        next.Id = $"{~Math.Max((ulong)Math.Max(nowMs, 0), sequence + 1):x16}{random[..16]}";
-        (next.IsNull, next.NullId, next.ModifiedMs) = (
-            !isVersioned,
-            isVersioned ? latest?.NullId ?? "" : next.Id,
-            nowMs
-        );
-        key.SetLatest(next);
+        next.Id = CreateId(latest, nowMs, random);
+        next.IsNull = !isVersioned;
+        next.NullId = next.IsNull ? next.Id : previousNullId;
+        next.ModifiedMs = nowMs;
+
+        entries.SetLatest(next);
         return next;
     }
 
     /// <summary>Deletes a version permanently. If it was the latest, the next one takes its place.</summary>
-    internal static void Remove(this KeyTransaction key, ObjectRecord version, long nowMs, bool bypassGovernance)
+    internal static void Remove(this KeyTransaction entries, ObjectRecord version, long nowMs, bool bypassGovernance)
     {
-        key.Destroy(version, nowMs, bypassGovernance);
-        if (version.Id == key.GetLatest()!.Id)
+        entries.Destroy(version, nowMs, bypassGovernance);
+        if (!entries.IsLatest(version))
         {
-            ObjectRecord? promoted = key.Get(Space.Noncurrent)?.Object.Clone();
-            if (promoted is not null)
-            {
-                (promoted.NullId, promoted.NoncurrentMs) = (version.NullId, 0);
-                key.Set(Space.Noncurrent, promoted.Id, null);
-            }
+            return;
+        }
 
-            key.SetLatest(promoted);
+        ObjectRecord? promoted = entries.Get(Space.Noncurrent)?.Object.Clone();
+        if (promoted is not null)
+        {
+            promoted.NullId = version.NullId;
+            promoted.NoncurrentMs = 0;
+            entries.Set(Space.Noncurrent, promoted.Id, null);
+        }
+
+        entries.SetLatest(promoted);
+    }
+
+    /// <summary>Stores the changed attributes of a version that is not a delete marker.</summary>
+    internal static void Replace(this KeyTransaction entries, ObjectRecord version)
+    {
+        IndexEntry entry = new() { Object = version };
+        if (entries.IsLatest(version))
+        {
+            entries.Set(Space.Current, suffix: "", entry);
+        }
+        else
+        {
+            entries.Set(Space.Noncurrent, version.Id, entry);
         }
     }
 
-    /// <summary>Stores the changed attributes of a version.</summary>
-    internal static void Replace(this KeyTransaction key, ObjectRecord version)
+    /// <summary>Hands data over to the garbage collector, unless all of it is stored in the index.</summary>
+    internal static void Discard(this KeyTransaction entries, Content? content, long bytes, long nowMs)
     {
-        bool isLatest = version.Id == key.GetLatest()!.Id;
-        key.Set(isLatest ? Space.Current : Space.Noncurrent, isLatest ? "" : version.Id, new() { Object = version });
-    }
-
-    /// <summary>Hands data over to the garbage collector.</summary>
-    internal static void Discard(this KeyTransaction key, Content? content, long bytes, long nowMs)
-    {
-        if ((content?.Manifest ?? content?.Blobs.FirstOrDefault(static blob => !blob.HasInline)) is { } first)
+        if (content is null)
         {
-            GarbageRecord garbage = new() { Content = content, SinceMs = nowMs };
-            key.Set(Space.Garbage, first.Id, new() { Garbage = garbage });
-            key.Discarded.Add((first.Id, garbage, bytes));
+            return;
         }
+
+        // The garbage entry is named after the first blob that is in the data pool.
+        Blob? first = content.Manifest ?? content.Blobs.FirstOrDefault(static blob => !blob.HasInline);
+        if (first is null)
+        {
+            return;
+        }
+
+        GarbageRecord garbage = new() { Content = content, SinceMs = nowMs };
+        entries.Set(Space.Garbage, first.Id, new IndexEntry { Garbage = garbage });
+        entries.Discarded.Add(new KeyTransaction.DiscardedData(first.Id, garbage, bytes));
     }
 
-    private static void Destroy(this KeyTransaction key, ObjectRecord version, long nowMs, bool bypassGovernance)
+    /// <summary>Returns an ID that sorts before that of the latest version.</summary>
+    private static string CreateId(ObjectRecord? latest, long nowMs, string random)
     {
-        if (version.LegalHold || version.IsRetained(nowMs, bypassGovernance))
+        // The sequence number is the time, unless that would not exceed the previous number. So the order of the
+        // versions is that of their commits, however wrong a clock is.
+        ulong previous = latest is null ? 0 : ParseSequence(latest.Id);
+        ulong time = (ulong)Math.Max(nowMs, 0);
+        ulong sequence = Math.Max(time, previous + 1);
+        return $"{~sequence:x16}{random[..RandomDigits]}";
+    }
+
+    private static ulong ParseSequence(string id) =>
+        ~ulong.Parse(id.AsSpan(0, SequenceDigits), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+
+    /// <summary>Returns whether an existing version is the latest one in the snapshot.</summary>
+    private static bool IsLatest(this KeyTransaction entries, ObjectRecord version) =>
+        version.Id == entries.GetLatest()!.Id;
+
+    /// <summary>
+    /// Discards the data of a version, and removes its entry if it is noncurrent. If it is the latest, the caller must
+    /// replace it.
+    /// </summary>
+    private static void Destroy(this KeyTransaction entries, ObjectRecord version, long nowMs, bool bypassGovernance)
+    {
+        if (version.IsLocked(nowMs, bypassGovernance))
         {
             throw new S3Exception(S3Error.AccessDenied, "The version is protected by object lock.");
         }
 
-        key.Discard(version.Content, version.Size, nowMs);
-        if (version.Id != key.GetLatest()!.Id)
+        entries.Discard(version.Content, version.Size, nowMs);
+        if (!entries.IsLatest(version))
         {
-            key.Set(Space.Noncurrent, version.Id, null);
+            entries.Set(Space.Noncurrent, version.Id, null);
         }
     }
 
-    private static void SetLatest(this KeyTransaction key, ObjectRecord? latest)
+    /// <summary>Stores the latest version in the space for its kind, and clears the other space.</summary>
+    /// <param name="latest">Null if the key has no versions left.</param>
+    private static void SetLatest(this KeyTransaction entries, ObjectRecord? latest)
     {
-        foreach (Space space in (Space[])[Space.Current, Space.Marker])
+        bool isDeleteMarker = latest is { IsDeleteMarker: true };
+        entries.SetOrClear(Space.Current, isDeleteMarker ? null : latest);
+        entries.SetOrClear(Space.Marker, isDeleteMarker ? latest : null);
+    }
+
+    private static void SetOrClear(this KeyTransaction entries, Space space, ObjectRecord? version)
+    {
+        // The entry is read in either case, because a change must be based on the snapshot.
+        bool exists = entries.Get(space) is not null;
+        if (version is not null)
         {
-            bool isTarget = latest?.IsDeleteMarker == (space == Space.Marker);
-            if (key.Get(space) is not null || isTarget)
-            {
-                key.Set(space, "", isTarget ? new() { Object = latest } : null);
-            }
+            entries.Set(space, suffix: "", new IndexEntry { Object = version });
+        }
+        else if (exists)
+        {
+            entries.Set(space, suffix: "", null);
         }
     }
 }
