@@ -11,8 +11,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     /// <summary>Leaves guests about 90 % of their rate if the backup competes with them for everything.</summary>
     public const int DefaultDutyCycle = 10;
 
-    private const string Config = "config";
-    private const string Locks = "locks";
+    private const string ConfigObject = "config";
+    private const string LocksObject = "locks";
+    private const int MaxNameLength = 32;
+
+    private static readonly TimeSpan LockLease = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.
@@ -25,14 +28,18 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         int dutyCycle = DefaultDutyCycle,
         bool replace = false,
         CancellationToken token = default
-    ) =>
-        await AddTargetAsync(
-            name,
-            new(location.ToRecord()) { DutyCycle = dutyCycle },
-            replace,
-            async () => (await BackupRepository.OpenAsync(location, time, create: true, token)).Dispose(),
-            token
-        );
+    )
+    {
+        TargetRecord target = location.ToRecord();
+        target.DutyCycle = dutyCycle;
+        return await AddTargetAsync(name, target, replace, PrepareAsync, token);
+
+        async Task PrepareAsync()
+        {
+            BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: true, token);
+            repository.Dispose();
+        }
+    }
 
     /// <summary>
     /// Checks and records a target that is a pool of another cluster, in which each volume gets a standby copy.
@@ -64,65 +71,62 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         return AddTargetAsync(name, target, replace, () => ClusterBackup.CheckAsync(target, token), token);
     }
 
-    public async Task<IReadOnlyList<BackupTarget>> ListTargetsAsync(CancellationToken token = default) =>
-        [.. (await ReadAsync(token)).Targets.Select(static t => Describe(t.Key, t.Value)).OrderBy(static t => t.Name)];
+    public async Task<IReadOnlyList<BackupTarget>> ListTargetsAsync(CancellationToken token = default)
+    {
+        BackupConfig config = await ReadAsync(token);
+        IEnumerable<BackupTarget> targets = config.Targets.Select(static entry => Describe(entry.Key, entry.Value));
+        return [.. targets.OrderBy(static target => target.Name)];
+    }
 
     /// <summary>Forgets a target that no policy uses. Its backups stay where they are.</summary>
     /// <param name="pools">The pools in which to remove the snapshots that were kept for it.</param>
     public async Task RemoveTargetAsync(string name, IEnumerable<string> pools, CancellationToken token = default)
     {
-        void Remove(BackupConfig config)
-        {
-            GetTarget(config, name);
-            config.Targets.Remove(
-                config.Policies.FirstOrDefault(p => p.Value.Target == name).Key is not { } policy
-                    ? name
-                    : throw new BackupException(
-                        ErrorCode.InUse,
-                        $"policy '{policy}' uses the target; run 'cairn backup policy rm {policy}' first"
-                    )
-            );
-        }
+        RequireUnusedTarget(await ReadAsync(token), name);
 
-        // The record is removed last, so that an interrupted removal can be repeated.
-        Remove(await ReadAsync(token));
         foreach (string poolName in pools)
         {
             VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
             List<VolumeSnapshot> snapshots = await volumes
                 .Snapshots.ListNamedAsync("", token)
-                .Where(s => VolumeBackup.IsSnapshotFor(name, s))
+                .Where(snapshot => VolumeBackup.IsSnapshotFor(name, snapshot))
                 .ToListAsync(token);
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
         }
 
+        // The record is removed last, so that an interrupted removal can be repeated.
         await ChangeAsync(Remove, token);
+
+        void Remove(BackupConfig config)
+        {
+            RequireUnusedTarget(config, name);
+            config.Targets.Remove(name);
+        }
     }
 
     /// <summary>Opens the backups in a target. The caller disposes the result.</summary>
     public async Task<BackupRepository> OpenTargetAsync(string name, CancellationToken token = default)
     {
-        TargetRecord target = GetTarget(await ReadAsync(token), name);
-        BackupLocation location =
-            target.ClusterPool == ""
-                ? BackupLocation.From(target)
-                : throw new BackupException(
-                    ErrorCode.NotSupported,
-                    $"target '{name}' is a cluster; its backups are the snapshots of the volumes in its pool {target.ClusterPool}"
-                );
+        TargetRecord target = await ReadTargetAsync(name, token);
+        if (IsCluster(target))
+        {
+            throw new BackupException(
+                ErrorCode.NotSupported,
+                $"target '{name}' is a cluster; "
+                    + $"its backups are the snapshots of the volumes in its pool {target.ClusterPool}"
+            );
+        }
+
+        BackupLocation location = BackupLocation.From(target);
         BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
-        repository.ListBusyChainsAsync = async limit =>
-            (await pool.ListLocksAsync(Locks, limit))
-                .Select(static held => held.Name.Split('/'))
-                .Where(parts => parts[0] == name)
-                .Select(static parts => parts[^1]);
+        repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
         return repository;
     }
 
     /// <summary>Checks a policy, and records it.</summary>
     /// <param name="grant">
-    /// Called once the policy is known to be valid, to give the service access to these pools. If the target is a
-    /// cluster, that includes writing, for a failback.
+    /// Called once the policy is known to be valid, to give the service access to these pools. Its second argument is
+    /// whether the target is a cluster, in which case the access includes writing, for a failback.
     /// </param>
     public async Task AddPolicyAsync(
         BackupPolicy policy,
@@ -131,89 +135,64 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         CancellationToken token = default
     )
     {
-        _ = new BackupSchedule(policy.Rules);
-        PolicyRecord record = new()
-        {
-            Id = $"{Guid.NewGuid():N}",
-            Target = policy.Target,
-            Rules = { policy.Rules },
-            Labels = { policy.Labels.ToDictionary() },
-            CreatedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-        };
-        foreach (
-            string source in policy.Sources.Count > 0
-                ? policy.Sources.Distinct()
-                : throw new BackupException(ErrorCode.InvalidArgument, "a policy needs at least one pool or volume")
-        )
-        {
-            string[] parts = source.Split('/', 2);
-            VolumePool volumes = await VolumePool.OpenAsync(client, parts[0], token);
-            string id = parts is [_, var name] ? (await volumes.GetAsync(name, token)).Id : "";
-            long poolId = (await client.OpenPoolAsync(parts[0], token)).PoolId;
-            record.Sources.Add(
-                new PolicyRecord.Types.Source
-                {
-                    Pool = poolId,
-                    VolumeId = id,
-                    Name = source,
-                }
-            );
-        }
+        PolicyRecord record = await CreatePolicyRecordAsync(policy, token);
+
+        // The change is tried on a copy of the configuration first, so that nothing is granted for an invalid policy.
+        BackupConfig trial = await ReadAsync(token);
+        Add(trial);
+
+        IEnumerable<string> pools = policy.Sources.Select(static source => source.Split('/')[0]).Distinct();
+        await grant(pools, IsCluster(trial.Targets[policy.Target]));
+        await ChangeAsync(Add, token);
 
         void Add(BackupConfig config)
         {
-            GetTarget(config, policy.Target);
-            PolicyRecord? old = config.Policies.GetValueOrDefault(policy.Name);
-            RequireNewName("policy", policy.Name, !replace && old is not null);
-            config.Policies[policy.Name] = old?.Target == policy.Target ? new(record) { Id = old.Id } : record;
-        }
+            RequireTarget(config, policy.Target);
+            RequireValidName("policy", policy.Name);
 
-        BackupConfig before = await ReadAsync(token);
-        Add(before);
-        await grant(
-            policy.Sources.Select(static source => source.Split('/')[0]).Distinct(),
-            before.Targets[policy.Target].ClusterPool != ""
-        );
-        await ChangeAsync(Add, token);
+            PolicyRecord? old = config.Policies.GetValueOrDefault(policy.Name);
+            if (old is not null && !replace)
+            {
+                throw CreateAlreadyExists("policy", policy.Name);
+            }
+
+            // The status records are stored under the policy's ID, so they are kept unless the target changes.
+            PolicyRecord added = record.Clone();
+            if (old?.Target == policy.Target)
+            {
+                added.Id = old.Id;
+            }
+
+            config.Policies[policy.Name] = added;
+        }
     }
 
-    public async Task<IReadOnlyList<BackupPolicy>> ListPoliciesAsync(CancellationToken token = default) =>
-        [
-            .. (await ReadAsync(token))
-                .Policies.OrderBy(static p => p.Key, StringComparer.Ordinal)
-                .Select(static p => new BackupPolicy(
-                    p.Key,
-                    p.Value.Target,
-                    p.Value.Rules,
-                    [.. p.Value.Sources.Select(static s => s.Name)],
-                    p.Value.Labels
-                )),
-        ];
+    public async Task<IReadOnlyList<BackupPolicy>> ListPoliciesAsync(CancellationToken token = default)
+    {
+        BackupConfig config = await ReadAsync(token);
+        var sorted = config.Policies.OrderBy(static entry => entry.Key, StringComparer.Ordinal);
+        return [.. sorted.Select(static entry => Describe(entry.Key, entry.Value))];
+    }
 
     /// <summary>
     /// Returns the pools in which the policies' volumes are now, each with whether the policy's target is a cluster.
     /// </summary>
     public async Task<IReadOnlySet<(string Pool, bool IsMirrored)>> ListPoolsAsync(CancellationToken token = default)
     {
-        (BackupConfig config, HashSet<(string, bool)> pools) = (await ReadAsync(token), []);
+        BackupConfig config = await ReadAsync(token);
         await client.RefreshMapAsync(token);
-        foreach (
-            (PolicyRecord policy, var source) in config.Policies.Values.SelectMany(static p =>
-                p.Sources.Select(s => (p, s))
-            )
-        )
+
+        HashSet<(string Pool, bool IsMirrored)> pools = [];
+        foreach (PolicyRecord policy in config.Policies.Values)
         {
-            try
+            foreach (PolicyRecord.Types.Source source in policy.Sources)
             {
-                string name =
-                    source.VolumeId == ""
-                        ? client.OpenPool(source.Pool).PoolName
-                        : (await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token)).Pool.Name;
-                pools.Add((name, GetTarget(config, policy.Target).ClusterPool != ""));
-            }
-            catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
-            {
-                // The policy's status reports that.
+                string? poolName = await FindPoolNameAsync(source, token);
+                if (poolName is not null)
+                {
+                    TargetRecord target = RequireTarget(config, policy.Target);
+                    pools.Add((poolName, IsCluster(target)));
+                }
             }
         }
 
@@ -221,14 +200,18 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     }
 
     /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
-    public Task RemovePolicyAsync(string name, CancellationToken token = default) =>
-        ChangeAsync(
-            config =>
-                _ = config.Policies.Remove(name)
-                    ? 0
-                    : throw new BackupException(ErrorCode.NotFound, $"policy '{name}' does not exist"),
-            token
-        );
+    public Task RemovePolicyAsync(string name, CancellationToken token = default)
+    {
+        return ChangeAsync(Remove, token);
+
+        void Remove(BackupConfig config)
+        {
+            if (!config.Policies.Remove(name))
+            {
+                throw new BackupException(ErrorCode.NotFound, $"policy '{name}' does not exist");
+            }
+        }
+    }
 
     /// <summary>
     /// Backs up a volume now, after any running backup of it. The backup is kept until it is removed by hand.
@@ -244,7 +227,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         CancellationToken token = default
     )
     {
-        if (GetTarget(await ReadAsync(token), target).ClusterPool != "" && isFull)
+        TargetRecord record = await ReadTargetAsync(target, token);
+        if (IsCluster(record) && isFull)
         {
             throw new BackupException(
                 ErrorCode.InvalidArgument,
@@ -252,36 +236,28 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             );
         }
 
-        await using IObjectLock held = await pool.LockAsync(Locks, GetLock(target, volume), token);
+        await using IObjectLock held = await pool.LockAsync(LocksObject, GetLock(target, volume), token);
         IReadOnlyList<BackupResult> results = [];
-        await RunAsync(target, volume, "", retention: [], isFull, progress, completed => results = completed, token);
+        await RunAsync(target, volume, policy: "", retention: [], isFull, progress, OnCompleted, token);
 
-        // A standby has the same state for all policies. The service removes the records of policies that do not select
-        // the volume.
-        StatusRecord status = new()
-        {
-            Backup = results[^1].Backup.Id,
-            SuccessUnixMs = results[^1].Backup.Record!.CreatedUnixMs,
-        };
-        KeyValuePair<string, ReadOnlyMemory<byte>>[] records =
-        [
-            .. (await ReadAsync(token))
-                .Policies.Values.Where(p => p.Target == target && results[^1].Standby != "")
-                .Select(p =>
-                    KeyValuePair.Create(
-                        BackupScheduler.GetStatusKey(p, volume),
-                        (ReadOnlyMemory<byte>)status.ToByteArray()
-                    )
-                ),
-        ];
-        await (records.Length == 0 ? Task.CompletedTask : pool.SetOmapAsync(BackupScheduler.Status, records, token));
+        await RecordStandbyStatusAsync(target, volume, results[^1], token);
         return results;
+
+        void OnCompleted(IReadOnlyList<BackupResult> completed) => results = completed;
     }
 
-    /// <summary>The lock only avoids duplicate work, so its loss does not stop a backup.</summary>
-    internal Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token) =>
-        pool.TryLockAsync(Locks, GetLock(target, volume), token);
+    /// <summary>Returns whether a target is a pool of another cluster, rather than a directory or a bucket.</summary>
+    internal static bool IsCluster(TargetRecord target) => target.ClusterPool != "";
 
+    /// <summary>
+    /// Takes the lock of a volume and target, or returns null if it is held. The lock only avoids duplicate work, so
+    /// its loss does not stop a backup.
+    /// </summary>
+    internal Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token) =>
+        pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
+
+    /// <summary>Backs up a volume, and removes the backups that have expired. The caller holds the lock.</summary>
+    /// <param name="policy">The name of the policy, or an empty string for a backup that is created by hand.</param>
     /// <param name="onCompleted">Called before old backups are removed, which can fail by itself.</param>
     /// <param name="retention">
     /// For a cluster: the rules of all policies that select the volume. Without any, nothing expires.
@@ -297,95 +273,150 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         CancellationToken token
     )
     {
-        TargetRecord record = GetTarget(await ReadAsync(token), target);
-        VolumePool volumes = await VolumePool.OpenAsync(client, client.OpenPool(volume.PoolId).PoolName, token);
-        if (record.ClusterPool != "")
+        TargetRecord record = await ReadTargetAsync(target, token);
+        string poolName = client.OpenPool(volume.PoolId).PoolName;
+        VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
+        if (IsCluster(record))
         {
-            onCompleted([
-                await ClusterBackup.RunAsync(volumes, volume, target, record, retention, progress, time, token),
-            ]);
+            BackupResult result = await ClusterBackup.RunAsync(
+                volumes,
+                volume,
+                target,
+                record,
+                retention,
+                progress,
+                time,
+                token
+            );
+            onCompleted([result]);
             return;
         }
 
-        using BackupRepository repository = await BackupRepository.OpenAsync(
-            BackupLocation.From(record),
-            time,
-            create: false,
-            token
-        );
-        using DutyCycle pace = new(
-            volume.Users.Any(static user => user.IsWritable) ? Math.Max(record.DutyCycle, 1) : 100,
-            time
-        );
-        VolumeBackup backup = new(repository.GetChain(volume.OriginalId), volumes, volume, target, pace)
-        {
-            Progress = progress,
-        };
+        BackupLocation location = BackupLocation.From(record);
+        using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
+
+        bool hasWriter = volume.Users.Any(static user => user.IsWritable);
+        int percent = hasWriter ? Math.Max(record.DutyCycle, 1) : DutyCycle.Unlimited;
+        using DutyCycle pace = new(percent, time);
+
+        BackupChain chain = repository.GetChain(volume.OriginalId);
+        VolumeBackup backup = new(chain, volumes, volume, target, pace) { Progress = progress };
         try
         {
-            onCompleted(await backup.RunAsync(policy, isFull, token));
+            IReadOnlyList<BackupResult> results = await backup.RunAsync(policy, isFull, token);
+            onCompleted(results);
         }
         catch (BackupException)
         {
             // The target may be full of backups that have expired.
-            await PruneAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await PruneAsync(backup, target, policy, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
 
-        await PruneAsync();
-
-        // The rules may have changed during a long backup.
-        async Task PruneAsync()
-        {
-            PolicyRecord? current = (await ReadAsync(token)).Policies.GetValueOrDefault(policy);
-            await backup.PruneAsync(policy, current?.Target == target ? new(current.Rules) : null, token);
-        }
+        await PruneAsync(backup, target, policy, token);
     }
 
+    /// <summary>Reads the targets and the policies. The result is a copy that the caller can change.</summary>
     internal async Task<BackupConfig> ReadAsync(CancellationToken token)
     {
         try
         {
-            return BackupConfig.Parser.ParseFrom(await pool.ReadAsync(Config, cancellationToken: token));
+            byte[] content = await pool.ReadAsync(ConfigObject, cancellationToken: token);
+            return BackupConfig.Parser.ParseFrom(content);
         }
         catch (ObjectNotFoundException)
         {
-            return new();
+            return new BackupConfig();
         }
     }
 
     private static BackupTarget Describe(string name, TargetRecord target) =>
         new(name, target.Url, target.HasKey, target.DutyCycle) { Pool = target.ClusterPool };
 
+    private static BackupPolicy Describe(string name, PolicyRecord policy)
+    {
+        IReadOnlyList<string> sources = [.. policy.Sources.Select(static source => source.Name)];
+        return new BackupPolicy(name, policy.Target, policy.Rules, sources, policy.Labels);
+    }
+
+    /// <summary>Returns the options for the lock of a volume and target. Its name is TARGET/CHAIN.</summary>
     private static LockOptions GetLock(string target, VolumeInfo volume) =>
         new()
         {
-            Name = $"{target}/{volume.OriginalId[..BackupChain.IdLength]}",
+            Name = $"{target}/{BackupChain.GetChainId(volume.OriginalId)}",
             Description = Environment.MachineName,
-            Lease = TimeSpan.FromSeconds(10),
+            Lease = LockLease,
         };
 
-    private static TargetRecord GetTarget(BackupConfig config, string name) =>
-        config.Targets.GetValueOrDefault(name)
-        ?? throw new BackupException(
-            ErrorCode.NotFound,
-            $"target '{name}' does not exist; see 'cairn backup target ls'"
-        );
+    /// <summary>Returns a target, or throws if it does not exist.</summary>
+    private static TargetRecord RequireTarget(BackupConfig config, string name)
+    {
+        if (!config.Targets.TryGetValue(name, out TargetRecord? target))
+        {
+            throw new BackupException(
+                ErrorCode.NotFound,
+                $"target '{name}' does not exist; see 'cairn backup target ls'"
+            );
+        }
 
-    private static void RequireNewName(string kind, string name, bool exists) =>
-        _ =
-            name.Length is 0 or > 32 || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
-                ? throw new BackupException(
-                    ErrorCode.InvalidName,
-                    $"invalid {kind} name '{name}': expected 1 to 32 letters, digits, '-' and '_'"
-                )
-            : exists
-                ? throw new BackupException(
-                    ErrorCode.AlreadyExists,
-                    $"{kind} '{name}' already exists; use --replace to change it"
-                )
-            : 0;
+        return target;
+    }
 
+    private static void RequireUnusedTarget(BackupConfig config, string name)
+    {
+        RequireTarget(config, name);
+        foreach ((string policyName, PolicyRecord policy) in config.Policies)
+        {
+            if (policy.Target == name)
+            {
+                throw new BackupException(
+                    ErrorCode.InUse,
+                    $"policy '{policyName}' uses the target; run 'cairn backup policy rm {policyName}' first"
+                );
+            }
+        }
+    }
+
+    private static void RequireValidName(string kind, string name)
+    {
+        bool hasValidLength = name.Length is > 0 and <= MaxNameLength;
+        bool hasValidCharacters = name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_');
+        if (!hasValidLength || !hasValidCharacters)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidName,
+                $"invalid {kind} name '{name}': expected 1 to 32 letters, digits, '-' and '_'"
+            );
+        }
+    }
+
+    /// <summary>Refuses to replace a target with one of another kind, or with one that would drop its key.</summary>
+    private static void RequireReplaceable(string name, TargetRecord old, TargetRecord replacement)
+    {
+        if (IsCluster(old) != IsCluster(replacement))
+        {
+            throw new BackupException(ErrorCode.AlreadyExists, $"target '{name}' is of another kind; remove it first");
+        }
+
+        if (old.HasKey && !replacement.HasKey)
+        {
+            throw new BackupException(
+                ErrorCode.WrongKey,
+                $"target '{name}' is encrypted; specify --key-file, or remove it first"
+            );
+        }
+    }
+
+    private static BackupException CreateAlreadyExists(string kind, string name) =>
+        new(ErrorCode.AlreadyExists, $"{kind} '{name}' already exists; use --replace to change it");
+
+    private async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
+    {
+        BackupConfig config = await ReadAsync(token);
+        return RequireTarget(config, name);
+    }
+
+    /// <param name="check">Accesses the target, and throws if it cannot be used.</param>
     private async Task<BackupTarget> AddTargetAsync(
         string name,
         TargetRecord target,
@@ -396,52 +427,185 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(target.DutyCycle, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(target.DutyCycle, 100);
-        void Add(BackupConfig config)
-        {
-            TargetRecord old = config.Targets.GetValueOrDefault(name, target);
-            RequireNewName("target", name, !replace && config.Targets.ContainsKey(name));
-            config.Targets[name] =
-                old.ClusterPool == "" != (target.ClusterPool == "")
-                    ? throw new BackupException(
-                        ErrorCode.AlreadyExists,
-                        $"target '{name}' is of another kind; remove it first"
-                    )
-                : target.HasKey || !old.HasKey ? target
-                : throw new BackupException(
-                    ErrorCode.WrongKey,
-                    $"target '{name}' is encrypted; specify --key-file, or remove it first"
-                );
-        }
 
-        Add(await ReadAsync(token));
-        await pool.CreateAsync(Locks, exclusive: false, token);
+        // The change is tried on a copy of the configuration first, so that an invalid request prepares no target.
+        BackupConfig trial = await ReadAsync(token);
+        Add(trial);
+
+        await pool.CreateAsync(LocksObject, exclusive: false, token);
         await check();
         await ChangeAsync(Add, token);
         return Describe(name, target);
+
+        void Add(BackupConfig config)
+        {
+            TargetRecord? old = config.Targets.GetValueOrDefault(name);
+            RequireValidName("target", name);
+
+            if (old is not null)
+            {
+                if (!replace)
+                {
+                    throw CreateAlreadyExists("target", name);
+                }
+
+                RequireReplaceable(name, old, target);
+            }
+
+            config.Targets[name] = target;
+        }
     }
 
-    /// <summary>Checks and applies a change in one step.</summary>
+    /// <summary>Validates the rules of a policy, and resolves the names of its sources.</summary>
+    private async Task<PolicyRecord> CreatePolicyRecordAsync(BackupPolicy policy, CancellationToken token)
+    {
+        _ = new BackupSchedule(policy.Rules); // This throws if the rules are invalid.
+
+        PolicyRecord record = new()
+        {
+            Id = $"{Guid.NewGuid():N}",
+            Target = policy.Target,
+            Rules = { policy.Rules },
+            Labels = { policy.Labels.ToDictionary() },
+            CreatedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
+        };
+        if (policy.Sources.Count == 0)
+        {
+            throw new BackupException(ErrorCode.InvalidArgument, "a policy needs at least one pool or volume");
+        }
+
+        foreach (string path in policy.Sources.Distinct())
+        {
+            PolicyRecord.Types.Source source = await ResolveSourceAsync(path, token);
+            record.Sources.Add(source);
+        }
+
+        return record;
+    }
+
+    /// <summary>Looks up the IDs for POOL or POOL/NAME, so that the policy follows them if they are renamed.</summary>
+    private async Task<PolicyRecord.Types.Source> ResolveSourceAsync(string path, CancellationToken token)
+    {
+        string[] parts = path.Split('/', 2);
+        string poolName = parts[0];
+        VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
+
+        string volumeId = "";
+        if (parts.Length == 2)
+        {
+            VolumeInfo volume = await volumes.GetAsync(parts[1], token);
+            volumeId = volume.Id;
+        }
+
+        PoolContext sourcePool = await client.OpenPoolAsync(poolName, token);
+        return new PolicyRecord.Types.Source
+        {
+            Pool = sourcePool.PoolId,
+            VolumeId = volumeId,
+            Name = path,
+        };
+    }
+
+    /// <summary>Returns the name of the pool that a source is in now, or null if the source no longer exists.</summary>
+    private async Task<string?> FindPoolNameAsync(PolicyRecord.Types.Source source, CancellationToken token)
+    {
+        try
+        {
+            if (source.VolumeId == "")
+            {
+                return client.OpenPool(source.Pool).PoolName;
+            }
+
+            (VolumePool volumes, _) = await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token);
+            return volumes.Name;
+        }
+        catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+        {
+            // The policy's status reports the missing source.
+            return null;
+        }
+    }
+
+    /// <summary>Returns the IDs of the chains for which a backup to a target holds the lock.</summary>
+    private async Task<IEnumerable<string>> ListLockedChainsAsync(string target, CancellationToken token)
+    {
+        IReadOnlyList<LockInfo> locks = await pool.ListLocksAsync(LocksObject, token);
+        List<string> chains = [];
+        foreach (LockInfo held in locks)
+        {
+            string[] parts = held.Name.Split('/');
+            if (parts[0] == target)
+            {
+                chains.Add(parts[^1]);
+            }
+        }
+
+        return chains;
+    }
+
+    /// <summary>
+    /// If a backup by hand has updated a standby, records it as a success of every policy for the target, because the
+    /// standby has the same state for all of them. The service removes the records of the policies that do not select
+    /// the volume.
+    /// </summary>
+    private async Task RecordStandbyStatusAsync(
+        string target,
+        VolumeInfo volume,
+        BackupResult result,
+        CancellationToken token
+    )
+    {
+        BackupConfig config = await ReadAsync(token);
+        if (result.Standby == "")
+        {
+            return;
+        }
+
+        StatusRecord status = new() { Backup = result.Backup.Id, SuccessUnixMs = result.Backup.Record!.CreatedUnixMs };
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> records = [];
+        foreach (PolicyRecord policy in config.Policies.Values.Where(policy => policy.Target == target))
+        {
+            string key = BackupScheduler.GetStatusKey(policy, volume);
+            records.Add(new(key, status.ToByteArray()));
+        }
+
+        if (records.Count > 0)
+        {
+            await pool.SetOmapAsync(BackupScheduler.StatusObject, records, token);
+        }
+    }
+
+    /// <summary>Removes the expired backups of a policy, and frees space.</summary>
+    private async Task PruneAsync(VolumeBackup backup, string target, string policy, CancellationToken token)
+    {
+        // The policy is read again, because it may have changed during a long backup.
+        BackupConfig config = await ReadAsync(token);
+        PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
+        BackupSchedule? schedule = current?.Target == target ? new BackupSchedule(current.Rules) : null;
+        await backup.PruneAsync(policy, schedule, token);
+    }
+
+    /// <summary>Changes the configuration with one conditional write.</summary>
+    /// <param name="change">Throws if the change is invalid. It can be called several times.</param>
     private async Task ChangeAsync(Action<BackupConfig> change, CancellationToken token)
     {
-        await pool.CreateAsync(Config, exclusive: false, token);
+        await pool.CreateAsync(ConfigObject, exclusive: false, token);
         while (true)
         {
             // A change between these two reads fails the assertion.
-            ObjectVersion version = (await pool.StatAsync(Config, token)).Version;
+            ObjectInfo info = await pool.StatAsync(ConfigObject, token);
             BackupConfig config = await ReadAsync(token);
             change(config);
+
+            ObjectOperation write = new ObjectOperation().AssertVersion(info.Version).WriteFull(config.ToByteArray());
             try
             {
-                await pool.ExecuteAsync(
-                    Config,
-                    new ObjectOperation().AssertVersion(version).WriteFull(config.ToByteArray()),
-                    token
-                );
+                await pool.ExecuteAsync(ConfigObject, write, token);
                 return;
             }
             catch (ConditionFailedException)
             {
-                // Another change came first.
+                // Another change came first, so this one is repeated on the new configuration.
             }
         }
     }

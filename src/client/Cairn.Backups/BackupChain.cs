@@ -25,92 +25,108 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Enough for at least 32 TiB of data.</summary>
     private const int MaxManifestBytes = IBackupStore.MaxObjectBytes - (2 << 20);
 
-    private const string Start = ChainState.Start;
-    private const string End = ChainState.Manifest;
-    private const string Tombstone = ChainState.Tombstone;
+    /// <summary>The limit for start records and indexes.</summary>
+    private const int MaxRecordBytes = 1 << 20;
+
+    /// <summary>The name of a backup starts with a sequence number of this many decimal digits.</summary>
+    private const int SequenceDigits = 8;
+
+    private const int MaxSequence = 99_999_999;
+
+    /// <summary>The name of a backup ends with this many random hexadecimal digits.</summary>
+    private const int RandomDigits = 8;
+
+    /// <summary>The start of the year 10000, which a <see cref="DateTimeOffset"/> cannot represent.</summary>
+    private const long EndOfTimeUnixMs = 253_402_300_800_000;
+
+    private const string StartSuffix = ChainState.Start;
+    private const string ManifestSuffix = ChainState.Manifest;
+    private const string TombstoneSuffix = ChainState.Tombstone;
     private const string InventoryFile = "inventory";
 
     /// <summary>The backups that this instance has removed while the target had no room for their tombstones.</summary>
     private readonly HashSet<string> _pendingTombstones = [];
 
+    /// <summary>The directory of the inventory, the start records, the manifests and the tombstones.</summary>
     private string Records => $"backups/{id}";
 
     private string InventoryPath => $"{Records}/{InventoryFile}";
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
 
+    /// <summary>Returns the ID of the chain from that of a volume, a chain or a backup.</summary>
+    public static string GetChainId(string id) => id[..IdLength];
+
+    /// <summary>Returns the part of a backup's ID that follows the ID of its chain.</summary>
     public static string GetName(string backupId) => backupId[(IdLength + 1)..];
 
     /// <summary>Whether several processes may write this object at the same time.</summary>
     public static bool HasSeveralWriters(string path) =>
-        Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == Tombstone;
+        Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == TombstoneSuffix;
 
     public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
         new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
 
-    /// <summary>
-    /// Returns a new name that sorts after all of these. A record that cannot be read may have been planted.
-    /// </summary>
-    public static string CreateName(IEnumerable<BackupInfo> backups) =>
-        backups.Max(static b => b.Record is null ? null : (int?)int.Parse(b.Name[..8], CultureInfo.InvariantCulture))
-            + 1
-            is var next
-        && next is not > 99_999_999
-            ? $"{next ?? 1:d8}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}"
-            : throw new BackupException(
+    /// <summary>Returns a new name that sorts after those of these backups.</summary>
+    public static string CreateName(IEnumerable<BackupInfo> backups)
+    {
+        // A backup whose record cannot be read is ignored, because it may have been planted.
+        int last = 0;
+        foreach (BackupInfo backup in backups.Where(static backup => backup.Record is not null))
+        {
+            int sequence = int.Parse(backup.Name[..SequenceDigits], CultureInfo.InvariantCulture);
+            last = Math.Max(last, sequence);
+        }
+
+        if (last >= MaxSequence)
+        {
+            throw new BackupException(
                 ErrorCode.LimitExceeded,
                 "the volume's backups have used up their sequence numbers"
             );
+        }
+
+        string random = RandomNumberGenerator.GetHexString(RandomDigits, lowercase: true);
+        return $"{last + 1:d8}-{random}";
+    }
 
     /// <summary>Lists the backups, oldest first, including those that have lost one or both of their records.</summary>
-    public async Task<BackupInfo[]> ListAsync(CancellationToken token) =>
-        await ListAsync(await ReadStateAsync(token), token);
+    public async Task<BackupInfo[]> ListAsync(CancellationToken token)
+    {
+        ChainState state = await ReadStateAsync(token);
+        return await ListAsync(state, token);
+    }
 
+    /// <summary>Lists the backups in a state that has been read, and reads their start records.</summary>
     public async Task<BackupInfo[]> ListAsync(ChainState state, CancellationToken token)
     {
         string[] names = state.GetBackups();
         HashSet<string> removed = state.GetRemoved();
-        HashSet<string> usable = state.GetProtected();
+        HashSet<string> protectedNames = state.GetProtected();
+
         BackupInfo?[] backups = new BackupInfo?[names.Length];
-        await Parallel.ForAsync(0, backups.Length, InParallel(token), async (i, limit) =>
+        await Parallel.ForAsync(0, names.Length, InParallel(token), async (i, innerToken) =>
         {
             string name = names[i];
-            bool isStarted = state.Has(name + Start);
-            bool hasBothRecords = isStarted && state.Has(name + End);
-
-            // While the inventory calls it unfinished, the next backup would remove it if the target hid its manifest.
-            bool isComplete =
-                hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name) && !removed.Contains(name);
-            BackupInfo backup = new($"{id}-{name}", isComplete)
-            {
-                Damage = removed.Contains(name)
-                    ? "it was removed, but still has records; repeat 'cairn backup rm'"
-                    : "",
-                CanBeParent = hasBothRecords && usable.Contains(name),
-                CanBeResumed = isStarted && state.IsUnfinished(name) && usable.Contains(name),
-                HasBothRecords = hasBothRecords,
-                IsUnfinished = state.IsUnfinished(name),
-            };
-            try
-            {
-                backups[i] = backup with { Record = await ReadStartAsync(state, name, limit) };
-            }
-            catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
-            {
-                bool isRemoved = isStarted && !await ExistsAsync(name, limit);
-                backups[i] = isRemoved ? null : backup with { Damage = e.Message };
-            }
+            BackupInfo backup = Describe(state, name, removed.Contains(name), protectedNames.Contains(name));
+            backups[i] = await AddStartRecordAsync(state, backup, innerToken);
         });
         return [.. backups.OfType<BackupInfo>()];
     }
 
-    public async Task<bool> ExistsAsync(string name, CancellationToken token) =>
-        await store.ReadAsync($"{Records}/{name}{Start}", token) is not null;
+    /// <summary>Returns whether a backup's start record exists now.</summary>
+    public async Task<bool> ExistsAsync(string name, CancellationToken token)
+    {
+        byte[]? start = await store.ReadAsync(GetStartPath(name), token);
+        return start is not null;
+    }
 
     /// <summary>Enters a backup in the inventory as unfinished, and writes its start record.</summary>
+    /// <returns>The backup, and the number of bytes that were written to the target.</returns>
     public Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token) =>
         StartAsync(name, record, resumed: "", token);
 
+    /// <inheritdoc cref="StartAsync(string, StartRecord, CancellationToken)"/>
     /// <param name="resumed">The name of the attempt that the backup continues, or an empty string.</param>
     public async Task<(BackupInfo Backup, int Bytes)> StartAsync(
         string name,
@@ -126,7 +142,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             throw new BackupException(
                 ErrorCode.ConcurrentChange,
-                $"cannot build on backup {id}-{unusable}: it was removed, or {InventoryPath} was lost or replaced; try again"
+                $"cannot build on backup {id}-{unusable}: it was removed, "
+                    + $"or {InventoryPath} was lost or replaced; try again"
             );
         }
 
@@ -137,12 +154,16 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
         // The parent's writer may have been killed just after it wrote the manifest.
         inventory.Unfinished.Remove(record.Parent);
+
         int bytes = await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
-        bytes += await WriteAsync($"{Records}/{name}{Start}", record.ToByteArray(), token);
-        return (new BackupInfo($"{id}-{name}", IsComplete: false) { Record = record }, bytes);
+        bytes += await WriteAsync(GetStartPath(name), record.ToByteArray(), token);
+
+        BackupInfo backup = new($"{id}-{name}", IsComplete: false) { Record = record };
+        return (backup, bytes);
     }
 
     /// <summary>Records that a backup has its manifest, so that it is never taken for an interrupted one.</summary>
+    /// <returns>The number of bytes that were written to the target.</returns>
     /// <exception cref="BackupException">
     /// The inventory no longer protects the backup, which has therefore been removed.
     /// </exception>
@@ -154,13 +175,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             await RemoveAsync(name, token);
             throw new BackupException(
                 ErrorCode.ConcurrentChange,
-                $"backup {id}-{name} was removed while it ran, or {InventoryPath} was lost or replaced; check the target, and try again"
+                $"backup {id}-{name} was removed while it ran, or {InventoryPath} was lost or replaced; "
+                    + "check the target, and try again"
             );
         }
 
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
-        // Killed writers leave these files. If a writer is still running, its write fails and changes nothing.
+        // Killed writers leave temporary files behind. If a writer is still running, its write fails and changes
+        // nothing.
         foreach (string file in state.Listed.Where(static file => TemporaryPattern().IsMatch(file)))
         {
             await store.DeleteAsync($"{Records}/{file}", token);
@@ -207,15 +230,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         };
 
         string[] backups = state.GetBackups();
-        IEnumerable<string> expected = backups.Union(state.Owners.Except(inventory.Covered));
-        IEnumerable<string> records = expected.SelectMany(static name => new[] { name + Start, name + End });
-        state.Unlisted.UnionWith(await FindExistingAsync([.. records.Except(listed)], token));
+        IEnumerable<string> uncoveredOwners = state.Owners.Except(inventory.Covered);
+        IEnumerable<string> expected = backups.Union(uncoveredOwners);
+        var records = expected.SelectMany(static name => new[] { name + StartSuffix, name + ManifestSuffix });
+        await FindUnlistedAsync(state, records, token);
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
-        IEnumerable<string> tombstones = backups
-            .Where(name => !state.Has(name + Start))
-            .Select(static name => name + Tombstone);
-        state.Unlisted.UnionWith(await FindExistingAsync([.. tombstones.Except(listed)], token));
+        IEnumerable<string> withoutStart = backups.Where(name => !state.Has(name + StartSuffix));
+        IEnumerable<string> tombstones = withoutStart.Select(static name => name + TombstoneSuffix);
+        await FindUnlistedAsync(state, tombstones, token);
 
         foreach (string name in backups.Where(state.IsUnfinished))
         {
@@ -229,24 +252,28 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return state;
     }
 
+    /// <returns>The number of bytes that were written to the target.</returns>
     public Task<int> WriteManifestAsync(string name, IEnumerable<SegmentObjects> segments, CancellationToken token) =>
-        WriteAsync($"{Records}/{name}{End}", SegmentObjects.Encode(segments).ToByteArray(), token);
+        WriteAsync(GetManifestPath(name), SegmentObjects.Encode(segments).ToByteArray(), token);
 
+    /// <returns>The number of bytes that were written to the target.</returns>
     public Task<int> WriteIndexAsync(string name, long segment, SegmentIndex index, CancellationToken token) =>
-        WriteAsync(GetDataPath(name, segment, "index"), index.ToByteArray(), token);
+        WriteAsync(GetIndexPath(name, segment), index.ToByteArray(), token);
 
     /// <summary>Compresses a pack, and returns the function that uploads it.</summary>
     public Func<CancellationToken, Task<int>> EncodePack(string name, long segment, int number, ReadOnlySpan<byte> data)
     {
-        string path = GetDataPath(name, segment, $"{number}");
+        string path = GetPackPath(name, segment, number);
         ArraySegment<byte> stored = codec.Encode(path, data);
         return token => StoreAsync(path, stored, token);
     }
 
-    public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token) =>
-        SegmentObjects.Decode(
-            await ReadAsync($"{Records}/{name}{End}", Manifest.Parser, SegmentObjects.IsValid, token)
-        );
+    public async Task<IEnumerable<SegmentObjects>> ReadManifestAsync(string name, CancellationToken token)
+    {
+        string path = GetManifestPath(name);
+        Manifest manifest = await ReadAsync(path, MaxManifestBytes, Manifest.Parser, SegmentObjects.IsValid, token);
+        return SegmentObjects.Decode(manifest);
+    }
 
     /// <summary>
     /// Reads a manifest to build on. A backup without a marker may have been removed, so its objects are checked first.
@@ -273,23 +300,24 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <param name="size">The size of the volume, which the index must not exceed.</param>
-    public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token) =>
-        ReadAsync(
-            GetDataPath(owner, segment, "index"),
-            SegmentIndex.Parser,
-            index => SegmentMap.IsValid(index, (size - (segment * SegmentMap.Bytes)) / SegmentMap.BlockBytes),
-            token
-        );
+    public Task<SegmentIndex> ReadIndexAsync(string owner, long segment, long size, CancellationToken token)
+    {
+        string path = GetIndexPath(owner, segment);
+        long blocks = (size - (segment * SegmentMap.Bytes)) / SegmentMap.BlockBytes;
+        return ReadAsync(path, MaxRecordBytes, SegmentIndex.Parser, index => SegmentMap.IsValid(index, blocks), token);
+    }
 
     public async Task<byte[]> ReadPackAsync(long segment, SegmentIndex.Types.Pack pack, CancellationToken token)
     {
-        (string path, int bytes) = (
-            GetDataPath(pack.Owner, segment, $"{pack.Number}"),
-            pack.Blocks * SegmentMap.BlockBytes
-        );
-        return await ReadAsync(path, bytes, token) is var data && data.Length == bytes
-            ? data
-            : throw CreateDamage(path, "is corrupt");
+        string path = GetPackPath(pack.Owner, segment, pack.Number);
+        int expectedBytes = pack.Blocks * SegmentMap.BlockBytes;
+        byte[] data = await ReadAsync(path, expectedBytes, token);
+        if (data.Length != expectedBytes)
+        {
+            throw CreateDamage(path, "is corrupt");
+        }
+
+        return data;
     }
 
     /// <summary>Lists the names of the files in a backup's data directory.</summary>
@@ -302,7 +330,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public async Task RemoveAsync(string name, CancellationToken token)
     {
         // The manifest goes first, so that no new backup can build on one that has a tombstone.
-        await store.DeleteAsync($"{Records}/{name}{End}", token);
+        await store.DeleteAsync(GetManifestPath(name), token);
         try
         {
             await WriteTombstoneAsync(name, token);
@@ -313,17 +341,18 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             _pendingTombstones.Add(name);
         }
 
-        foreach (string suffix in (string[])[$"{End}.partial", $"{Start}.partial", Start])
-        {
-            await store.DeleteAsync($"{Records}/{name}{suffix}", token);
-        }
+        // A killed writer may have left the temporary file of either record.
+        await store.DeleteAsync($"{GetManifestPath(name)}.partial", token);
+        await store.DeleteAsync($"{GetStartPath(name)}.partial", token);
+        await store.DeleteAsync(GetStartPath(name), token);
     }
 
+    /// <summary>
+    /// Deletes files from a backup's data directory. Files that no backup can have written are left alone.
+    /// </summary>
     public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) =>
-        Parallel.ForEachAsync(
-            files.Where(static file => DataPattern().IsMatch(file)),
-            InParallel(token),
-            async (file, limit) => await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", limit)
+        Parallel.ForEachAsync(files.Where(IsDataFile), InParallel(token), async (file, innerToken) =>
+            await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", innerToken)
         );
 
     /// <summary>
@@ -334,9 +363,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         CollectionPlan plan = await PlanCollectionAsync(token);
         await DeleteGarbageAsync(plan.Garbage, token);
+
         foreach (string name in plan.Tombstones)
         {
-            await store.DeleteAsync($"{Records}/{name}{Tombstone}", token);
+            await store.DeleteAsync(GetTombstonePath(name), token);
         }
 
         foreach (string name in _pendingTombstones)
@@ -351,13 +381,71 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private static BackupException CreateDamage(string path, string problem) =>
         new(ErrorCode.DataCorrupt, $"{path} {problem}");
 
-    private static bool IsValid(StartRecord record) =>
-        record is { Size: >= 0, CreatedUnixMs: >= 0 and < 253_402_300_800_000 }
-        && record.Size % SegmentMap.BlockBytes == 0;
+    private static bool IsDataFile(string file) => DataPattern().IsMatch(file);
+
+    private static bool IsValid(StartRecord record)
+    {
+        bool hasValidSize = record.Size >= 0 && record.Size % SegmentMap.BlockBytes == 0;
+        bool hasValidTime = record.CreatedUnixMs is >= 0 and < EndOfTimeUnixMs;
+        return hasValidSize && hasValidTime;
+    }
+
+    private bool IsValid(Inventory inventory) =>
+        inventory.Backups.All(IsName) && inventory.Unfinished.Values.All(IsValid);
+
+    /// <summary>Returns what a state shows about a backup, without its start record.</summary>
+    /// <param name="isRemoved">Whether the backup is in <see cref="ChainState.GetRemoved"/>.</param>
+    /// <param name="isProtected">Whether the backup is in <see cref="ChainState.GetProtected"/>.</param>
+    private BackupInfo Describe(ChainState state, string name, bool isRemoved, bool isProtected)
+    {
+        bool isStarted = state.Has(name + StartSuffix);
+        bool hasBothRecords = isStarted && state.Has(name + ManifestSuffix);
+        bool isUnfinished = state.IsUnfinished(name);
+
+        // A backup is not complete while the inventory calls it unfinished, because the next backup would remove it if
+        // the target hid its manifest.
+        bool isComplete = hasBothRecords && !state.Inventory.Unfinished.ContainsKey(name) && !isRemoved;
+        return new BackupInfo($"{id}-{name}", isComplete)
+        {
+            Damage = isRemoved ? "it was removed, but still has records; repeat 'cairn backup rm'" : "",
+            CanBeParent = hasBothRecords && isProtected,
+            CanBeResumed = isStarted && isUnfinished && isProtected,
+            HasBothRecords = hasBothRecords,
+            IsUnfinished = isUnfinished,
+        };
+    }
+
+    /// <summary>Returns a backup with its start record, or with the reason why that cannot be read.</summary>
+    /// <returns>Null if the backup has been removed since the state was read.</returns>
+    private async Task<BackupInfo?> AddStartRecordAsync(ChainState state, BackupInfo backup, CancellationToken token)
+    {
+        string name = backup.Name;
+        try
+        {
+            StartRecord record = await ReadStartAsync(state, name, token);
+            return backup with { Record = record };
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+        {
+            if (state.Has(name + StartSuffix))
+            {
+                bool stillExists = await ExistsAsync(name, token);
+                if (!stillExists)
+                {
+                    return null;
+                }
+            }
+
+            return backup with
+            {
+                Damage = e.Message,
+            };
+        }
+    }
 
     private async Task WriteTombstoneAsync(string name, CancellationToken token)
     {
-        string path = $"{Records}/{name}{Tombstone}";
+        string path = GetTombstonePath(name);
         byte[]? existing = await store.ReadAsync(path, token);
         if (existing is null)
         {
@@ -365,6 +453,9 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
+    /// <summary>
+    /// Reads the chain until its records are the same before and after, and then plans the collection.
+    /// </summary>
     private async Task<CollectionPlan> PlanCollectionAsync(CancellationToken token)
     {
         while (true)
@@ -399,18 +490,20 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         // The markers go first, because a new backup takes its parent's marker as a sign that the parent's data has not
         // been collected.
-        ILookup<bool, DataFile> byKind = garbage.ToLookup(static file => file.Name == ChainState.Marker);
-        foreach (DataFile marker in byKind[true])
+        DataFile[] files = [.. garbage];
+        foreach (DataFile marker in files.Where(static file => file.IsMarker))
         {
             await store.DeleteAsync(GetMarkerPath(marker.Owner), token);
         }
 
-        foreach (IGrouping<string, DataFile> files in byKind[false].GroupBy(static file => file.Owner))
+        IEnumerable<DataFile> data = files.Where(static file => !file.IsMarker);
+        foreach (IGrouping<string, DataFile> owned in data.GroupBy(static file => file.Owner))
         {
-            await DeleteDataAsync(files.Key, files.Select(static file => file.Name), token);
+            await DeleteDataAsync(owned.Key, owned.Select(static file => file.Name), token);
         }
     }
 
+    /// <summary>Lists the data files of the given backups, and of those that own a file which is needed.</summary>
     private async Task<List<DataFile>> ListStoredAsync(
         string[] owners,
         ChainReferences references,
@@ -418,17 +511,17 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     )
     {
         List<DataFile> stored = [];
-        foreach (string owner in owners.Union(references.Needed.Select(static file => file.Owner)))
+        IEnumerable<string> neededOwners = references.Needed.Select(static file => file.Owner);
+        foreach (string owner in owners.Union(neededOwners))
         {
             List<string> files = await ListDataAsync(owner, token);
-            stored.AddRange(
-                files.Where(static file => DataPattern().IsMatch(file)).Select(file => new DataFile(owner, file))
-            );
+            stored.AddRange(files.Where(IsDataFile).Select(file => new DataFile(owner, file)));
         }
 
         return stored;
     }
 
+    /// <summary>Reads the manifest of each backup, or its start record if it has no manifest.</summary>
     private async Task<ChainReferences> ReadReferencesAsync(ChainState state, CancellationToken token)
     {
         ChainReferences references = new();
@@ -436,9 +529,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             try
             {
-                if (state.Has(name + End))
+                if (state.Has(name + ManifestSuffix))
                 {
-                    references.AddManifest(name, await ReadManifestAsync(name, token));
+                    IEnumerable<SegmentObjects> segments = await ReadManifestAsync(name, token);
+                    references.AddManifest(name, segments);
                 }
                 else
                 {
@@ -447,23 +541,19 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             }
             catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
             {
-                // The plan reports the backup, unless it has just been removed.
+                // The collection plan will report this backup as damaged, unless it has just been removed.
             }
         }
 
         return references;
     }
 
+    /// <summary>Reads the inventory, or returns an empty one if it is missing or corrupt.</summary>
     private async Task<Inventory> ReadInventoryAsync(CancellationToken token)
     {
         try
         {
-            return await ReadAsync(
-                InventoryPath,
-                Inventory.Parser,
-                i => i.Backups.All(IsName) && i.Unfinished.Values.All(IsValid),
-                token
-            );
+            return await ReadAsync(InventoryPath, MaxManifestBytes, Inventory.Parser, IsValid, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
@@ -472,80 +562,125 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
     }
 
-    private async Task<List<string>> FindExistingAsync(string[] files, CancellationToken token)
+    /// <summary>
+    /// Tries to read the expected files that were not listed, and adds those that exist to the state.
+    /// </summary>
+    private async Task FindUnlistedAsync(ChainState state, IEnumerable<string> expected, CancellationToken token)
     {
+        string[] files = [.. expected.Except(state.Listed)];
         if (files.Length == 0)
         {
-            return [];
+            return;
         }
 
         ConcurrentQueue<string> found = [];
-        await Parallel.ForEachAsync(files, InParallel(token), async (file, limit) =>
+        await Parallel.ForEachAsync(files, InParallel(token), async (file, innerToken) =>
         {
-            byte[]? content = await store.ReadAsync($"{Records}/{file}", limit);
+            byte[]? content = await store.ReadAsync($"{Records}/{file}", innerToken);
             if (content is not null)
             {
                 found.Enqueue(file);
             }
         });
-        return [.. found];
+        state.Unlisted.UnionWith(found);
     }
 
     private bool IsName(string text) => IsBackupId($"{id}-{text}");
 
     private async Task<StartRecord> ReadStartAsync(ChainState state, string name, CancellationToken token)
     {
-        // Its writer may not have got as far as the start record.
+        // The writer of an unfinished backup may not have written the start record yet, but the inventory has a copy.
         if (state.IsUnfinished(name))
         {
             return state.Inventory.Unfinished[name];
         }
 
-        return await ReadAsync($"{Records}/{name}{Start}", StartRecord.Parser, IsValid, token);
+        return await ReadAsync(GetStartPath(name), MaxRecordBytes, StartRecord.Parser, IsValid, token);
     }
 
-    /// <summary>Names come from the target, which may be less trusted than this process.</summary>
-    private string GetDataDirectory(string owner) =>
-        IsBackupId($"{id}-{owner}") ? $"data/{id}/{owner}" : throw CreateDamage(Records, "refers to an invalid name");
+    private string GetStartPath(string name) => $"{Records}/{name}{StartSuffix}";
+
+    private string GetManifestPath(string name) => $"{Records}/{name}{ManifestSuffix}";
+
+    private string GetTombstonePath(string name) => $"{Records}/{name}{TombstoneSuffix}";
+
+    private string GetDataDirectory(string owner)
+    {
+        // The name comes from the target, which may be less trusted than this process.
+        if (!IsName(owner))
+        {
+            throw CreateDamage(Records, "refers to an invalid name");
+        }
+
+        return $"data/{id}/{owner}";
+    }
 
     private string GetMarkerPath(string name) => $"{GetDataDirectory(name)}/{ChainState.Marker}";
 
-    private string GetDataPath(string owner, long segment, string suffix) =>
-        $"{GetDataDirectory(owner)}/{segment}.{suffix}";
+    private string GetIndexPath(string owner, long segment) =>
+        $"{GetDataDirectory(owner)}/{DataFile.GetIndexName(segment)}";
 
-    private Task<int> WriteAsync(string path, byte[] content, CancellationToken token) =>
-        content.Length <= MaxManifestBytes
-            ? StoreAsync(path, codec.Encode(path, content), token)
-            : throw new BackupException(ErrorCode.LimitExceeded, "the volume has too much data for one backup");
+    private string GetPackPath(string owner, long segment, int number) =>
+        $"{GetDataDirectory(owner)}/{DataFile.GetPackName(segment, number)}";
 
+    /// <summary>Encodes and stores an object, and returns its stored size.</summary>
+    private Task<int> WriteAsync(string path, byte[] content, CancellationToken token)
+    {
+        if (content.Length > MaxManifestBytes)
+        {
+            throw new BackupException(ErrorCode.LimitExceeded, "the volume has too much data for one backup");
+        }
+
+        return StoreAsync(path, codec.Encode(path, content), token);
+    }
+
+    /// <summary>Stores an object that has been encoded, and returns its size.</summary>
     private async Task<int> StoreAsync(string path, ArraySegment<byte> stored, CancellationToken token)
     {
         await store.WriteAsync(path, stored, token);
         return stored.Count;
     }
 
-    private async Task<byte[]> ReadAsync(string path, int maxBytes, CancellationToken token) =>
-        codec.TryDecode(path, await store.ReadAsync(path, token) ?? throw CreateDamage(path, "is missing"), maxBytes)
-        ?? throw CreateDamage(path, "is corrupt");
+    /// <summary>Reads and decodes an object. If it is missing or too large, that counts as damage.</summary>
+    private async Task<byte[]> ReadAsync(string path, int maxBytes, CancellationToken token)
+    {
+        byte[]? stored = await store.ReadAsync(path, token);
+        if (stored is null)
+        {
+            throw CreateDamage(path, "is missing");
+        }
 
+        return codec.TryDecode(path, stored, maxBytes) ?? throw CreateDamage(path, "is corrupt");
+    }
+
+    /// <summary>Reads, parses and validates a message.</summary>
     private async Task<T> ReadAsync<T>(
         string path,
+        int maxBytes,
         MessageParser<T> parser,
         Func<T, bool> isValid,
         CancellationToken token
     )
         where T : IMessage<T>
     {
+        byte[] content = await ReadAsync(path, maxBytes, token);
+
+        T message;
         try
         {
-            bool canBeLarge = typeof(T) == typeof(Manifest) || typeof(T) == typeof(Inventory);
-            T message = parser.ParseFrom(await ReadAsync(path, canBeLarge ? MaxManifestBytes : 1 << 20, token));
-            return isValid(message) ? message : throw CreateDamage(path, "is invalid");
+            message = parser.ParseFrom(content);
         }
         catch (InvalidProtocolBufferException)
         {
             throw CreateDamage(path, "is invalid");
         }
+
+        if (!isValid(message))
+        {
+            throw CreateDamage(path, "is invalid");
+        }
+
+        return message;
     }
 
     [GeneratedRegex(@"^[0-9a-f]{16}-[0-9]{8}-[0-9a-f]{8}\z")]

@@ -10,7 +10,8 @@ namespace Cairn.Backups;
 /// </param>
 public sealed class BackupLocation(string url)
 {
-    public string Url { get; } = url.Contains("://", StringComparison.Ordinal) ? url : Path.GetFullPath(url);
+    /// <summary>The URL of the bucket, or the absolute path of the directory.</summary>
+    public string Url { get; } = HasScheme(url) ? url : Path.GetFullPath(url);
 
     public string AccessKey { get; init; } = "";
 
@@ -29,21 +30,30 @@ public sealed class BackupLocation(string url)
     /// <param name="key">The content of a key file. A final line break is not part of the key.</param>
     public static BackupLocation FromEnvironment(string url, byte[]? key)
     {
-        string Get(string name) =>
-            url.Contains("://", StringComparison.Ordinal) ? Environment.GetEnvironmentVariable(name) ?? "" : "";
-        return Get("AWS_SESSION_TOKEN") != ""
-            ? throw new BackupException(
+        byte[]? trimmedKey = key?.AsSpan().TrimEnd("\r\n"u8).ToArray();
+        if (!HasScheme(url))
+        {
+            return new BackupLocation(url) { Key = trimmedKey };
+        }
+
+        if (GetVariable("AWS_SESSION_TOKEN") != "")
+        {
+            throw new BackupException(
                 ErrorCode.NotSupported,
                 "temporary credentials (AWS_SESSION_TOKEN) are not supported"
-            )
-            : new(url)
-            {
-                AccessKey = Get("AWS_ACCESS_KEY_ID"),
-                SecretKey = Get("AWS_SECRET_ACCESS_KEY"),
-                Region = Get("AWS_REGION") is [_, ..] region ? region : Get("AWS_DEFAULT_REGION"),
-                TrustedCas = Get("AWS_CA_BUNDLE") is [_, ..] path ? File.ReadAllText(path) : "",
-                Key = key?.AsSpan().TrimEnd("\r\n"u8).ToArray(),
-            };
+            );
+        }
+
+        string region = GetVariable("AWS_REGION");
+        string caBundlePath = GetVariable("AWS_CA_BUNDLE");
+        return new BackupLocation(url)
+        {
+            AccessKey = GetVariable("AWS_ACCESS_KEY_ID"),
+            SecretKey = GetVariable("AWS_SECRET_ACCESS_KEY"),
+            Region = region != "" ? region : GetVariable("AWS_DEFAULT_REGION"),
+            TrustedCas = caBundlePath != "" ? File.ReadAllText(caBundlePath) : "",
+            Key = trimmedKey,
+        };
     }
 
     internal static BackupLocation From(TargetRecord target) =>
@@ -66,9 +76,21 @@ public sealed class BackupLocation(string url)
             Region = Region,
             TrustedCas = TrustedCas,
         };
-        return Key is null ? record : new(record) { Key = ByteString.CopyFrom(Key) };
+        if (Key is not null)
+        {
+            record.Key = ByteString.CopyFrom(Key);
+        }
+
+        return record;
     }
 
-    internal IBackupStore OpenStore(TimeProvider time) =>
-        Url[0] == '/' ? new DirectoryBackupStore(Url) : new S3BackupStore(this, time);
+    internal IBackupStore OpenStore(TimeProvider time)
+    {
+        bool isDirectory = Url[0] == '/';
+        return isDirectory ? new DirectoryBackupStore(Url) : new S3BackupStore(this, time);
+    }
+
+    private static bool HasScheme(string url) => url.Contains("://", StringComparison.Ordinal);
+
+    private static string GetVariable(string name) => Environment.GetEnvironmentVariable(name) ?? "";
 }

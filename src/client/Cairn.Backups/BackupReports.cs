@@ -44,6 +44,7 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     /// <summary>Whether it is known to be running or interrupted. A missing manifest does not prove that.</summary>
     internal bool IsUnfinished { get; init; }
 
+    /// <summary>The part of the ID that identifies the backup among those of its volume.</summary>
     internal string Name => BackupChain.GetName(Id);
 }
 
@@ -80,9 +81,11 @@ public sealed record BackupAdoption(
     string Code
 );
 
+/// <summary>The result of verifying one backup.</summary>
 /// <param name="Problem">Why the backup cannot be restored, or an empty string.</param>
 public sealed record BackupVerification(BackupInfo Backup, string Problem);
 
+/// <summary>A named place to which volumes are backed up.</summary>
 /// <param name="DutyCycle">
 /// The percentage of the time for which a backup reads from a volume that is open for writing.
 /// </param>
@@ -94,6 +97,7 @@ public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int
     public string Pool { get; init; } = "";
 }
 
+/// <summary>Selects the volumes to back up to a target, and says how often and how many backups to keep.</summary>
 /// <param name="Rules">As for snapshot schedules: "daily=7" creates a backup every day (UTC), and keeps seven.</param>
 /// <param name="Sources">Pools, and volumes as POOL/NAME. The policy follows them if they are renamed.</param>
 /// <param name="Labels">The labels that a volume must have.</param>
@@ -105,7 +109,7 @@ public sealed record BackupPolicy(
     IReadOnlyDictionary<string, string> Labels
 );
 
-/// <summary>How a policy is doing for one volume.</summary>
+/// <summary>The status of a policy for one volume.</summary>
 /// <param name="LastSuccess">When the last run that produced a backup started, or null.</param>
 /// <param name="IsLate">
 /// Whether there has been no backup for more than two periods of the shortest rule, and a minute.

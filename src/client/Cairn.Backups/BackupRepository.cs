@@ -16,12 +16,19 @@ namespace Cairn.Backups;
 /// </remarks>
 public sealed class BackupRepository : IDisposable
 {
+    /// <summary>The name of the file that marks a target, and the first word in that file.</summary>
     internal const string Header = "cairn-backups";
+
+    private const string FormatVersion = "1";
 
     private readonly IBackupStore _store;
     private readonly BackupObjectCodec _codec;
 
-    internal BackupRepository(IBackupStore store, BackupObjectCodec codec) => (_store, _codec) = (store, codec);
+    internal BackupRepository(IBackupStore store, BackupObjectCodec codec)
+    {
+        _store = store;
+        _codec = codec;
+    }
 
     /// <summary>
     /// Returns the chains that a backup is running for. They are not adopted, and may have unfinished backups.
@@ -65,7 +72,13 @@ public sealed class BackupRepository : IDisposable
         foreach (string chain in await ListChainsAsync("backups", cancellationToken))
         {
             BackupInfo[] backups = await GetChain(chain).ListAsync(cancellationToken);
-            foreach (BackupInfo backup in volume is null || backups.Any(b => b.Volume == volume) ? backups : [])
+            bool isSelected = volume is null || backups.Any(backup => backup.Volume == volume);
+            if (!isSelected)
+            {
+                continue;
+            }
+
+            foreach (BackupInfo backup in backups)
             {
                 yield return backup;
             }
@@ -73,20 +86,32 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Finds a backup by its ID.</summary>
-    public async Task<BackupInfo> GetAsync(string id, CancellationToken cancellationToken = default) =>
-        (BackupChain.IsBackupId(id) ? await GetChain(id).ListAsync(cancellationToken) : []).FirstOrDefault(backup =>
-            backup.Id == id
-        ) ?? throw CreateNotFound(id);
+    public async Task<BackupInfo> GetAsync(string id, CancellationToken cancellationToken = default)
+    {
+        if (!BackupChain.IsBackupId(id))
+        {
+            throw CreateNotFound(id);
+        }
+
+        BackupInfo[] backups = await GetChain(id).ListAsync(cancellationToken);
+        return backups.FirstOrDefault(backup => backup.Id == id) ?? throw CreateNotFound(id);
+    }
 
     /// <summary>Reads and checks the data of a backup, in ascending order. Everything else is zero.</summary>
     /// <exception cref="BackupException">The backup lacks one of its records. This is thrown at once.</exception>
     public IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadAsync(
         BackupInfo backup,
         CancellationToken cancellationToken = default
-    ) =>
-        FindDefect(backup) is { } defect
-            ? throw new BackupException(ErrorCode.DataCorrupt, $"cannot restore backup {backup.Id}: {defect}")
-            : ReadSegmentsAsync(backup, cancellationToken);
+    )
+    {
+        string? defect = FindDefect(backup);
+        if (defect is not null)
+        {
+            throw new BackupException(ErrorCode.DataCorrupt, $"cannot restore backup {backup.Id}: {defect}");
+        }
+
+        return ReadSegmentsAsync(backup, cancellationToken);
+    }
 
     /// <summary>
     /// Creates a volume from a backup. If that fails, the volume is removed; if it is interrupted, it cannot be opened.
@@ -98,15 +123,12 @@ public sealed class BackupRepository : IDisposable
         string name,
         IProgress<long>? progress = null,
         CancellationToken cancellationToken = default
-    ) =>
-        pool.Transfer.ImportExtentsAsync(
-            name,
-            backup.Size,
-            ReadAsync(backup, cancellationToken),
-            backup.Record!.ObjectSize,
-            progress,
-            cancellationToken
-        );
+    )
+    {
+        var extents = ReadAsync(backup, cancellationToken);
+        int objectSize = backup.Record!.ObjectSize;
+        return pool.Transfer.ImportExtentsAsync(name, backup.Size, extents, objectSize, progress, cancellationToken);
+    }
 
     /// <summary>
     /// Reads and checks everything that backups need. An object that several of them share is read once.
@@ -121,29 +143,32 @@ public sealed class BackupRepository : IDisposable
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        HashSet<(string Owner, long Segment, int Pack)> intact = [];
-        string previous = "";
-        await foreach (
-            BackupInfo backup in ids.Count == 0
-                ? ListAsync(null, cancellationToken)
-                : GetAllAsync(ids, cancellationToken)
-        )
+        bool verifiesAll = ids.Count == 0;
+        var backups = verifiesAll ? ListAsync(volume: null, cancellationToken) : GetAllAsync(ids, cancellationToken);
+
+        HashSet<ChainObject> intact = [];
+        string currentChain = "";
+        await foreach (BackupInfo backup in backups)
         {
-            (intact, previous) = (
-                previous == backup.Id[..BackupChain.IdLength] ? intact : [],
-                backup.Id[..BackupChain.IdLength]
-            );
-            string? problem = FindDefect(backup) ?? await FindDamageAsync(backup, intact, progress, cancellationToken);
-            if (problem is null && !backup.IsComplete)
+            // Only the backups of one chain share objects, and those are listed together.
+            string chain = BackupChain.GetChainId(backup.Id);
+            if (chain != currentChain)
             {
-                problem =
-                    "it is incomplete: its data is intact, but the inventory calls it unfinished until the volume's next backup";
+                currentChain = chain;
+                intact = [];
             }
 
-            if (problem is null || ids.Count > 0 || await IsSettledAsync(backup, cancellationToken))
+            string? problem = await FindProblemAsync(backup, intact, progress, cancellationToken);
+            if (problem is not null && verifiesAll)
             {
-                yield return new(backup, problem ?? "");
+                bool isSettled = await IsSettledAsync(backup, cancellationToken);
+                if (!isSettled)
+                {
+                    continue;
+                }
             }
+
+            yield return new BackupVerification(backup, problem ?? "");
         }
     }
 
@@ -157,23 +182,13 @@ public sealed class BackupRepository : IDisposable
     {
         // The same instance must remove and collect, because it remembers the removals that a full target could not
         // record.
-        Dictionary<string, BackupChain> chains = ids.Where(BackupChain.IsBackupId)
-            .Select(static id => id[..BackupChain.IdLength])
-            .Distinct()
-            .ToDictionary(static id => id, GetChain);
+        IEnumerable<string> chainIds = ids.Where(BackupChain.IsBackupId).Select(BackupChain.GetChainId).Distinct();
+        Dictionary<string, BackupChain> chains = chainIds.ToDictionary(static id => id, GetChain);
+
         BackupException? removalFailure = null;
         try
         {
-            string[] ordered = [.. ids.Distinct().Order(StringComparer.Ordinal)];
-            foreach (string id in ordered)
-            {
-                await RequireKnownAsync(id, cancellationToken);
-            }
-
-            foreach (string id in ordered)
-            {
-                await chains[id[..BackupChain.IdLength]].RemoveAsync(BackupChain.GetName(id), cancellationToken);
-            }
+            await RemoveRecordsAsync(ids, chains, cancellationToken);
         }
         catch (BackupException e)
         {
@@ -182,7 +197,7 @@ public sealed class BackupRepository : IDisposable
 
         try
         {
-            // Even if a backup does not exist, because an interrupted removal may have left its data.
+            // Space is freed even if a backup does not exist, because an interrupted removal may have left its data.
             await ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken));
         }
         catch (BackupException e) when (removalFailure is null)
@@ -229,7 +244,8 @@ public sealed class BackupRepository : IDisposable
         {
             throw new BackupException(
                 ErrorCode.ConcurrentChange,
-                $"the code '{code}' does not match the backups that the target shows now; run 'cairn backup adopt' without it to see them"
+                $"the code '{code}' does not match the backups that the target shows now; "
+                    + "run 'cairn backup adopt' without it to see them"
             );
         }
 
@@ -240,8 +256,9 @@ public sealed class BackupRepository : IDisposable
     public void Dispose() => _store.Dispose();
 
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
-    internal BackupChain GetChain(string id) => new(_store, _codec, id[..BackupChain.IdLength]);
+    internal BackupChain GetChain(string id) => new(_store, _codec, BackupChain.GetChainId(id));
 
+    /// <summary>Returns why the records of a backup do not allow a restore, or null if they do.</summary>
     private static string? FindDefect(BackupInfo backup)
     {
         if (backup.Damage != "")
@@ -249,16 +266,124 @@ public sealed class BackupRepository : IDisposable
             return backup.Damage;
         }
 
-        return backup.HasBothRecords
-            ? null
-            : "it is incomplete: it is running or was interrupted, or its manifest is missing";
+        if (!backup.HasBothRecords)
+        {
+            return "it is incomplete: it is running or was interrupted, or its manifest is missing";
+        }
+
+        return null;
     }
 
     private static BackupException CreateNotFound(string id) =>
         new(ErrorCode.NotFound, $"the target has no backup '{id}'; 'cairn backup ls' shows the IDs");
 
+    private static bool IsChainId(string name) =>
+        name.Length == BackupChain.IdLength && name.All(char.IsAsciiHexDigitLower);
+
+    /// <summary>Explains why a header file is not the expected one.</summary>
+    private static BackupException CreateHeaderMismatch(string url, string found)
+    {
+        if (found.Split(' ') is [Header, FormatVersion, string keyCheckAndNewline])
+        {
+            if (keyCheckAndNewline == $"{BackupObjectCodec.Unencrypted}\n")
+            {
+                return new BackupException(
+                    ErrorCode.WrongKey,
+                    $"the backups in {url} are not encrypted, but a key was specified"
+                );
+            }
+
+            if (keyCheckAndNewline.Length == BackupObjectCodec.KeyCheckDigits + 1)
+            {
+                return new BackupException(
+                    ErrorCode.WrongKey,
+                    $"the backups in {url} are encrypted, and the key is wrong or missing; specify it with --key-file"
+                );
+            }
+        }
+
+        return new BackupException(
+            ErrorCode.DataCorrupt,
+            $"the file '{Header}' in {url} is corrupt, or was written by a newer release"
+        );
+    }
+
     /// <summary>
-    /// Reports failures at the end, so that one volume does not keep the space of the others from being freed.
+    /// Reads and checks the index of a segment and those of its packs that are not known to be intact.
+    /// </summary>
+    /// <param name="intact">The objects of the chain that have been checked. Those of this segment are added.</param>
+    private static async Task VerifySegmentAsync(
+        BackupChain chain,
+        SegmentObjects segment,
+        long volumeSize,
+        HashSet<ChainObject> intact,
+        IProgress<long>? progress,
+        CancellationToken token
+    )
+    {
+        ChainObject indexObject = new(segment.Owner, segment.Number, ChainObject.Index);
+        if (intact.Contains(indexObject))
+        {
+            return;
+        }
+
+        SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, volumeSize, token);
+        var unverified = index.Packs.Where(pack => !intact.Contains(Identify(pack)));
+        await Parallel.ForEachAsync(unverified, BackupChain.InParallel(token), async (pack, innerToken) =>
+        {
+            byte[] data = await chain.ReadPackAsync(segment.Number, pack, innerToken);
+            progress?.Report(data.Length);
+        });
+
+        intact.UnionWith(index.Packs.Select(Identify));
+        intact.Add(indexObject);
+
+        ChainObject Identify(SegmentIndex.Types.Pack pack) => new(pack.Owner, segment.Number, pack.Number);
+    }
+
+    /// <summary>Reads the packs of a segment, and copies each block to its offset in the buffer.</summary>
+    private static Task LoadSegmentAsync(
+        BackupChain chain,
+        long segment,
+        SegmentIndex index,
+        Memory<byte> buffer,
+        CancellationToken token
+    )
+    {
+        var extentsByPack = index.Extents.GroupBy(static extent => extent.Pack);
+        return Parallel.ForEachAsync(extentsByPack, BackupChain.InParallel(token), async (extents, innerToken) =>
+        {
+            byte[] pack = await chain.ReadPackAsync(segment, index.Packs[extents.Key], innerToken);
+            foreach (SegmentIndex.Types.Extent extent in extents)
+            {
+                int offsetInPack = extent.PackBlock * SegmentMap.BlockBytes;
+                int offsetInSegment = extent.Block * SegmentMap.BlockBytes;
+                int length = extent.Count * SegmentMap.BlockBytes;
+                pack.AsMemory(offsetInPack, length).CopyTo(buffer[offsetInSegment..]);
+            }
+        });
+    }
+
+    /// <summary>
+    /// Lists the ranges of a segment that have data, in bytes. Adjacent extents are joined, but no range crosses a
+    /// multiple of the size of a full pack.
+    /// </summary>
+    private static IEnumerable<(int Offset, int Length)> ListDataRanges(SegmentIndex index)
+    {
+        var storedBlocks = index.Extents.SelectMany(static extent => Enumerable.Range(extent.Block, extent.Count));
+        foreach (IGrouping<int, int> group in storedBlocks.GroupBy(static block => block / SegmentMap.PackBlocks))
+        {
+            int[] blocks = [.. group];
+            foreach ((int at, int count) in SegmentMap.FindRuns(blocks))
+            {
+                yield return (blocks[at] * SegmentMap.BlockBytes, count * SegmentMap.BlockBytes);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Runs an action for each chain. Failures are reported at the end, so that one volume does not keep the space of
+    /// the others from being freed.
     /// </summary>
     private static async Task ForEachChainAsync<T>(IEnumerable<T> chains, Func<T, Task> action)
     {
@@ -282,7 +407,30 @@ public sealed class BackupRepository : IDisposable
         }
     }
 
-    /// <summary>Accepts a backup that has a tombstone, so that a removal can be repeated.</summary>
+    /// <summary>Removes backups without freeing their space. If one of them is unknown, none is removed.</summary>
+    /// <param name="chains">The chains of the backups, by ID.</param>
+    private async Task RemoveRecordsAsync(
+        IReadOnlyCollection<string> ids,
+        Dictionary<string, BackupChain> chains,
+        CancellationToken token
+    )
+    {
+        string[] ordered = [.. ids.Distinct().Order(StringComparer.Ordinal)];
+        foreach (string id in ordered)
+        {
+            await RequireKnownAsync(id, token);
+        }
+
+        foreach (string id in ordered)
+        {
+            BackupChain chain = chains[BackupChain.GetChainId(id)];
+            await chain.RemoveAsync(BackupChain.GetName(id), token);
+        }
+    }
+
+    /// <summary>
+    /// Throws unless a backup exists or has a tombstone. Accepting the latter lets a removal be repeated.
+    /// </summary>
     private async Task RequireKnownAsync(string id, CancellationToken token)
     {
         if (!BackupChain.IsBackupId(id))
@@ -300,7 +448,8 @@ public sealed class BackupRepository : IDisposable
 
     private async Task AdoptChainAsync(ChainState confirmed, CancellationToken token)
     {
-        if (await IsBusyAsync(confirmed.Id, token))
+        bool isBusy = await IsBusyAsync(confirmed.Id, token);
+        if (isBusy)
         {
             throw new BackupException(
                 ErrorCode.InUse,
@@ -311,6 +460,7 @@ public sealed class BackupRepository : IDisposable
         await GetChain(confirmed.Id).AdoptAsync(confirmed, token);
     }
 
+    /// <summary>Returns whether a backup is known to be running for a chain.</summary>
     private async Task<bool> IsBusyAsync(string chain, CancellationToken token)
     {
         if (ListBusyChainsAsync is null)
@@ -322,17 +472,24 @@ public sealed class BackupRepository : IDisposable
         return busy.Contains(chain);
     }
 
-    private IAsyncEnumerable<BackupInfo> GetAllAsync(IEnumerable<string> ids, CancellationToken token) =>
-        ids.Distinct()
-            .Order(StringComparer.Ordinal)
-            .ToAsyncEnumerable()
-            .Select(async (string id, CancellationToken _) => await GetAsync(id, token));
+    private async IAsyncEnumerable<BackupInfo> GetAllAsync(
+        IEnumerable<string> ids,
+        [EnumeratorCancellation] CancellationToken token
+    )
+    {
+        foreach (string id in ids.Distinct().Order(StringComparer.Ordinal))
+        {
+            yield return await GetAsync(id, token);
+        }
+    }
 
-    private async Task<IEnumerable<string>> ListChainsAsync(string directory, CancellationToken token) =>
-        (await _store.ListAsync(directory, token)).Where(static c =>
-            c.Length == BackupChain.IdLength && c.All(char.IsAsciiHexDigitLower)
-        );
+    private async Task<IEnumerable<string>> ListChainsAsync(string directory, CancellationToken token)
+    {
+        List<string> names = await _store.ListAsync(directory, token);
+        return names.Where(IsChainId);
+    }
 
+    /// <summary>Returns the states of the chains that have data which their inventory does not cover.</summary>
     private async Task<List<ChainState>> FindUncoveredAsync(CancellationToken token)
     {
         List<ChainState> states = [];
@@ -355,10 +512,12 @@ public sealed class BackupRepository : IDisposable
         List<string> lost = [];
         foreach (ChainState state in states)
         {
-            backups.AddRange(await GetChain(state.Id).ListAsync(state.Adopt(), token));
+            BackupInfo[] afterAdoption = await GetChain(state.Id).ListAsync(state.Adopt(), token);
+            backups.AddRange(afterAdoption);
             lost.AddRange(state.GetLostBackups().Select(name => $"{state.Id}-{name}"));
         }
 
+        // The code is a digest of everything that the user is asked to confirm.
         string[] chains = [.. states.Select(static state => state.Id)];
         string[] entries = [.. chains, .. backups.Select(static backup => backup.Id), "lost", .. lost];
         string list = string.Join(' ', entries);
@@ -366,138 +525,143 @@ public sealed class BackupRepository : IDisposable
         return new BackupAdoption(chains, backups, lost, Convert.ToHexStringLower(digest, 0, CodeBytes));
     }
 
+    /// <summary>Checks that the target has a header file which matches the key.</summary>
+    /// <param name="create">Whether to write the file if it is missing.</param>
     private async Task CheckHeaderAsync(string url, bool create, CancellationToken token)
     {
-        string expected = $"{Header} 1 {_codec.KeyCheck}\n";
-        string? found = await _store.ReadAsync(Header, token) is { } content
-            ? Encoding.Latin1.GetString(content)
-            : null;
-        if (found is null && create)
+        string expected = $"{Header} {FormatVersion} {_codec.KeyCheck}\n";
+        byte[]? content = await _store.ReadAsync(Header, token);
+        if (content is not null)
         {
-            if (
-                await ListAsync(null, token).AnyAsync(token)
-                && await ListAsync(null, token).AllAsync(static b => b.Record is null, token)
-            )
+            string found = Encoding.Latin1.GetString(content);
+            if (found != expected)
             {
-                throw new BackupException(
-                    ErrorCode.WrongKey,
-                    $"{url} contains backups that cannot be read with this key, or without one"
-                );
+                throw CreateHeaderMismatch(url, found);
             }
 
-            await _store.WriteAsync(Header, Encoding.Latin1.GetBytes(expected), token);
+            return;
         }
-        else if (found != expected)
+
+        if (!create)
         {
-            throw found?.Split(' ') switch
-            {
-                null => new BackupException(
-                    ErrorCode.NotFound,
-                    $"{url} is not a backup target: its file '{Header}' is missing; check the location and that it is mounted, "
-                        + "or prepare it with 'cairn backup target add'"
-                ),
-                [Header, "1", "unencrypted\n"] => new(
-                    ErrorCode.WrongKey,
-                    $"the backups in {url} are not encrypted, but a key was specified"
-                ),
-                [Header, "1", { Length: 33 }] => new(
-                    ErrorCode.WrongKey,
-                    $"the backups in {url} are encrypted, and the key is wrong or missing; specify it with --key-file"
-                ),
-                _ => new(
-                    ErrorCode.DataCorrupt,
-                    $"the file '{Header}' in {url} is corrupt, or was written by a newer release"
-                ),
-            };
+            throw new BackupException(
+                ErrorCode.NotFound,
+                $"{url} is not a backup target: its file '{Header}' is missing; "
+                    + "check the location and that it is mounted, or prepare it with 'cairn backup target add'"
+            );
+        }
+
+        await RequireKeyMatchesBackupsAsync(url, token);
+        await _store.WriteAsync(Header, Encoding.Latin1.GetBytes(expected), token);
+    }
+
+    /// <summary>
+    /// Throws if a target without a header file has backups, and none of their start records can be read.
+    /// </summary>
+    private async Task RequireKeyMatchesBackupsAsync(string url, CancellationToken token)
+    {
+        bool hasBackups = await ListAsync(volume: null, token).AnyAsync(token);
+        if (!hasBackups)
+        {
+            return;
+        }
+
+        bool isUnreadable = await ListAsync(volume: null, token)
+            .AllAsync(static backup => backup.Record is null, token);
+        if (isUnreadable)
+        {
+            throw new BackupException(
+                ErrorCode.WrongKey,
+                $"{url} contains backups that cannot be read with this key, or without one"
+            );
         }
     }
 
     /// <summary>Whether a problem is lasting, and not caused by a backup or a removal that ran meanwhile.</summary>
-    private async Task<bool> IsSettledAsync(BackupInfo backup, CancellationToken token) =>
-        (backup.IsComplete || !await IsBusyAsync(backup.Id[..BackupChain.IdLength], token))
-        && (await GetChain(backup.Id).ListAsync(token)).Any(now =>
-            (now.Id, now.IsComplete) == (backup.Id, backup.IsComplete)
-        );
+    private async Task<bool> IsSettledAsync(BackupInfo backup, CancellationToken token)
+    {
+        if (!backup.IsComplete)
+        {
+            bool isBusy = await IsBusyAsync(BackupChain.GetChainId(backup.Id), token);
+            if (isBusy)
+            {
+                return false;
+            }
+        }
 
-    private async Task<string?> FindDamageAsync(
+        BackupInfo[] current = await GetChain(backup.Id).ListAsync(token);
+        return current.Any(listed => listed.Id == backup.Id && listed.IsComplete == backup.IsComplete);
+    }
+
+    /// <summary>Verifies one backup, and returns its problem, or null if it is complete and intact.</summary>
+    /// <param name="intact">The objects of the chain that have been checked. Those of this backup are added.</param>
+    private async Task<string?> FindProblemAsync(
         BackupInfo backup,
-        HashSet<(string, long, int)> intact,
+        HashSet<ChainObject> intact,
         IProgress<long>? progress,
         CancellationToken token
     )
     {
+        string? defect = FindDefect(backup);
+        if (defect is not null)
+        {
+            return defect;
+        }
+
         BackupChain chain = GetChain(backup.Id);
         try
         {
-            foreach (SegmentObjects segment in await chain.ReadManifestAsync(backup.Name, token))
+            IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
+            foreach (SegmentObjects segment in segments)
             {
-                if (!intact.Contains((segment.Owner, segment.Number, -1)))
-                {
-                    SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
-                    await Parallel.ForEachAsync(
-                        index.Packs.Where(pack => !intact.Contains((pack.Owner, segment.Number, pack.Number))),
-                        BackupChain.InParallel(token),
-                        async (pack, limit) =>
-                        {
-                            byte[] data = await chain.ReadPackAsync(segment.Number, pack, limit);
-                            progress?.Report(data.Length);
-                        }
-                    );
-                    intact.UnionWith(index.Packs.Select(pack => (pack.Owner, segment.Number, pack.Number)));
-                    intact.Add((segment.Owner, segment.Number, -1));
-                }
+                await VerifySegmentAsync(chain, segment, backup.Size, intact, progress, token);
             }
-
-            return null;
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
             return e.Message;
         }
+
+        if (!backup.IsComplete)
+        {
+            return "it is incomplete: its data is intact, "
+                + "but the inventory calls it unfinished until the volume's next backup";
+        }
+
+        return null;
     }
 
-    private async IAsyncEnumerable<(long, ReadOnlyMemory<byte>)> ReadSegmentsAsync(
+    private async IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadSegmentsAsync(
         BackupInfo backup,
         [EnumeratorCancellation] CancellationToken token
     )
     {
-        const int Block = SegmentMap.BlockBytes;
         BackupChain chain = GetChain(backup.Id);
 
         // The buffer needs no clearing, because only the blocks that have just been copied into it are returned.
-        using IMemoryOwner<byte> rented = MemoryPool<byte>.Shared.Rent((int)Math.Min(backup.Size, SegmentMap.Bytes));
+        int bufferBytes = (int)Math.Min(backup.Size, SegmentMap.Bytes);
+        using IMemoryOwner<byte> rented = MemoryPool<byte>.Shared.Rent(bufferBytes);
         Memory<byte> buffer = rented.Memory;
-        foreach (SegmentObjects segment in await chain.ReadManifestAsync(backup.Name, token))
+
+        IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
+        foreach (SegmentObjects segment in segments)
         {
             SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
-            await Parallel.ForEachAsync(
-                index.Extents.GroupBy(static e => e.Pack),
-                BackupChain.InParallel(token),
-                async (extents, limit) =>
-                {
-                    byte[] pack = await chain.ReadPackAsync(segment.Number, index.Packs[extents.Key], limit);
-                    foreach (SegmentIndex.Types.Extent extent in extents)
-                    {
-                        pack.AsMemory(extent.PackBlock * Block, extent.Count * Block)
-                            .CopyTo(buffer[(extent.Block * Block)..]);
-                    }
-                }
-            );
-            foreach (
-                int[] blocks in index
-                    .Extents.SelectMany(static e => Enumerable.Range(e.Block, e.Count))
-                    .GroupBy(static block => block / SegmentMap.PackBlocks, static (_, blocks) => blocks.ToArray())
-            )
+            await LoadSegmentAsync(chain, segment.Number, index, buffer, token);
+
+            long segmentOffset = segment.Number * SegmentMap.Bytes;
+            foreach ((int offset, int length) in ListDataRanges(index))
             {
-                foreach ((int at, int count) in SegmentMap.FindRuns(blocks))
-                {
-                    int start = blocks[at] * Block;
-                    yield return (
-                        (segment.Number * SegmentMap.Bytes) + start,
-                        buffer.Slice(start, count * Block).ToArray()
-                    );
-                }
+                byte[] data = buffer.Slice(offset, length).ToArray();
+                yield return (segmentOffset + offset, data);
             }
         }
+    }
+
+    /// <summary>Identifies a pack or an index within a chain.</summary>
+    /// <param name="Number">The number of the pack, or <see cref="Index"/>.</param>
+    private readonly record struct ChainObject(string Owner, long Segment, int Number)
+    {
+        public const int Index = -1;
     }
 }

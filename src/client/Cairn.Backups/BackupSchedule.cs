@@ -9,47 +9,56 @@ namespace Cairn.Backups;
 internal sealed class BackupSchedule
 {
     private const int MaxRules = 8;
-    private const long MonthMs = 31 * 86_400_000L;
+    private const long MonthMs = 31 * TimeSpan.MillisecondsPerDay;
     private const long GraceMs = 60_000;
     private const long FirstRetryMs = 5_000;
-    private const long LastRetryMs = 15 * 60_000;
+    private const long LongestRetryMs = 15 * 60_000;
+
+    /// <summary>Keeps the retry delay from overflowing before it is limited.</summary>
+    private const int MaxRetryDoublings = 20;
 
     private readonly ImmutableArray<RetentionRule> _rules;
 
-    public BackupSchedule(IReadOnlyCollection<string> rules) =>
-        _rules = rules.Count is 0 or > MaxRules
-            ? throw new BackupException(
+    /// <exception cref="BackupException">The rules are invalid.</exception>
+    public BackupSchedule(IReadOnlyCollection<string> rules)
+    {
+        if (rules.Count is 0 or > MaxRules)
+        {
+            throw new BackupException(
                 ErrorCode.InvalidArgument,
                 $"a policy needs 1 to {MaxRules} rules, such as daily=7"
-            )
-            :
-            [
-                .. rules.Select(static text =>
-                    RetentionRule.TryParse(text, out RetentionRule rule)
-                        ? rule
-                        : throw new BackupException(
-                            ErrorCode.InvalidArgument,
-                            $"invalid rule '{text}': expected a period of at least 10s and a count, such as daily=7 or 15m=8"
-                        )
-                ),
-            ];
+            );
+        }
+
+        _rules = [.. rules.Select(ParseRule)];
+    }
 
     public long ShortestPeriodMs =>
         _rules.Min(static rule => (rule.PeriodSeconds * 1000L) + (rule.PeriodMonths * MonthMs));
 
-    /// <summary>Whether a new period has begun. After a failure, the pause doubles up to a limit.</summary>
+    /// <summary>Returns whether a new period has begun since the last backup, and any retry delay has passed.</summary>
     public bool IsDue(StatusRecord status, long nowMs)
     {
-        long pauseMs = Math.Min(
-            FirstRetryMs << Math.Clamp(status.Failures - 1, 0, 20),
-            Math.Min(ShortestPeriodMs, LastRetryMs)
-        );
-        return new SnapshotSchedule(default, _rules) { LastUnixMs = status.SuccessUnixMs }.IsDue(nowMs)
-            && (status.Failures == 0 || Math.Abs(nowMs - status.FailureUnixMs) >= pauseMs);
+        SnapshotSchedule schedule = new(Id: default, _rules) { LastUnixMs = status.SuccessUnixMs };
+        if (!schedule.IsDue(nowMs))
+        {
+            return false;
+        }
+
+        if (status.Failures == 0)
+        {
+            return true;
+        }
+
+        return Math.Abs(nowMs - status.FailureUnixMs) >= GetRetryDelayMs(status.Failures);
     }
 
+    /// <summary>
+    /// Returns whether more than two of the shortest periods, and a grace time, have passed without a backup.
+    /// </summary>
     /// <param name="sinceMs">
-    /// The time of the last backup, or since which one has been expected. One in the future is wrong.
+    /// The time of the last backup, or since which one has been expected. A time in the future is wrong, so it counts
+    /// like one that is as far in the past.
     /// </param>
     public bool IsLate(long sinceMs, long nowMs) => Math.Abs(nowMs - sinceMs) > (2 * ShortestPeriodMs) + GraceMs;
 
@@ -59,12 +68,37 @@ internal sealed class BackupSchedule
     /// <param name="backups">Oldest first.</param>
     public IEnumerable<T> FindExpired<T>(T[] backups, Func<T, long> getTimeMs)
     {
-        SnapshotSet all = backups.Aggregate(SnapshotSet.Empty, (set, backup) =>
-            set.With(new(set.Newest + 1, getTimeMs(backup)))
-        );
-        return new SnapshotSchedule(default, _rules) { SnapshotIds = [.. all.All.Select(static s => s.Id)] }
-            .FindExpired(all)
-            .Where(id => id != all.Newest)
-            .Select(id => backups[id - 1]);
+        // Each backup is represented by a snapshot whose ID is the backup's position plus one.
+        SnapshotSet snapshots = SnapshotSet.Empty;
+        foreach (T backup in backups)
+        {
+            snapshots = snapshots.With(new Snapshot(snapshots.Newest + 1, getTimeMs(backup)));
+        }
+
+        ImmutableArray<ulong> ids = [.. snapshots.All.Select(static snapshot => snapshot.Id)];
+        SnapshotSchedule schedule = new(Id: default, _rules) { SnapshotIds = ids };
+        ImmutableArray<ulong> expiredIds = schedule.FindExpired(snapshots);
+        return expiredIds.Where(id => id != snapshots.Newest).Select(id => backups[id - 1]);
+    }
+
+    private static RetentionRule ParseRule(string text)
+    {
+        if (!RetentionRule.TryParse(text, out RetentionRule rule))
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                $"invalid rule '{text}': expected a period of at least 10s and a count, such as daily=7 or 15m=8"
+            );
+        }
+
+        return rule;
+    }
+
+    /// <summary>Returns the delay after consecutive failures, which doubles with each of them up to a limit.</summary>
+    private long GetRetryDelayMs(int failures)
+    {
+        int doublings = Math.Clamp(failures - 1, 0, MaxRetryDoublings);
+        long limitMs = Math.Min(ShortestPeriodMs, LongestRetryMs);
+        return Math.Min(FirstRetryMs << doublings, limitMs);
     }
 }

@@ -5,19 +5,37 @@ namespace Cairn.Backups;
 /// <summary>
 /// Carries out the policies. Any number of schedulers can run: a lock on each volume and target divides the work.
 /// </summary>
+/// <remarks>
+/// The scheduler regularly lists a job for each policy and volume, and queues those that are due. A worker takes the
+/// job's lock, checks that no other scheduler has run it meanwhile, runs it, and records the result. If the process
+/// dies before that record, the job is still due.
+/// </remarks>
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
 public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimeProvider time)
 {
-    internal const string Status = "status";
+    internal const string StatusObject = "status";
 
     private const int MaxErrorLength = 1000;
 
-    /// <summary>The monitors forget a report after a minute.</summary>
+    /// <summary>The number of obsolete status records that one evaluation removes at most.</summary>
+    private const int MaxRemovedRecords = 1000;
+
+    private const long FirstIntervalMs = 1000;
+
+    /// <summary>The interval between evaluations while there are no jobs.</summary>
+    private const long IdleIntervalMs = 2000;
+
+    /// <summary>The longest interval between evaluations. The monitors forget a report after a minute.</summary>
     private const long MaxIntervalMs = 20_000;
+
+    private const int EvaluationsPerPeriod = 10;
 
     private readonly BackupCatalog _catalog = new(client, pool, time);
 
-    /// <summary>By target. Each has workers of its own, so that one that does not respond delays no other.</summary>
+    /// <summary>
+    /// The jobs that are due, by target. Each target has workers of its own, so that one that does not respond delays
+    /// no other. Each evaluation replaces the dictionary.
+    /// </summary>
     private volatile Dictionary<string, ConcurrentQueue<Job>> _due = [];
 
     /// <summary>Receives each completed backup.</summary>
@@ -29,173 +47,234 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Returns the state of every volume that a policy selects. It lists the volumes of their pools.</summary>
-    public async Task<IReadOnlyList<BackupStatus>> GetStatusAsync(CancellationToken token = default) =>
-        [.. (await ListJobsAsync(token)).Jobs.Select(Describe)];
+    public async Task<IReadOnlyList<BackupStatus>> GetStatusAsync(CancellationToken token = default)
+    {
+        (List<Job> jobs, _) = await ListJobsAsync(token);
+        return [.. jobs.Select(Describe)];
+    }
 
     /// <summary>Runs until it is canceled, or the pool is removed.</summary>
     /// <param name="concurrency">The number of volumes to back up to each target at the same time.</param>
     /// <param name="report">Receives the status at least every 20 seconds while the cluster is available.</param>
     public async Task RunAsync(int concurrency, Func<IReadOnlyList<BackupStatus>, Task> report, CancellationToken token)
     {
-        List<(string Target, Task Task)> workers = [];
+        List<Worker> workers = [];
+        long intervalMs = FirstIntervalMs;
         try
         {
-            for (long intervalMs = 1000; ; await Task.Delay(TimeSpan.FromMilliseconds(intervalMs), time, token))
+            while (true)
             {
                 try
                 {
-                    (List<Job> jobs, string[] obsolete) = await ListJobsAsync(token);
-                    intervalMs =
-                        jobs.Count == 0
-                            ? 2000
-                            : Math.Min(MaxIntervalMs, jobs.Min(static j => j.Schedule.ShortestPeriodMs) / 10);
-                    var schedules = jobs.ToLookup(
-                        static job => (job.Policy.Target, job.Volume?.Id),
-                        static job => job.Schedule
-                    );
-                    _due = jobs.Where(job => job.Volume is not null && job.IsDue(job.Status, NowMs))
-                        .Select(job => job with { Retention = [.. schedules[(job.Policy.Target, job.Volume!.Id)]] })
-                        .OrderBy(static job => Math.Max(job.Status.SuccessUnixMs, job.Status.FailureUnixMs))
-                        .GroupBy(static job => job.Policy.Target)
-                        .ToDictionary(static g => g.Key, static g => new ConcurrentQueue<Job>(g));
-                    workers.RemoveAll(static worker => worker.Task.IsCompleted);
-                    foreach (string target in _due.Keys)
-                    {
-                        int idle = concurrency - workers.Count(worker => worker.Target == target);
-                        workers.AddRange(Enumerable.Range(0, idle).Select(_ => (target, WorkAsync(target, token))));
-                    }
+                    (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
+                    intervalMs = GetIntervalMs(jobs);
+                    _due = QueueDueJobs(jobs);
+                    StartWorkers(workers, concurrency, token);
 
                     await report([.. jobs.Select(Describe)]);
-                    await (
-                        obsolete.Length == 0
-                            ? Task.CompletedTask
-                            : pool.RemoveOmapKeysAsync(Status, obsolete.Take(1000), token)
-                    );
+                    if (obsoleteKeys.Length > 0)
+                    {
+                        await pool.RemoveOmapKeysAsync(StatusObject, obsoleteKeys.Take(MaxRemovedRecords), token);
+                    }
                 }
                 catch (IOException e) when (!token.IsCancellationRequested && pool.PoolExists)
                 {
                     OnFailed("evaluate the policies", e);
                     intervalMs = Math.Min(2 * intervalMs, MaxIntervalMs);
                 }
+
+                await Task.Delay(TimeSpan.FromMilliseconds(intervalMs), time, token);
             }
         }
         finally
         {
-            await Task.WhenAll(workers.Select(static worker => worker.Task))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Task allWorkers = Task.WhenAll(workers.Select(static worker => worker.Task));
+            await allWorkers.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
+    /// <summary>Returns the omap key of the status of a policy for a volume.</summary>
     internal static string GetStatusKey(PolicyRecord policy, VolumeInfo? volume) => $"{policy.Id}/{volume?.OriginalId}";
 
-    private BackupStatus Describe(Job job) =>
-        new(
-            job.Name,
-            job.Policy.Target,
-            job.Path,
-            job.Status.SuccessUnixMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(job.Status.SuccessUnixMs),
-            job.Status.Backup,
-            job.Schedule.IsLate(
-                job.Status.SuccessUnixMs > 0
-                    ? job.Status.SuccessUnixMs
-                    : Math.Max(job.Policy.CreatedUnixMs, job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0),
-                NowMs
-            ),
-            job.Status.Error
-        )
-        {
-            LagSeconds = job.Status.SuccessUnixMs == 0 ? null : Math.Max(0, NowMs - job.Status.SuccessUnixMs) / 1000,
-        };
+    private static string GetPolicyId(string statusKey) => statusKey.Split('/')[0];
 
-    /// <returns>The jobs, and the keys of status records that belong to none.</returns>
-    private async Task<(List<Job> Jobs, string[] Obsolete)> ListJobsAsync(CancellationToken token)
+    /// <summary>Returns the status with a key, which is empty if the job has never run.</summary>
+    private static StatusRecord ParseStatus(IReadOnlyDictionary<string, byte[]> records, string key) =>
+        StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(key, []));
+
+    /// <summary>Returns the time until the next evaluation.</summary>
+    private static long GetIntervalMs(List<Job> jobs)
     {
-        // These are read first, so that each is older than the list of volumes that makes it obsolete.
-        Dictionary<string, byte[]> records = await ReadStatusAsync(null, token);
-        List<Job> jobs = [];
-        HashSet<string> uncertain = [];
-        Dictionary<long, Task<List<VolumeInfo>>> pools = [];
+        if (jobs.Count == 0)
+        {
+            return IdleIntervalMs;
+        }
+
+        long shortestPeriodMs = jobs.Min(static job => job.Schedule.ShortestPeriodMs);
+        return Math.Min(MaxIntervalMs, shortestPeriodMs / EvaluationsPerPeriod);
+    }
+
+    /// <summary>Returns whether a policy backs up a volume that is in one of its sources.</summary>
+    private static bool IsSelected(VolumeInfo volume, PolicyRecord policy, BackupConfig config)
+    {
+        if (volume.Operation == VolumeOperation.Import || !policy.Labels.All(volume.Labels.Contains))
+        {
+            return false;
+        }
+
+        // A volume that another cluster synchronizes is backed up only to directories and buckets.
+        bool isMirroredByOtherCluster = volume.MirrorRole != MirrorRole.None && volume.MirrorName == "";
+        return !isMirroredByOtherCluster || !BackupCatalog.IsCluster(config.Targets[policy.Target]);
+    }
+
+    /// <summary>Returns the status of a source whose volumes cannot be listed.</summary>
+    private static StatusRecord CreateSourceFailure(CairnException failure)
+    {
+        bool isRemoved = failure is VolumeNotFoundException or PoolNotFoundException;
+        string error = isRemoved ? "it no longer exists; replace or remove the policy" : failure.Message;
+        return new StatusRecord { Error = error };
+    }
+
+    /// <summary>Returns a queue of the due jobs for each target. The job that has waited longest comes first.</summary>
+    private Dictionary<string, ConcurrentQueue<Job>> QueueDueJobs(List<Job> jobs)
+    {
+        var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
+
+        List<Job> due = [];
+        foreach (Job job in jobs)
+        {
+            if (job.Volume is not null && job.IsDue(job.Status, NowMs))
+            {
+                BackupSchedule[] retention = [.. schedules[(job.Policy.Target, job.Volume.Id)]];
+                due.Add(job with { Retention = retention });
+            }
+        }
+
+        return due.OrderBy(static job => job.LastAttemptMs)
+            .GroupBy(static job => job.Policy.Target)
+            .ToDictionary(static group => group.Key, static group => new ConcurrentQueue<Job>(group));
+    }
+
+    /// <summary>
+    /// Forgets the workers that have ended, and fills the free slots of each target that has due jobs.
+    /// </summary>
+    private void StartWorkers(List<Worker> workers, int concurrency, CancellationToken token)
+    {
+        workers.RemoveAll(static worker => worker.Task.IsCompleted);
+        foreach (string target in _due.Keys)
+        {
+            int running = workers.Count(worker => worker.Target == target);
+            for (int i = running; i < concurrency; i++)
+            {
+                Task work = WorkAsync(target, token);
+                workers.Add(new Worker(target, work));
+            }
+        }
+    }
+
+    private BackupStatus Describe(Job job)
+    {
+        StatusRecord status = job.Status;
+
+        // The first backup has been expected since both the policy and the volume have existed.
+        long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0;
+        long firstExpectedMs = Math.Max(job.Policy.CreatedUnixMs, volumeCreatedMs);
+        long sinceMs = status.SuccessUnixMs > 0 ? status.SuccessUnixMs : firstExpectedMs;
+        bool isLate = job.Schedule.IsLate(sinceMs, NowMs);
+
+        DateTimeOffset? lastSuccess = null;
+        long? lagSeconds = null;
+        if (status.SuccessUnixMs != 0)
+        {
+            lastSuccess = DateTimeOffset.FromUnixTimeMilliseconds(status.SuccessUnixMs);
+            lagSeconds = Math.Max(0, NowMs - status.SuccessUnixMs) / 1000;
+        }
+
+        return new BackupStatus(job.Name, job.Policy.Target, job.Path, lastSuccess, status.Backup, isLate, status.Error)
+        {
+            LagSeconds = lagSeconds,
+        };
+    }
+
+    /// <summary>Lists a job for each policy and volume, and for each source that cannot be listed.</summary>
+    /// <returns>The jobs, and the keys of the status records that belong to none.</returns>
+    private async Task<(List<Job> Jobs, string[] ObsoleteKeys)> ListJobsAsync(CancellationToken token)
+    {
+        // The status records are read first, so that each is older than the list of volumes that makes it obsolete.
+        Dictionary<string, byte[]> records = await ReadAllStatusAsync(token);
         BackupConfig config = await _catalog.ReadAsync(token);
         await client.RefreshMapAsync(token); // A new policy may refer to a new pool.
+
+        List<Job> jobs = [];
+        HashSet<string> incompletePolicyIds = [];
+        Dictionary<long, Task<List<VolumeInfo>>> poolListings = [];
         foreach ((string name, PolicyRecord policy) in config.Policies)
         {
-            Job template = new(name, policy, new(policy.Rules), "", null, new());
+            BackupSchedule schedule = new(policy.Rules);
             foreach (PolicyRecord.Types.Source source in policy.Sources)
             {
                 try
                 {
-                    jobs.AddRange(
-                        from volume in source.VolumeId != ""
-                            ? [await GetVolumeAsync(source, token)]
-                            : await (
-                                pools[source.Pool] = pools.GetValueOrDefault(source.Pool)
-                                    ?? ListVolumesAsync(source.Pool, token)
-                            )
-                        where
-                            volume.Operation != VolumeOperation.Import
-                            && policy.Labels.All(volume.Labels.Contains)
-                            && !(
-                                volume is { MirrorRole: not MirrorRole.None, MirrorName: "" }
-                                && config.Targets[policy.Target].ClusterPool != ""
-                            )
-                        let job = template with
-                        {
-                            Path = $"{volume}",
-                            Volume = volume,
-                        }
-                        select job with
-                        {
-                            Status = StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(job.Key, [])),
-                        }
-                    );
+                    List<VolumeInfo> volumes = await ListSourceAsync(source, poolListings, token);
+                    foreach (VolumeInfo volume in volumes.Where(volume => IsSelected(volume, policy, config)))
+                    {
+                        StatusRecord status = ParseStatus(records, GetStatusKey(policy, volume));
+                        jobs.Add(new Job(name, policy, schedule, $"{volume}", volume, status));
+                    }
                 }
                 catch (CairnException e)
                 {
-                    string error = e is VolumeNotFoundException or PoolNotFoundException
-                        ? "it no longer exists; replace or remove the policy"
-                        : e.Message;
-                    jobs.Add(
-                        template with
-                        {
-                            Path = source.Name,
-                            Status = new() { Error = error },
-                        }
-                    );
-                    uncertain.Add(policy.Id);
+                    jobs.Add(new Job(name, policy, schedule, source.Name, Volume: null, CreateSourceFailure(e)));
+                    incompletePolicyIds.Add(policy.Id);
                 }
             }
         }
 
-        return (
-            [
-                .. jobs.DistinctBy(static job => (job.Name, job.Path, job.Key))
-                    .OrderBy(static job => (job.Name, job.Path)),
-            ],
-            [
-                .. records
-                    .Keys.Except(jobs.Select(static job => job.Key))
-                    .Where(key => !uncertain.Contains(key.Split('/')[0])),
-            ]
-        );
+        // The sources of a policy can overlap.
+        IEnumerable<Job> distinct = jobs.DistinctBy(static job => (job.Name, job.Path, job.Key));
+        List<Job> sorted = [.. distinct.OrderBy(static job => (job.Name, job.Path))];
+
+        // If a source could not be listed, any record of its policy may still belong to one of its volumes.
+        IEnumerable<string> unusedKeys = records.Keys.Except(jobs.Select(static job => job.Key));
+        string[] obsoleteKeys = [.. unusedKeys.Where(key => !incompletePolicyIds.Contains(GetPolicyId(key)))];
+        return (sorted, obsoleteKeys);
     }
 
-    private Task<VolumePool> OpenPoolAsync(long id, CancellationToken token) =>
-        VolumePool.OpenAsync(client, client.OpenPool(id).PoolName, token);
+    /// <summary>Returns the one volume of a source, or all volumes in its pool.</summary>
+    /// <param name="poolListings">The listings so far, by pool ID, so that each pool is listed only once.</param>
+    private async Task<List<VolumeInfo>> ListSourceAsync(
+        PolicyRecord.Types.Source source,
+        Dictionary<long, Task<List<VolumeInfo>>> poolListings,
+        CancellationToken token
+    )
+    {
+        if (source.VolumeId != "")
+        {
+            (_, VolumeInfo volume) = await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token);
+            return [volume];
+        }
 
-    private async Task<VolumeInfo> GetVolumeAsync(PolicyRecord.Types.Source source, CancellationToken token) =>
-        (await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token)).Volume;
+        if (!poolListings.TryGetValue(source.Pool, out Task<List<VolumeInfo>>? listing))
+        {
+            listing = ListPoolAsync(source.Pool, token);
+            poolListings[source.Pool] = listing;
+        }
 
-    private async Task<List<VolumeInfo>> ListVolumesAsync(long id, CancellationToken token) =>
-        await (await OpenPoolAsync(id, token)).ListAsync(token).ToListAsync(token);
+        return await listing;
+    }
 
-    /// <param name="key">The record to read, or null for all.</param>
-    private async Task<Dictionary<string, byte[]>> ReadStatusAsync(string? key, CancellationToken token)
+    private async Task<List<VolumeInfo>> ListPoolAsync(long poolId, CancellationToken token)
+    {
+        string poolName = client.OpenPool(poolId).PoolName;
+        VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
+        return await volumes.ListAsync(token).ToListAsync(token);
+    }
+
+    private async Task<Dictionary<string, byte[]>> ReadAllStatusAsync(CancellationToken token)
     {
         try
         {
-            return key is null
-                ? await pool.EnumerateOmapAsync(Status, token).ToDictionaryAsync(cancellationToken: token)
-                : new(await pool.GetOmapAsync(Status, [key], token));
+            return await pool.EnumerateOmapAsync(StatusObject, token).ToDictionaryAsync(cancellationToken: token);
         }
         catch (ObjectNotFoundException)
         {
@@ -203,24 +282,27 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         }
     }
 
+    private async Task<StatusRecord> ReadStatusAsync(string key, CancellationToken token)
+    {
+        try
+        {
+            IReadOnlyDictionary<string, byte[]> records = await pool.GetOmapAsync(StatusObject, [key], token);
+            return ParseStatus(records, key);
+        }
+        catch (ObjectNotFoundException)
+        {
+            return new StatusRecord();
+        }
+    }
+
+    /// <summary>Runs the due jobs of a target, one at a time, until its queue is empty.</summary>
     private async Task WorkAsync(string target, CancellationToken token)
     {
         while (_due.TryGetValue(target, out ConcurrentQueue<Job>? queue) && queue.TryDequeue(out Job? job))
         {
             try
             {
-                await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, job.Volume!, token);
-                StatusRecord status = StatusRecord.Parser.ParseFrom(
-                    (await ReadStatusAsync(job.Key, token)).GetValueOrDefault(job.Key, [])
-                );
-                if (held is not null && job.IsDue(status, NowMs))
-                {
-                    await pool.SetOmapAsync(
-                        Status,
-                        [new(job.Key, (await RunAsync(job, status, token)).ToByteArray())],
-                        token
-                    );
-                }
+                await RunIfStillDueAsync(job, token);
             }
             catch (IOException e) when (!token.IsCancellationRequested)
             {
@@ -229,15 +311,29 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         }
     }
 
-    private async Task<StatusRecord> RunAsync(Job job, StatusRecord status, CancellationToken token)
+    /// <summary>
+    /// Runs a job and records the result, unless it is running elsewhere or has run since it was listed.
+    /// </summary>
+    private async Task RunIfStillDueAsync(Job job, CancellationToken token)
     {
-        long startedMs = NowMs;
-        void Complete(IReadOnlyList<BackupResult> results)
+        await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, job.Volume!, token);
+        StatusRecord status = await ReadStatusAsync(job.Key, token);
+        if (held is null || !job.IsDue(status, NowMs))
         {
-            status = new() { SuccessUnixMs = startedMs, Backup = results[^1].Backup.Id };
-            results.ToList().ForEach(OnCompleted);
+            return;
         }
 
+        StatusRecord next = await RunJobAsync(job, status, token);
+        await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
+    }
+
+    /// <summary>
+    /// Backs up a volume, and returns its next status. That has both a success and a failure if only the removal of old
+    /// backups has failed.
+    /// </summary>
+    private async Task<StatusRecord> RunJobAsync(Job job, StatusRecord status, CancellationToken token)
+    {
+        long startedMs = NowMs;
         try
         {
             await _catalog.RunAsync(
@@ -247,22 +343,39 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 job.Retention,
                 isFull: false,
                 progress: null,
-                Complete,
+                RecordSuccess,
                 token
             );
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             // No failure of one volume may stop the backups of the others.
-            (status.FailureUnixMs, status.Failures) = (NowMs, status.Failures + 1);
-            status.Error = string.Concat(e.Message.Take(MaxErrorLength));
+            status.FailureUnixMs = NowMs;
+            status.Failures++;
+            status.Error = e.Message.Length > MaxErrorLength ? e.Message[..MaxErrorLength] : e.Message;
             OnFailed($"back up {job.Path} to {job.Policy.Target}", e);
         }
 
         return status;
+
+        void RecordSuccess(IReadOnlyList<BackupResult> results)
+        {
+            status = new StatusRecord { SuccessUnixMs = startedMs, Backup = results[^1].Backup.Id };
+            foreach (BackupResult result in results)
+            {
+                OnCompleted(result);
+            }
+        }
     }
 
+    /// <summary>A task that runs the due jobs of one target.</summary>
+    private readonly record struct Worker(string Target, Task Task);
+
+    /// <summary>The work of one policy for one volume.</summary>
+    /// <param name="Name">The name of the policy.</param>
+    /// <param name="Path">The name of the volume or the source, for messages.</param>
     /// <param name="Volume">Null for a source that cannot be listed.</param>
+    /// <param name="Status">The status when the job was listed.</param>
     private sealed record Job(
         string Name,
         PolicyRecord Policy,
@@ -274,20 +387,27 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     {
         public string Key => GetStatusKey(Policy, Volume);
 
+        public long LastAttemptMs => Math.Max(Status.SuccessUnixMs, Status.FailureUnixMs);
+
         /// <summary>The rules of all policies that back up this volume to this target.</summary>
         public BackupSchedule[] Retention { get; init; } = [];
 
-        /// <summary>
-        /// A demoted volume is waiting for its last backup, but not for another if that has run since it was listed.
-        /// </summary>
-        public bool IsDue(StatusRecord status, long nowMs) =>
-            Schedule.IsDue(
+        /// <summary>Returns whether the job should run, given its current status.</summary>
+        public bool IsDue(StatusRecord status, long nowMs)
+        {
+            // A demoted volume is waiting for its last backup, whatever the rules say. It needs no other if that
+            // backup has run since the volume was listed.
+            bool isDemoted =
                 Volume is { MirrorRole: MirrorRole.Demoted or MirrorRole.Released }
-                && Volume.MirrorName == Policy.Target
-                && status.SuccessUnixMs == Status.SuccessUnixMs
-                    ? new(status) { SuccessUnixMs = 0 }
-                    : status,
-                nowMs
-            );
+                && Volume.MirrorName == Policy.Target;
+            bool hasRunSinceListed = status.SuccessUnixMs != Status.SuccessUnixMs;
+            if (isDemoted && !hasRunSinceListed)
+            {
+                StatusRecord neverSucceeded = new(status) { SuccessUnixMs = 0 };
+                return Schedule.IsDue(neverSucceeded, nowMs);
+            }
+
+            return Schedule.IsDue(status, nowMs);
+        }
     }
 }

@@ -7,6 +7,11 @@ namespace Cairn.Backups;
 /// <summary>
 /// Makes one attempt to back up a snapshot. To resume another attempt, it adopts that one's finished segments.
 /// </summary>
+/// <remarks>
+/// The start record is written first, then the packs and the index of each changed segment, and the manifest last. An
+/// interrupted attempt therefore damages no other backup, and each index that it has written marks a finished segment.
+/// </remarks>
+/// <param name="source">The snapshot to back up.</param>
 /// <param name="parent">The backup to build on, or null for a full one.</param>
 /// <param name="progress">Receives the bytes that have been read.</param>
 internal sealed class BackupWriter(
@@ -20,12 +25,16 @@ internal sealed class BackupWriter(
     private const int SegmentsInFlight = 4;
     private const int ReadsInFlight = 16;
 
+    /// <summary>The future manifest, by segment number. It starts as the parent's.</summary>
     private readonly ConcurrentDictionary<long, SegmentObjects> _segments = [];
+
     private long _readBytes;
     private long _storedBytes;
 
+    /// <summary>The snapshot of the parent, or null for a full backup.</summary>
     public required Volume? ParentSnapshot { get; init; }
 
+    /// <summary>Writes a backup under a new name.</summary>
     /// <param name="interrupted">An earlier attempt with the same snapshot and parent.</param>
     public async Task<BackupResult> RunAsync(
         string name,
@@ -36,44 +45,87 @@ internal sealed class BackupWriter(
     {
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
         record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
-        (BackupInfo backup, _storedBytes) = await chain.StartAsync(name, record, interrupted?.Name ?? "", token);
-        foreach (SegmentObjects segment in (await ReadParentAsync(name, interrupted, token)).Concat(adopted.Values))
+
+        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, interrupted?.Name ?? "", token);
+        _storedBytes = startBytes;
+
+        IEnumerable<SegmentObjects> inherited = await ReadParentAsync(name, interrupted, token);
+        foreach (SegmentObjects segment in inherited.Concat(adopted.Values))
         {
             _segments[segment.Number] = segment;
         }
 
         if (interrupted is not null)
         {
-            // An attempt that finished no segment is deleted now, or one that keeps failing would fill the target.
-            await chain.RemoveAsync(interrupted.Name, token);
-            List<string> files = record.Resumes.Contains(interrupted.Name)
-                ? []
-                : await chain.ListDataAsync(interrupted.Name, token);
-            await chain.DeleteDataAsync(interrupted.Name, files, token);
+            await RemoveInterruptedAsync(interrupted.Name, record, token);
         }
 
+        var unwritten = ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number));
         await Parallel.ForEachAsync(
-            ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number)),
+            unwritten,
             BackupChain.InParallel(token, SegmentsInFlight),
-            async (segment, limit) => await WriteSegmentAsync(name, segment.Number, segment.Changes, limit)
+            async (segment, innerToken) => await WriteSegmentAsync(name, segment, innerToken)
         );
 
-        // Neither the data nor the list of changes can be trusted if a snapshot has been removed by force.
-        await Task.WhenAll(source.RefreshAsync(token), ParentSnapshot?.RefreshAsync(token) ?? Task.CompletedTask);
-        await RequireStoredAsync(name, token);
-        _storedBytes += await chain.WriteManifestAsync(
-            name,
-            _segments.Values.Where(s => s.Number * SegmentMap.Bytes < source.Size),
-            token
+        await FinishAsync(name, token);
+
+        BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
+        bool isFull = parent is null;
+        bool isResumed = interrupted is not null;
+        return new BackupResult(finished, isFull, isResumed, _readBytes, _storedBytes);
+    }
+
+    private static BackupException CreateRemovedError() =>
+        new(
+            ErrorCode.ConcurrentChange,
+            "the backup, or the one that it builds on, was removed before it was complete; try again"
         );
-        if (!await chain.ExistsAsync(name, token))
+
+    /// <summary>Moves the blocks that are not zero to the start of the buffer, and returns their numbers.</summary>
+    /// <param name="blocks">The numbers of the blocks in the buffer.</param>
+    private static List<int> DropZeroBlocks(int[] blocks, byte[] buffer)
+    {
+        List<int> kept = [];
+        for (int i = 0; i < blocks.Length; i++)
         {
-            throw await AbandonAsync(name, token);
+            Span<byte> data = buffer.AsSpan(i * SegmentMap.BlockBytes, SegmentMap.BlockBytes);
+            if (data.ContainsAnyExcept((byte)0))
+            {
+                data.CopyTo(buffer.AsSpan(kept.Count * SegmentMap.BlockBytes));
+                kept.Add(blocks[i]);
+            }
         }
 
+        return kept;
+    }
+
+    /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
+    private async Task RemoveInterruptedAsync(string interrupted, StartRecord record, CancellationToken token)
+    {
+        await chain.RemoveAsync(interrupted, token);
+
+        // The data of an attempt that finished no segment is deleted now, or a backup that keeps failing would fill the
+        // target.
+        bool isAdopted = record.Resumes.Contains(interrupted);
+        List<string> unusedFiles = isAdopted ? [] : await chain.ListDataAsync(interrupted, token);
+        await chain.DeleteDataAsync(interrupted, unusedFiles, token);
+    }
+
+    /// <summary>Checks that the data can be trusted, writes the manifest, and records the backup as finished.</summary>
+    private async Task FinishAsync(string name, CancellationToken token)
+    {
+        // Neither the data nor the list of changes can be trusted if a snapshot has been removed by force.
+        Task sourceCheck = source.RefreshAsync(token);
+        Task parentCheck = ParentSnapshot?.RefreshAsync(token) ?? Task.CompletedTask;
+        await Task.WhenAll(sourceCheck, parentCheck);
+        await RequireStoredAsync(name, token);
+
+        // The parent has segments beyond the end if the volume has shrunk.
+        var segments = _segments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
+        _storedBytes += await chain.WriteManifestAsync(name, segments, token);
+
+        await RequireNotRemovedAsync(name, required: name, token);
         _storedBytes += await chain.FinishAsync(name, token);
-        BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
-        return new(finished, parent is null, interrupted is not null, _readBytes, _storedBytes);
     }
 
     /// <summary>
@@ -85,189 +137,270 @@ internal sealed class BackupWriter(
         CancellationToken token
     )
     {
-        if (interrupted is not null && !await chain.ExistsAsync(interrupted.Name, token))
+        if (interrupted is not null)
         {
-            throw await AbandonAsync(name, token);
+            await RequireNotRemovedAsync(name, required: interrupted.Name, token);
+        }
+
+        if (parent is null)
+        {
+            return [];
         }
 
         try
         {
-            return parent is null ? [] : await chain.ReadParentManifestAsync(parent.Name, token);
+            return await chain.ReadParentManifestAsync(parent.Name, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
-            BackupException removed = await AbandonAsync(name, token);
-            throw (await chain.ListAsync(token)).Any(backup => backup.IsComplete && backup.Id == parent!.Id)
-                ? e
-                : removed;
+            await chain.RemoveAsync(name, token);
+
+            // A parent that is still listed as complete is damaged. Otherwise it has just been removed.
+            BackupInfo[] backups = await chain.ListAsync(token);
+            if (backups.Any(backup => backup.IsComplete && backup.Id == parent.Id))
+            {
+                throw;
+            }
+
+            throw CreateRemovedError();
         }
     }
 
-    private async Task<BackupException> AbandonAsync(string name, CancellationToken token)
+    /// <summary>Removes this backup and throws if the start record of a required one no longer exists.</summary>
+    /// <param name="required">The name of this backup, or of one that it builds on.</param>
+    private async Task RequireNotRemovedAsync(string name, string required, CancellationToken token)
     {
-        await chain.RemoveAsync(name, token);
-        return new(
-            ErrorCode.ConcurrentChange,
-            "the backup, or the one that it builds on, was removed before it was complete; try again"
-        );
+        bool exists = await chain.ExistsAsync(required, token);
+        if (!exists)
+        {
+            await chain.RemoveAsync(name, token);
+            throw CreateRemovedError();
+        }
     }
 
-    /// <summary>A target can lose a write that it has acknowledged.</summary>
+    /// <summary>
+    /// Checks that the target lists all files that this attempt has written, because a target can lose a write that it
+    /// has acknowledged.
+    /// </summary>
     private async Task RequireStoredAsync(string name, CancellationToken token)
     {
-        string? lost = _segments
-            .Values.Where(s => s.Owner == name && s.Packs.Length > 0)
-            .SelectMany(s =>
-                s.Packs.Where(p => p.Owner == name).Select(p => $"{s.Number}.{p.Number}").Append($"{s.Number}.index")
-            )
-            .Except(await chain.ListDataAsync(name, token))
-            .FirstOrDefault();
-        _ = lost is null
-            ? 0
-            : throw new BackupException(
-                ErrorCode.IoError,
-                $"the target has lost {name}/{lost}, which was just written"
-            );
+        List<string> listed = await chain.ListDataAsync(name, token);
+        string? lost = GetWrittenFiles(name).Except(listed).FirstOrDefault();
+        if (lost is not null)
+        {
+            throw new BackupException(ErrorCode.IoError, $"the target has lost {name}/{lost}, which was just written");
+        }
     }
 
+    /// <summary>Returns the names of the packs and indexes that this attempt has written.</summary>
+    private IEnumerable<string> GetWrittenFiles(string name)
+    {
+        foreach (SegmentObjects segment in _segments.Values)
+        {
+            // A segment without packs is all zeros, and has no index either.
+            if (segment.Owner != name || segment.Packs.Length == 0)
+            {
+                continue;
+            }
+
+            foreach (SegmentObjects.PackId pack in segment.Packs.Where(pack => pack.Owner == name))
+            {
+                yield return DataFile.GetPackName(segment.Number, pack.Number);
+            }
+
+            yield return DataFile.GetIndexName(segment.Number);
+        }
+    }
+
+    /// <summary>Returns the segments that an interrupted attempt, or those that it resumed, have finished.</summary>
     private async Task<Dictionary<long, SegmentObjects>> FindFinishedSegmentsAsync(
         BackupInfo? interrupted,
         CancellationToken token
     )
     {
+        if (interrupted is null)
+        {
+            return [];
+        }
+
         ConcurrentDictionary<long, SegmentObjects> finished = [];
-        foreach (string owner in interrupted?.Record!.Resumes.Append(interrupted.Name) ?? [])
+        foreach (string owner in interrupted.Record!.Resumes.Append(interrupted.Name))
         {
             HashSet<string> files = [.. await chain.ListDataAsync(owner, token)];
-            await Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, limit) =>
+            await Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, innerToken) =>
             {
-                try
+                SegmentObjects? segment = await TryReadFinishedSegmentAsync(owner, file, files, innerToken);
+                if (segment is not null)
                 {
-                    if (
-                        file.Split('.') is [var text, "index"]
-                        && long.TryParse(text, out long number)
-                        && await chain.ReadIndexAsync(owner, number, source.Size, limit) is var index
-                        && index.Packs.All(pack => pack.Owner != owner || files.Contains($"{number}.{pack.Number}"))
-                    )
-                    {
-                        finished[number] = SegmentObjects.From(number, owner, index);
-                    }
-                }
-                catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
-                {
-                    // The segment is written again.
+                    finished[segment.Number] = segment;
                 }
             });
         }
 
-        return new(finished);
+        return new Dictionary<long, SegmentObjects>(finished);
     }
 
-    /// <summary>Lists the changes by segment, relative to its start.</summary>
-    private async IAsyncEnumerable<(long Number, List<VolumeExtent> Changes)> ListChangesAsync(
-        [EnumeratorCancellation] CancellationToken token
+    /// <summary>Returns a segment if a file is its intact index, and the packs of the same attempt exist.</summary>
+    /// <param name="owner">The name of the attempt.</param>
+    /// <param name="files">All files of the attempt.</param>
+    private async Task<SegmentObjects?> TryReadFinishedSegmentAsync(
+        string owner,
+        string file,
+        HashSet<string> files,
+        CancellationToken token
     )
     {
-        // If the volume has shrunk, the rest of its last segment must not reappear when it grows again.
-        long end = Math.Min(
-            parent?.Size ?? 0,
-            (source.Size + SegmentMap.Bytes - 1) / SegmentMap.Bytes * SegmentMap.Bytes
-        );
+        if (file.Split('.') is not [string digits, "index"] || !long.TryParse(digits, out long number))
+        {
+            return null;
+        }
+
+        SegmentIndex index;
+        try
+        {
+            index = await chain.ReadIndexAsync(owner, number, source.Size, token);
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+        {
+            // A segment whose index is damaged is written again.
+            return null;
+        }
+
+        var ownPacks = index.Packs.Where(pack => pack.Owner == owner);
+        bool hasAllPacks = ownPacks.All(pack => files.Contains(DataFile.GetPackName(number, pack.Number)));
+        return hasAllPacks ? SegmentObjects.From(number, owner, index) : null;
+    }
+
+    /// <summary>Lists the changes since the parent's snapshot, by segment.</summary>
+    private async IAsyncEnumerable<ChangedSegment> ListChangesAsync([EnumeratorCancellation] CancellationToken token)
+    {
         await using IAsyncEnumerator<VolumeExtent> extents = source
             .MapChangesAsync(ParentSnapshot?.Info.SnapshotId, 0, source.Size, token)
-            .Append(new(source.Size, end - source.Size, IsData: false))
+            .Append(GetTruncatedRange())
             .GetAsyncEnumerator(token);
-        (long number, List<VolumeExtent> changes) = (0, []);
+
+        ChangedSegment? segment = null;
         while (await pace.RunAsync(() => extents.MoveNextAsync().AsTask(), token))
         {
-            for (
-                long at = extents.Current.Offset, left = extents.Current.Length, length;
-                left > 0;
-                at += length, left -= length
-            )
+            VolumeExtent extent = extents.Current;
+            long position = extent.Offset;
+            long end = extent.Offset + extent.Length;
+            while (position < end)
             {
-                if (at / SegmentMap.Bytes != number && changes.Count > 0)
+                (long number, long offset) = Math.DivRem(position, SegmentMap.Bytes);
+                if (segment is not null && segment.Number != number)
                 {
-                    yield return (number, changes);
-                    changes = [];
+                    yield return segment;
+                    segment = null;
                 }
 
-                (number, long offset) = Math.DivRem(at, SegmentMap.Bytes);
-                changes.Add(new(offset, length = Math.Min(left, SegmentMap.Bytes - offset), extents.Current.IsData));
+                long length = Math.Min(end - position, SegmentMap.Bytes - offset);
+                segment ??= new ChangedSegment(number, Changes: []);
+                segment.Changes.Add(new VolumeExtent(offset, length, extent.IsData));
+                position += length;
             }
         }
 
-        if (changes.Count > 0)
+        if (segment is not null)
         {
-            yield return (number, changes);
+            yield return segment;
         }
     }
 
-    private async Task WriteSegmentAsync(string name, long number, List<VolumeExtent> changes, CancellationToken token)
+    /// <summary>
+    /// Returns the part of the last segment that the volume has lost by shrinking. It is recorded as a hole, so that
+    /// its data does not reappear when the volume grows again. The length is not positive if there is no such part.
+    /// </summary>
+    private VolumeExtent GetTruncatedRange()
     {
-        string? owner = _segments.GetValueOrDefault(number)?.Owner;
-        SegmentMap map = new(owner is null ? new() : await chain.ReadIndexAsync(owner, number, parent!.Size, token));
-        int[] pending = map.Apply(changes);
-        byte[] buffer = new byte[Math.Min(pending.Length, SegmentMap.PackBlocks) * SegmentMap.BlockBytes];
-        foreach ((int pack, int[] blocks) in pending.Chunk(SegmentMap.PackBlocks).Index())
+        long segments = (source.Size + SegmentMap.Bytes - 1) / SegmentMap.Bytes;
+        long end = Math.Min(parent?.Size ?? 0, segments * SegmentMap.Bytes);
+        return new VolumeExtent(source.Size, end - source.Size, IsData: false);
+    }
+
+    /// <summary>Writes the new packs of a segment, and then its index.</summary>
+    private async Task WriteSegmentAsync(string name, ChangedSegment segment, CancellationToken token)
+    {
+        long number = segment.Number;
+        SegmentMap map = new(await ReadParentIndexAsync(number, token));
+        int[] blocksToStore = map.Apply(segment.Changes);
+
+        int bufferBlocks = Math.Min(blocksToStore.Length, SegmentMap.PackBlocks);
+        byte[] buffer = new byte[bufferBlocks * SegmentMap.BlockBytes];
+        foreach ((int packNumber, int[] blocks) in blocksToStore.Chunk(SegmentMap.PackBlocks).Index())
         {
-            Func<CancellationToken, Task<int>>? upload = await pace.RunAsync(
-                async () =>
-                {
-                    List<int> used = await ReadAsync(number, blocks, buffer, token);
-                    map.Add(
-                        new()
-                        {
-                            Owner = name,
-                            Number = pack,
-                            Blocks = used.Count,
-                        },
-                        used
-                    );
-                    return used.Count == 0
-                        ? null
-                        : chain.EncodePack(name, number, pack, buffer.AsSpan(0, used.Count * SegmentMap.BlockBytes));
-                },
-                token
-            );
-            Interlocked.Add(ref _storedBytes, upload is null ? 0 : await upload(token));
-            Interlocked.Add(ref _readBytes, blocks.Length * SegmentMap.BlockBytes);
-            progress?.Report(blocks.Length * SegmentMap.BlockBytes);
+            // Reading and compressing count toward the duty cycle, but uploading does not.
+            var uploadAsync = await pace.RunAsync(() => PreparePackAsync(packNumber, blocks), token);
+            if (uploadAsync is not null)
+            {
+                int packBytes = await uploadAsync(token);
+                Interlocked.Add(ref _storedBytes, packBytes);
+            }
+
+            int readBytes = blocks.Length * SegmentMap.BlockBytes;
+            Interlocked.Add(ref _readBytes, readBytes);
+            progress?.Report(readBytes);
         }
 
         SegmentIndex index = map.ToIndex();
-        Interlocked.Add(
-            ref _storedBytes,
-            index.Packs.Count == 0 ? 0 : await chain.WriteIndexAsync(name, number, index, token)
-        );
-        _segments[number] = SegmentObjects.From(number, name, index);
-    }
-
-    /// <returns>The blocks that are not zero. Their data is at the start of the buffer.</returns>
-    private async Task<List<int>> ReadAsync(long segment, int[] blocks, byte[] buffer, CancellationToken token)
-    {
-        const int Block = SegmentMap.BlockBytes;
-        await Parallel.ForEachAsync(
-            SegmentMap.FindRuns(blocks),
-            BackupChain.InParallel(token, ReadsInFlight),
-            async (run, limit) =>
-                await source.ReadAsync(
-                    (segment * SegmentMap.Bytes) + (blocks[run.At] * Block),
-                    buffer.AsMemory(run.At * Block, run.Count * Block),
-                    limit
-                )
-        );
-        List<int> used = [];
-        foreach (
-            (int at, int block) in blocks
-                .Index()
-                .Where(b => buffer.AsSpan(b.Index * Block, Block).ContainsAnyExcept((byte)0))
-        )
+        if (index.Packs.Count > 0)
         {
-            Array.Copy(buffer, at * Block, buffer, used.Count * Block, Block);
-            used.Add(block);
+            int indexBytes = await chain.WriteIndexAsync(name, number, index, token);
+            Interlocked.Add(ref _storedBytes, indexBytes);
         }
 
-        return used;
+        _segments[number] = SegmentObjects.From(number, name, index);
+
+        // Returns the function that uploads the pack, or null if all of its blocks are zero.
+        async Task<Func<CancellationToken, Task<int>>?> PreparePackAsync(int packNumber, int[] blocks)
+        {
+            await ReadBlocksAsync(number, blocks, buffer, token);
+            List<int> stored = DropZeroBlocks(blocks, buffer);
+
+            SegmentIndex.Types.Pack pack = new()
+            {
+                Owner = name,
+                Number = packNumber,
+                Blocks = stored.Count,
+            };
+            map.Add(pack, stored);
+            if (stored.Count == 0)
+            {
+                return null;
+            }
+
+            return chain.EncodePack(name, number, packNumber, buffer.AsSpan(0, stored.Count * SegmentMap.BlockBytes));
+        }
     }
+
+    /// <summary>Reads the index of a segment in the parent, or returns an empty one if there is none.</summary>
+    private async Task<SegmentIndex> ReadParentIndexAsync(long number, CancellationToken token)
+    {
+        if (!_segments.TryGetValue(number, out SegmentObjects? inherited))
+        {
+            return new SegmentIndex();
+        }
+
+        return await chain.ReadIndexAsync(inherited.Owner, number, parent!.Size, token);
+    }
+
+    /// <summary>
+    /// Reads some blocks of a segment from the snapshot, and places them one after another in the buffer.
+    /// </summary>
+    private Task ReadBlocksAsync(long segment, int[] blocks, byte[] buffer, CancellationToken token)
+    {
+        ParallelOptions options = BackupChain.InParallel(token, ReadsInFlight);
+        return Parallel.ForEachAsync(SegmentMap.FindRuns(blocks), options, async (run, innerToken) =>
+        {
+            long offset = (segment * SegmentMap.Bytes) + (blocks[run.At] * SegmentMap.BlockBytes);
+            Memory<byte> destination = buffer.AsMemory(
+                run.At * SegmentMap.BlockBytes,
+                run.Count * SegmentMap.BlockBytes
+            );
+            await source.ReadAsync(offset, destination, innerToken);
+        });
+    }
+
+    /// <summary>The ranges of a segment that have changed, with offsets from the start of the segment.</summary>
+    private sealed record ChangedSegment(long Number, List<VolumeExtent> Changes);
 }

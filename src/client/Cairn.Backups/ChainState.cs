@@ -19,9 +19,12 @@ namespace Cairn.Backups;
 /// <param name="Inventory">It is empty if the file is missing or corrupt.</param>
 internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Owners, Inventory Inventory)
 {
+    // These are the suffixes of a backup's files in the directory of the records.
     public const string Start = ".start";
     public const string Manifest = ".manifest";
     public const string Tombstone = ".removed";
+
+    /// <summary>The name of the file in a backup's data directory that shows that the backup was finished.</summary>
     public const string Marker = "finished";
 
     /// <summary>
@@ -46,13 +49,16 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     public string[] GetBackups()
     {
         IEnumerable<string> unremoved = Inventory.Backups.Except(GetNames(Tombstone)).Except(PendingTombstones);
-        return [.. unremoved.Union(GetNames(Start)).Union(GetNames(Manifest)).Order(StringComparer.Ordinal)];
+        IEnumerable<string> withRecords = GetNames(Start).Union(GetNames(Manifest));
+        return [.. unremoved.Union(withRecords).Order(StringComparer.Ordinal)];
     }
 
+    /// <summary>Whether the target has shown a file in the directory of the records.</summary>
     public bool Has(string file) => Listed.Contains(file) || Unlisted.Contains(file);
 
     /// <summary>
-    /// The backups that were removed, even if they have records. Covering one without naming it replaces its tombstone.
+    /// The backups that were removed, even if they have records. An inventory that covers a backup without naming it
+    /// shows the removal as well as a tombstone does.
     /// </summary>
     public HashSet<string> GetRemoved() =>
         [.. GetNames(Tombstone), .. PendingTombstones, .. Inventory.Covered.Except(Inventory.Backups)];
@@ -69,10 +75,16 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     /// <remarks>
     /// Each backup first removes the attempts before it, so a later manifest shows that the inventory is outdated.
     /// </remarks>
-    public bool IsUnfinished(string name) =>
-        Inventory.Unfinished.ContainsKey(name)
-        && !Marked.Contains(name)
-        && GetNames(Manifest).All(other => string.CompareOrdinal(other, name) < 0);
+    public bool IsUnfinished(string name)
+    {
+        if (!Inventory.Unfinished.ContainsKey(name) || Marked.Contains(name))
+        {
+            return false;
+        }
+
+        bool hasOwnOrLaterManifest = GetNames(Manifest).Any(other => string.CompareOrdinal(other, name) >= 0);
+        return !hasOwnOrLaterManifest;
+    }
 
     public bool HasSameRecords(ChainState other) =>
         Listed.SetEquals(other.Listed) && Unlisted.SetEquals(other.Unlisted) && Inventory.Equals(other.Inventory);
@@ -88,6 +100,7 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         string[] present = [.. backups, .. Owners, .. GetNames(Tombstone)];
         next.Covered.AddRange(Inventory.Covered.Except(present).TakeLast(RememberedRemovals));
         next.Covered.AddRange(Inventory.Covered.Intersect(present));
+
         foreach (string name in backups.Where(IsUnfinished))
         {
             next.Unfinished[name] = Inventory.Unfinished[name];
@@ -109,6 +122,7 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
         // The user has confirmed that the lost backups are gone, so they count as removed by this process.
         ChainState remaining = this with { PendingTombstones = GetLostBackups() };
         Inventory inventory = remaining.GetNextInventory();
+
         string[] known = [.. GetBackups(), .. Owners, .. GetNames(Tombstone)];
         string[] uncovered = [.. known.Except(inventory.Covered)];
         inventory.Covered.AddRange(uncovered);
@@ -116,10 +130,20 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
     }
 
     /// <summary>The backups that have a file with this suffix.</summary>
-    public IEnumerable<string> GetNames(string suffix) =>
-        Listed
-            .Concat(Unlisted)
-            .Where(file => file.EndsWith(suffix, StringComparison.Ordinal))
-            .Select(file => file[..^suffix.Length])
-            .Where(name => BackupChain.IsBackupId($"{Id}-{name}"));
+    public IEnumerable<string> GetNames(string suffix)
+    {
+        foreach (string file in Listed.Concat(Unlisted))
+        {
+            if (!file.EndsWith(suffix, StringComparison.Ordinal))
+            {
+                continue;
+            }
+
+            string name = file[..^suffix.Length];
+            if (BackupChain.IsBackupId($"{Id}-{name}"))
+            {
+                yield return name;
+            }
+        }
+    }
 }

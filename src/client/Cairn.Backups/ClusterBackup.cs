@@ -5,12 +5,16 @@ namespace Cairn.Backups;
 /// </summary>
 internal static class ClusterBackup
 {
+    /// <summary>Checks that the other cluster can be reached, and that the volumes in its pool can be listed.</summary>
     public static async Task CheckAsync(TargetRecord target, CancellationToken token)
     {
         await using CairnClient remote = await ConnectAsync(target, token);
-        await (await VolumePool.OpenAsync(remote, target.ClusterPool, token)).ListAsync(token).AnyAsync(token);
+        VolumePool remotePool = await VolumePool.OpenAsync(remote, target.ClusterPool, token);
+        await remotePool.ListAsync(token).AnyAsync(token);
     }
 
+    /// <summary>Synchronizes a volume and its copy in the other cluster.</summary>
+    /// <param name="name">The name of the target, which is also that of the mirror.</param>
     /// <param name="schedules">
     /// The standby keeps the snapshots that any of them retains, or all if there are none.
     /// </param>
@@ -30,45 +34,68 @@ internal static class ClusterBackup
         MirrorOptions options = new()
         {
             Progress = progress,
-            Pace = read =>
-                pace.RunAsync(
-                    async () =>
-                    {
-                        await read();
-                        return 0;
-                    },
-                    token
-                ),
-            FindExpired = times =>
-                schedules.Aggregate(
-                    Enumerable.Range(0, schedules.Length == 0 ? 0 : times.Length),
-                    (expired, schedule) =>
-                        expired.Intersect(
-                            schedule.FindExpired([.. Enumerable.Range(0, times.Length)], i =>
-                                times[i].ToUnixTimeMilliseconds()
-                            )
-                        )
-                ),
+            Pace = read => PaceAsync(pace, read, token),
+            FindExpired = times => FindExpired(times, schedules),
         };
+
         VolumePool remotePool = await VolumePool.OpenAsync(remote, target.ClusterPool, token);
         MirrorResult result = await pool.Mirrors.SynchronizeAsync(volume, remotePool, name, options, token);
-        BackupInfo backup = new(result.Snapshot, IsComplete: true)
+        return ToBackupResult(result, volume, name);
+    }
+
+    private static Task PaceAsync(DutyCycle pace, Func<Task> read, CancellationToken token)
+    {
+        return pace.RunAsync(ReadAsync, token);
+
+        // A step must have a result, which is ignored here.
+        async Task<bool> ReadAsync()
         {
-            Record = new()
-            {
-                Pool = volume.Pool,
-                Volume = volume.Name,
-                Size = result.Source.Size,
-                Snapshot = result.Snapshot,
-                CreatedUnixMs = result.Destination.Synchronized?.ToUnixTimeMilliseconds() ?? 0,
-            },
+            await read();
+            return true;
+        }
+    }
+
+    /// <summary>
+    /// Returns the positions of the snapshots that no schedule retains. Without a schedule, none expires.
+    /// </summary>
+    /// <param name="times">The times of the snapshots, oldest first.</param>
+    private static IEnumerable<int> FindExpired(DateTimeOffset[] times, BackupSchedule[] schedules)
+    {
+        if (schedules.Length == 0)
+        {
+            return [];
+        }
+
+        int[] positions = [.. Enumerable.Range(0, times.Length)];
+        IEnumerable<int> expiredByAll = positions;
+        foreach (BackupSchedule schedule in schedules)
+        {
+            IEnumerable<int> expired = schedule.FindExpired(positions, i => times[i].ToUnixTimeMilliseconds());
+            expiredByAll = expiredByAll.Intersect(expired);
+        }
+
+        return expiredByAll;
+    }
+
+    private static BackupResult ToBackupResult(MirrorResult result, VolumeInfo volume, string targetName)
+    {
+        VolumeInfo copy = result.Destination;
+        StartRecord record = new()
+        {
+            Pool = volume.Pool,
+            Volume = volume.Name,
+            Size = result.Source.Size,
+            Snapshot = result.Snapshot,
+            CreatedUnixMs = copy.Synchronized?.ToUnixTimeMilliseconds() ?? 0,
         };
-        string cluster = result.Destination.MirrorName == "" ? $"cluster {name}" : "this cluster";
+        BackupInfo backup = new(result.Snapshot, IsComplete: true) { Record = record };
+
+        // Only the copy in this cluster records the name of the mirror.
+        string cluster = copy.MirrorName == "" ? $"cluster {targetName}" : "this cluster";
+        string readiness = copy.MirrorRole == MirrorRole.Ready ? ", which can be promoted" : "";
         return new BackupResult(backup, result.IsFull, IsResumed: false, result.Bytes, result.Bytes)
         {
-            Standby =
-                $"{result.Destination} in {cluster}"
-                + (result.Destination.MirrorRole == MirrorRole.Ready ? ", which can be promoted" : ""),
+            Standby = $"{copy} in {cluster}{readiness}",
         };
     }
 

@@ -29,6 +29,24 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
             );
         }
 
+        HashSet<string> keptOwners = FindKeptOwners(state, references);
+        bool IsGarbage(DataFile file) => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file);
+
+        DataFile[] garbage = [.. stored.Where(IsGarbage)];
+        RequireCovered(state, garbage);
+
+        DataFile? missing = references.Needed.Except(stored).FirstOrDefault();
+        string? missingPath = missing is null ? null : $"data/{state.Id}/{missing.Owner}/{missing.Name}";
+        return new CollectionPlan(garbage, FindObsoleteTombstones(state), missingPath);
+    }
+
+    /// <summary>
+    /// Returns the backups whose data directories are kept entirely: those that exist, and the attempts that a backup
+    /// without a manifest resumes.
+    /// </summary>
+    /// <exception cref="BackupException">The records do not show which data one of the backups needs.</exception>
+    private static HashSet<string> FindKeptOwners(ChainState state, ChainReferences references)
+    {
         string[] backups = state.GetBackups();
         HashSet<string> keptOwners = [.. backups];
         foreach (string name in backups.Except(references.Manifests))
@@ -37,7 +55,8 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
             {
                 throw CreateRefusal(
                     ErrorCode.DataCorrupt,
-                    $"the records of backup {state.Id}-{name} are missing or corrupt, and nothing shows that it was removed",
+                    $"the records of backup {state.Id}-{name} are missing or corrupt, "
+                        + "and nothing shows that it was removed",
                     "Check that the target is complete, or remove that backup with 'cairn backup rm'"
                 );
             }
@@ -47,19 +66,24 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
             {
                 throw CreateRefusal(
                     state.IsUnfinished(name) ? ErrorCode.InUse : ErrorCode.DataCorrupt,
-                    $"backup {state.Id}-{name} may need any data, because neither it nor the backup that it builds on has a manifest",
-                    "If it is running, try again later. Otherwise check that the target is complete, or remove it with 'cairn backup rm'"
+                    $"backup {state.Id}-{name} may need any data, "
+                        + "because neither it nor the backup that it builds on has a manifest",
+                    "If it is running, try again later. "
+                        + "Otherwise check that the target is complete, or remove it with 'cairn backup rm'"
                 );
             }
 
             keptOwners.UnionWith(start.Resumes);
         }
 
-        DataFile[] garbage =
-        [
-            .. stored.Where(file => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file)),
-        ];
-        string? uncovered = garbage.Select(static file => file.Owner).Except(state.Inventory.Covered).FirstOrDefault();
+        return keptOwners;
+    }
+
+    /// <summary>Refuses to delete anything if the inventory does not cover all of the garbage.</summary>
+    private static void RequireCovered(ChainState state, DataFile[] garbage)
+    {
+        IEnumerable<string> owners = garbage.Select(static file => file.Owner);
+        string? uncovered = owners.Except(state.Inventory.Covered).FirstOrDefault();
         if (uncovered is not null)
         {
             throw CreateRefusal(
@@ -69,12 +93,6 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
                     + "Check that the target is complete, and run 'cairn backup adopt'"
             );
         }
-
-        string? missing = references
-            .Needed.Except(stored)
-            .Select(file => $"data/{state.Id}/{file.Owner}/{file.Name}")
-            .FirstOrDefault();
-        return new CollectionPlan(garbage, FindObsoleteTombstones(state), missing);
     }
 
     private static string[] FindObsoleteTombstones(ChainState state)
@@ -89,7 +107,14 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 }
 
 /// <summary>An index, a pack or a marker, in the data directory of the backup that wrote it.</summary>
-internal sealed record DataFile(string Owner, string Name);
+internal sealed record DataFile(string Owner, string Name)
+{
+    public bool IsMarker => Name == ChainState.Marker;
+
+    public static string GetIndexName(long segment) => $"{segment}.index";
+
+    public static string GetPackName(long segment, int pack) => $"{segment}.{pack}";
+}
 
 /// <summary>What the readable records of a chain refer to.</summary>
 internal sealed class ChainReferences
@@ -107,8 +132,11 @@ internal sealed class ChainReferences
     {
         foreach (SegmentObjects segment in segments)
         {
-            Needed.Add(new DataFile(segment.Owner, $"{segment.Number}.index"));
-            Needed.UnionWith(segment.Packs.Select(pack => new DataFile(pack.Owner, $"{segment.Number}.{pack.Number}")));
+            Needed.Add(new DataFile(segment.Owner, DataFile.GetIndexName(segment.Number)));
+            foreach (SegmentObjects.PackId pack in segment.Packs)
+            {
+                Needed.Add(new DataFile(pack.Owner, DataFile.GetPackName(segment.Number, pack.Number)));
+            }
         }
 
         Manifests.Add(name);

@@ -7,19 +7,28 @@ namespace Cairn.Backups;
 /// <param name="percent">1 to 100. At 100, steps run concurrently.</param>
 internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
 {
-    /// <summary>A step that took longer was waiting for an outage to end.</summary>
+    /// <summary>The percentage at which steps are not delayed at all.</summary>
+    public const int Unlimited = 100;
+
+    /// <summary>
+    /// A step counts with at most this duration. One that took longer was waiting for an outage to end.
+    /// </summary>
     private static readonly TimeSpan MaxStep = TimeSpan.FromSeconds(1);
 
     /// <summary>Shorter pauses are added up, because a timer cannot measure them.</summary>
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(10);
 
     private readonly SemaphoreSlim _turn = new(1);
+
+    /// <summary>The pause that must follow the last step.</summary>
     private TimeSpan _pause;
+
+    /// <summary>The timestamp at which the last step ended.</summary>
     private long _endedAt = time.GetTimestamp();
 
     public async Task<T> RunAsync<T>(Func<Task<T>> step, CancellationToken token)
     {
-        if (percent >= 100)
+        if (percent >= Unlimited)
         {
             return await step();
         }
@@ -27,14 +36,22 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
         await _turn.WaitAsync(token);
         try
         {
-            TimeSpan left = _pause - time.GetElapsedTime(_endedAt);
-            await (left < MinPause ? Task.CompletedTask : Task.Delay(left, time, token));
-            long started = time.GetTimestamp();
+            TimeSpan remaining = _pause - time.GetElapsedTime(_endedAt);
+            TimeSpan postponed = TimeSpan.Zero;
+            if (remaining >= MinPause)
+            {
+                await Task.Delay(remaining, time, token);
+            }
+            else if (remaining > TimeSpan.Zero)
+            {
+                postponed = remaining;
+            }
+
+            long startedAt = time.GetTimestamp();
             T result = await step();
-            TimeSpan took = time.GetElapsedTime(started, _endedAt = time.GetTimestamp());
-            _pause =
-                (left > TimeSpan.Zero && left < MinPause ? left : default)
-                + ((took < MaxStep ? took : MaxStep) * (100 - percent) / percent);
+            _endedAt = time.GetTimestamp();
+
+            _pause = postponed + GetPauseAfter(time.GetElapsedTime(startedAt, _endedAt));
             return result;
         }
         finally
@@ -44,4 +61,10 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
     }
 
     public void Dispose() => _turn.Dispose();
+
+    private TimeSpan GetPauseAfter(TimeSpan step)
+    {
+        TimeSpan counted = step < MaxStep ? step : MaxStep;
+        return counted * (100 - percent) / percent;
+    }
 }

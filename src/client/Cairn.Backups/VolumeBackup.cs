@@ -9,14 +9,25 @@ namespace Cairn.Backups;
 /// <param name="target">The target's name, which marks its snapshots.</param>
 internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInfo volume, string target, DutyCycle pace)
 {
+    /// <summary>The number of random hexadecimal digits at the end of a snapshot's name.</summary>
+    private const int SuffixDigits = 8;
+
+    /// <summary>Whether the last run found unfinished backups, whose data may now be garbage.</summary>
     private bool _hasGarbage;
 
     public IProgress<long>? Progress { get; init; }
 
-    public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot) =>
-        snapshot.Name is { Length: > 8 } name
-        && name[..^8] == GetPrefix(target)
-        && name[^8..].All(char.IsAsciiHexDigitLower);
+    /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
+    public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
+    {
+        string name = snapshot.Name;
+        if (name is not { Length: > SuffixDigits })
+        {
+            return false;
+        }
+
+        return name[..^SuffixDigits] == GetPrefix(target) && name[^SuffixDigits..].All(char.IsAsciiHexDigitLower);
+    }
 
     /// <summary>Removes snapshots, except those that are open or have clones. The next backup tries again.</summary>
     public static async Task RemoveSnapshotsAsync(
@@ -31,15 +42,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             {
                 await pool.Snapshots.RemoveAsync(snapshot.Volume, [snapshot.Name], cancellationToken: token);
             }
-            catch (VolumeException e)
-                when (e is VolumeNotFoundException
-                    || ErrorCodes.FromName(e.Code)
-                        is ErrorCode.VolumeInUse
-                            or ErrorCode.VolumeHasClones
-                            or ErrorCode.VolumeIncomplete
-                )
+            catch (VolumeException e) when (e is VolumeNotFoundException || IsStillNeeded(e))
             {
-                // It has been removed, or is still needed.
+                // The snapshot has already been removed, or it is still needed.
             }
         }
     }
@@ -51,18 +56,10 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     {
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
+        BackupInfo? newest = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
 
-        // Neither the volume's ID nor the snapshot's present ID survives a move.
-        bool HasSnapshot(BackupInfo backup) =>
-            backup.Record is { } record
-            && snapshots.Any(s =>
-                s.Name == record.Snapshot && s.OriginalId == record.SnapshotId && s.Created == backup.Created
-            );
-        BackupInfo? newest = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup));
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
-        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.CanBeResumed);
-        bool HasBase(BackupInfo backup) => backup.Record!.Parent == "" || backup.Record.Parent == newest?.Name;
-        BackupInfo? resumable = last is not null && !isFull && HasSnapshot(last) && HasBase(last) ? last : null;
+        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newest, snapshots);
         _hasGarbage = unfinished.Length > 0;
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
         {
@@ -72,44 +69,37 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupResult> results = [];
         if (resumable is not null)
         {
-            StartRecord resumed = resumable.Record!.Clone();
-            resumed.Resumes.Clear();
-            results.Add(
-                await WriteAsync(backups, snapshots, resumed, resumed.Parent == "" ? null : newest, resumable, token)
-            );
-            backups.Add(newest = results[0].Backup);
+            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newest, token);
+            results.Add(resumed);
+            backups.Add(resumed.Backup);
+            newest = resumed.Backup;
         }
 
-        // This also keeps attempts that fail early from leaving a snapshot each.
+        // Removing the old snapshots now also keeps attempts that fail early from leaving a snapshot each.
         await RemoveOtherSnapshotsAsync(newest, token);
-        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(
-            volume,
-            GetPrefix(target) + RandomNumberGenerator.GetHexString(8, lowercase: true),
+        string snapshotName = GetPrefix(target) + RandomNumberGenerator.GetHexString(SuffixDigits, lowercase: true);
+        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, snapshotName, token);
+
+        BackupInfo? parent = isFull ? null : newest;
+        StartRecord start = CreateStartRecord(snapshot, policy, parent);
+        BackupResult result = await WriteAsync(
+            backups,
+            [snapshot, .. snapshots],
+            start,
+            parent,
+            interrupted: null,
             token
         );
-        StartRecord start = new()
-        {
-            Pool = volume.Pool,
-            Volume = volume.Name,
-            VolumeId = volume.Id,
-            Size = snapshot.Volume.Size,
-            ObjectSize = volume.ObjectSize,
-            SnapshotId = snapshot.Id,
-            Snapshot = snapshot.Name,
-            CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(),
-            Policy = policy,
-            Parent = isFull ? "" : newest?.Name ?? "",
-        };
-        results.Add(
-            await WriteAsync(backups, [snapshot, .. snapshots], start, isFull ? null : newest, interrupted: null, token)
-        );
-        await RemoveOtherSnapshotsAsync(results[^1].Backup, token);
+        results.Add(result);
+
+        await RemoveOtherSnapshotsAsync(result.Backup, token);
         return results;
     }
 
     /// <summary>
     /// Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.
     /// </summary>
+    /// <param name="schedule">The policy's rules, or null if no backup expires.</param>
     public async Task PruneAsync(string policy, BackupSchedule? schedule, CancellationToken token)
     {
         BackupInfo[] expired = [];
@@ -125,11 +115,18 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         }
 
         // Collecting reads every manifest, so it is skipped if nothing can have become garbage.
-        if ((expired.Length > 0 || _hasGarbage) && await chain.CollectAsync(token) is { } missing)
+        if (expired.Length == 0 && !_hasGarbage)
+        {
+            return;
+        }
+
+        string? missing = await chain.CollectAsync(token);
+        if (missing is not null)
         {
             throw new BackupException(
                 ErrorCode.DataCorrupt,
-                $"backups are damaged: {missing} is missing; run 'cairn backup create {target} {volume} --full' unless you have, and "
+                $"backups are damaged: {missing} is missing; "
+                    + $"run 'cairn backup create {target} {volume} --full' unless you have, and "
                     + $"remove those that fail 'cairn backup verify {target}'"
             );
         }
@@ -137,9 +134,51 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
 
+    private static bool IsStillNeeded(VolumeException refusal) =>
+        ErrorCodes.FromName(refusal.Code)
+            is ErrorCode.VolumeInUse
+                or ErrorCode.VolumeHasClones
+                or ErrorCode.VolumeIncomplete;
+
+    /// <summary>Returns whether the volume still has the snapshot that a backup was taken from.</summary>
+    private static bool HasSnapshot(BackupInfo backup, IReadOnlyList<VolumeSnapshot> snapshots)
+    {
+        StartRecord? record = backup.Record;
+        if (record is null)
+        {
+            return false;
+        }
+
+        // The original ID is compared, because neither the volume's ID nor the snapshot's present ID survives a move.
+        return snapshots.Any(snapshot =>
+            snapshot.Name == record.Snapshot
+            && snapshot.OriginalId == record.SnapshotId
+            && snapshot.Created == backup.Created
+        );
+    }
+
     /// <summary>
-    /// An incomplete backup may never have been finished, so it must not take the place of any other.
+    /// Returns the last interrupted backup if its snapshot and its parent are still usable, or else null.
     /// </summary>
+    /// <param name="newest">The newest backup that can be a parent.</param>
+    private static BackupInfo? FindResumable(
+        BackupInfo[] unfinished,
+        BackupInfo? newest,
+        IReadOnlyList<VolumeSnapshot> snapshots
+    )
+    {
+        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.CanBeResumed);
+        if (last is null || !HasSnapshot(last, snapshots))
+        {
+            return null;
+        }
+
+        string parentName = last.Record!.Parent;
+        bool hasUsableParent = parentName == "" || parentName == newest?.Name;
+        return hasUsableParent ? last : null;
+    }
+
+    /// <summary>Returns the backups of a policy that its rules no longer retain.</summary>
     private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
     {
         static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
@@ -147,6 +186,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         BackupInfo[] managed = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
         BackupInfo[] complete = [.. managed.Where(static backup => backup.IsComplete)];
         List<BackupInfo> expired = [.. schedule.FindExpired(complete, GetTimeMs)];
+
+        // An incomplete backup may never have been finished, so it must not take the place of any other. Each one is
+        // therefore judged separately, against the complete ones.
         foreach (BackupInfo incomplete in managed.Except(complete))
         {
             BackupInfo[] rivals = [.. managed.Where(backup => backup.IsComplete || backup == incomplete)];
@@ -159,15 +201,50 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         return [.. expired];
     }
 
-    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token) =>
-        await RemoveSnapshotsAsync(
-            pool,
-            (await pool.Snapshots.ListAsync(volume, token)).Where(s =>
-                IsSnapshotFor(target, s) && s.Name != kept?.Snapshot
-            ),
-            token
-        );
+    private StartRecord CreateStartRecord(VolumeSnapshot snapshot, string policy, BackupInfo? parent)
+    {
+        return new StartRecord
+        {
+            Pool = volume.Pool,
+            Volume = volume.Name,
+            VolumeId = volume.Id,
+            Size = snapshot.Volume.Size,
+            ObjectSize = volume.ObjectSize,
+            SnapshotId = snapshot.Id,
+            Snapshot = snapshot.Name,
+            CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(),
+            Policy = policy,
+            Parent = parent?.Name ?? "",
+        };
+    }
 
+    /// <summary>Removes the volume's snapshots for this target, except that of one backup.</summary>
+    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token)
+    {
+        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
+        var others = snapshots.Where(snapshot => IsSnapshotFor(target, snapshot) && snapshot.Name != kept?.Snapshot);
+        await RemoveSnapshotsAsync(pool, others, token);
+    }
+
+    /// <summary>Completes an interrupted backup under a new name.</summary>
+    private Task<BackupResult> ResumeAsync(
+        List<BackupInfo> backups,
+        IReadOnlyList<VolumeSnapshot> snapshots,
+        BackupInfo interrupted,
+        BackupInfo? newest,
+        CancellationToken token
+    )
+    {
+        // The writer fills the list again, with the attempts whose segments it adopts.
+        StartRecord record = interrupted.Record!.Clone();
+        record.Resumes.Clear();
+
+        BackupInfo? parent = record.Parent == "" ? null : newest;
+        return WriteAsync(backups, snapshots, record, parent, interrupted, token);
+    }
+
+    /// <summary>Opens the snapshots that a start record needs, and writes its backup.</summary>
+    /// <param name="backups">The existing backups, after which the new name must sort.</param>
     private async Task<BackupResult> WriteAsync(
         List<BackupInfo> backups,
         IReadOnlyList<VolumeSnapshot> snapshots,
@@ -177,21 +254,14 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         CancellationToken token
     )
     {
-        // By ID, because the name may have been given to another snapshot since it was checked.
-        Task<Volume> OpenAsync(string name) =>
-            pool.Snapshots.OpenAsync(volume, $"{snapshots.First(s => s.Name == name).Id}", token);
-
         // The parent's snapshot is not read, but must not be removed in the meantime.
-        await using Volume? held = parent is null ? null : await OpenAsync(parent.Snapshot);
+        await using Volume? parentSnapshot = parent is null ? null : await OpenAsync(parent.Snapshot);
         await using Volume source = await OpenAsync(record.Snapshot);
         try
         {
-            return await new BackupWriter(chain, source, parent, pace, Progress) { ParentSnapshot = held }.RunAsync(
-                BackupChain.CreateName(backups),
-                record,
-                interrupted,
-                token
-            );
+            BackupWriter writer = new(chain, source, parent, pace, Progress) { ParentSnapshot = parentSnapshot };
+            string name = BackupChain.CreateName(backups);
+            return await writer.RunAsync(name, record, interrupted, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
@@ -200,6 +270,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
                 $"the previous backup is damaged: {e.Message}; run 'cairn backup create {target} {volume} --full'",
                 e
             );
+        }
+
+        // A snapshot is opened by its ID, because the name may have been given to another one since it was checked.
+        Task<Volume> OpenAsync(string snapshotName)
+        {
+            VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == snapshotName);
+            return pool.Snapshots.OpenAsync(volume, $"{snapshot.Id}", token);
         }
     }
 }

@@ -8,78 +8,126 @@ namespace Cairn.Backups.Format;
 /// <summary>
 /// Compresses an object, and encrypts or checksums it together with its path, so that no other can replace it.
 /// </summary>
-/// <remarks>Each encryption has a key of its own, so the constant nonce is never used twice.</remarks>
+/// <remarks>
+/// A stored object consists of a salt if it is encrypted, a Zstandard frame, and a tag, which is either that of AES-GCM
+/// or a checksum. Each encryption has a key of its own, derived from the salt, so the constant nonce is never used
+/// twice with one key.
+/// </remarks>
 internal sealed class BackupObjectCodec(byte[]? key)
 {
+    /// <summary>The <see cref="KeyCheck"/> of a target without a key.</summary>
+    public const string Unencrypted = "unencrypted";
+
+    /// <summary>The length of the <see cref="KeyCheck"/> of a key.</summary>
+    public const int KeyCheckDigits = 2 * KeyCheckBytes;
+
+    private const int KeyCheckBytes = 16;
+    private const int MinKeyBytes = 32;
+    private const int MaxKeyBytes = 1024;
+    private const int AesKeyBytes = 32;
+    private const int SaltBytes = 32;
+    private const int NonceBytes = 12;
     private const int TagBytes = 16;
 
-    private static readonly byte[] Nonce = new byte[12];
+    private static readonly byte[] Nonce = new byte[NonceBytes];
 
-    private readonly int _saltBytes = key is null ? 0 : 32;
+    /// <summary>The offset of the frame in a stored object, which is the length of its salt.</summary>
+    private readonly int _frameOffset = key is null ? 0 : SaltBytes;
 
     /// <summary>Identifies the key without revealing it.</summary>
-    public string KeyCheck { get; } =
-        key is null ? "unencrypted"
-        : key.Length is >= 32 and <= 1024
-            ? Convert.ToHexStringLower(HKDF.DeriveKey(HashAlgorithmName.SHA256, key, 16, [], [.. "check"u8]))
-        : throw new BackupException(
-            ErrorCode.InvalidArgument,
-            $"the key has {key.Length} bytes, but needs 32 to 1,024; create one with 'openssl rand -hex 32'"
-        );
+    public string KeyCheck { get; } = CreateKeyCheck(key);
 
+    /// <summary>Returns the stored form of an object.</summary>
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content)
     {
         using Compressor zstd = new(level: 3);
-        byte[] stored = GC.AllocateUninitializedArray<byte>(
-            _saltBytes + Compressor.GetCompressBound(content.Length) + TagBytes
-        );
-        Span<byte> frame = stored.AsSpan(_saltBytes, zstd.Wrap(content, stored.AsSpan(_saltBytes)));
-        Span<byte> tag = stored.AsSpan(_saltBytes + frame.Length, TagBytes);
+        int maxFrameBytes = Compressor.GetCompressBound(content.Length);
+        byte[] stored = GC.AllocateUninitializedArray<byte>(_frameOffset + maxFrameBytes + TagBytes);
+        int frameBytes = zstd.Wrap(content, stored.AsSpan(_frameOffset));
+
+        Span<byte> frame = stored.AsSpan(_frameOffset, frameBytes);
+        Span<byte> tag = stored.AsSpan(_frameOffset + frameBytes, TagBytes);
         if (key is null)
         {
             Hash(path, frame).CopyTo(tag);
         }
         else
         {
-            RandomNumberGenerator.Fill(stored.AsSpan(0, _saltBytes));
+            RandomNumberGenerator.Fill(stored.AsSpan(0, SaltBytes));
             using AesGcm cipher = CreateCipher(path, stored);
-            cipher.Encrypt(Nonce, frame, frame, tag);
+            cipher.Encrypt(Nonce, plaintext: frame, ciphertext: frame, tag);
         }
 
-        return new(stored, 0, _saltBytes + frame.Length + TagBytes);
+        return new ArraySegment<byte>(stored, 0, _frameOffset + frameBytes + TagBytes);
     }
 
+    /// <summary>Returns the content of a stored object.</summary>
     /// <param name="stored">It is decrypted in place.</param>
     /// <returns>Null if the object is damaged, or its content is longer than the limit.</returns>
     public byte[]? TryDecode(string path, byte[] stored, int maxBytes)
     {
-        if (stored.Length <= _saltBytes + TagBytes)
+        if (stored.Length <= _frameOffset + TagBytes)
         {
             return null;
         }
 
-        Span<byte> frame = stored.AsSpan(_saltBytes..^TagBytes),
-            tag = stored.AsSpan(^TagBytes);
+        Span<byte> frame = stored.AsSpan(_frameOffset..^TagBytes);
+        Span<byte> tag = stored.AsSpan(^TagBytes);
         try
         {
-            using AesGcm? cipher = key is null ? null : CreateCipher(path, stored);
-            cipher?.Decrypt(Nonce, frame, tag, frame);
-            if (
-                (key is null && !tag.SequenceEqual(Hash(path, frame)))
-                || Decompressor.GetDecompressedSize(frame) > (ulong)maxBytes
-            )
+            if (key is not null)
+            {
+                using AesGcm cipher = CreateCipher(path, stored);
+                cipher.Decrypt(Nonce, ciphertext: frame, tag, plaintext: frame);
+            }
+            else if (!tag.SequenceEqual(Hash(path, frame)))
             {
                 return null;
             }
 
-            using Decompressor zstd = new();
-            byte[] content = new byte[Decompressor.GetDecompressedSize(frame)];
-            return zstd.Unwrap(frame, content.AsSpan()) == content.Length ? content : null;
+            return TryDecompress(frame, maxBytes);
         }
         catch (Exception e) when (e is AuthenticationTagMismatchException or ZstdException)
         {
             return null;
         }
+    }
+
+    /// <exception cref="BackupException">The key is too short or too long.</exception>
+    private static string CreateKeyCheck(byte[]? key)
+    {
+        if (key is null)
+        {
+            return Unencrypted;
+        }
+
+        if (key.Length is < MinKeyBytes or > MaxKeyBytes)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                $"the key has {key.Length} bytes, but needs 32 to 1,024; create one with 'openssl rand -hex 32'"
+            );
+        }
+
+        byte[] check = HKDF.DeriveKey(HashAlgorithmName.SHA256, key, KeyCheckBytes, salt: [], info: [.. "check"u8]);
+        return Convert.ToHexStringLower(check);
+    }
+
+    /// <returns>
+    /// Null if the content is longer than the limit, or does not have the length that the frame states.
+    /// </returns>
+    private static byte[]? TryDecompress(ReadOnlySpan<byte> frame, int maxBytes)
+    {
+        ulong length = Decompressor.GetDecompressedSize(frame);
+        if (length > (ulong)maxBytes)
+        {
+            return null;
+        }
+
+        using Decompressor zstd = new();
+        byte[] content = new byte[length];
+        int written = zstd.Unwrap(frame, content.AsSpan());
+        return written == content.Length ? content : null;
     }
 
     private static byte[] Hash(string path, ReadOnlySpan<byte> frame)
@@ -90,9 +138,12 @@ internal sealed class BackupObjectCodec(byte[]? key)
         return hash.GetCurrentHash();
     }
 
-    private AesGcm CreateCipher(string path, byte[] stored) =>
-        new(
-            HKDF.DeriveKey(HashAlgorithmName.SHA256, key!, 32, stored[.._saltBytes], Encoding.UTF8.GetBytes(path)),
-            TagBytes
-        );
+    /// <summary>Derives the cipher for one object from its path, and from the salt at its start.</summary>
+    private AesGcm CreateCipher(string path, byte[] stored)
+    {
+        byte[] salt = stored[..SaltBytes];
+        byte[] info = Encoding.UTF8.GetBytes(path);
+        byte[] objectKey = HKDF.DeriveKey(HashAlgorithmName.SHA256, key!, AesKeyBytes, salt, info);
+        return new AesGcm(objectKey, TagBytes);
+    }
 }

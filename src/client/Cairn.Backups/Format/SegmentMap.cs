@@ -14,16 +14,24 @@ namespace Cairn.Backups.Format;
 internal sealed class SegmentMap
 {
     public const int BlockBytes = VolumePool.BlockBytes;
+
+    /// <summary>The number of blocks in a full pack.</summary>
     public const int PackBlocks = 1024;
+
+    /// <summary>The most packs that one backup writes for a segment.</summary>
     public const int PacksPerBackup = 16;
+
+    // These are the size of a segment.
     public const int Blocks = PackBlocks * PacksPerBackup;
     public const int Bytes = Blocks * BlockBytes;
 
     /// <summary>
-    /// Bounds the requests of a restore. It costs an increment at most about 1/128 of the segment for each new pack.
+    /// The most packs that an index refers to, which bounds the requests of a restore. The limit costs an increment at
+    /// most about 1/128 of the segment for each new pack.
     /// </summary>
     public const int MaxPacks = 128;
 
+    /// <summary>The place of a block that is in no pack, and so reads as zeros.</summary>
     private const int Zero = -1;
 
     private readonly List<Pack> _packs = [];
@@ -47,26 +55,41 @@ internal sealed class SegmentMap
         }
     }
 
+    /// <summary>
+    /// Returns whether an index from a target is within all limits, and its extents ascend without overlap.
+    /// </summary>
     /// <param name="blocks">The number of the volume's blocks from the start of the segment.</param>
-    public static bool IsValid(SegmentIndex index, long blocks) =>
-        index.Packs.Count <= MaxPacks
-        && index.Packs.All(static p => p is { Blocks: > 0 and <= PackBlocks, Number: >= 0 and < PacksPerBackup })
-        && index.Extents.All(e =>
-            e is { Block: >= 0, Count: > 0, Pack: >= 0, PackBlock: >= 0 }
-            && e.Pack < index.Packs.Count
-            && e.Count <= Math.Min(Math.Min(blocks, Blocks) - e.Block, index.Packs[e.Pack].Blocks - e.PackBlock)
-        )
-        && index
-            .Extents.Zip(index.Extents.Skip(1))
-            .All(static pair => pair.First.Block + pair.First.Count <= pair.Second.Block);
+    public static bool IsValid(SegmentIndex index, long blocks)
+    {
+        if (index.Packs.Count > MaxPacks || !index.Packs.All(IsValidPack))
+        {
+            return false;
+        }
+
+        long segmentBlocks = Math.Min(blocks, Blocks);
+        int previousEnd = 0;
+        foreach (Extent extent in index.Extents)
+        {
+            if (extent.Block < previousEnd || !IsValidExtent(extent, index, segmentBlocks))
+            {
+                return false;
+            }
+
+            previousEnd = extent.Block + extent.Count;
+        }
+
+        return true;
+    }
 
     /// <summary>Groups ascending block numbers into runs of consecutive ones.</summary>
     /// <returns>For each run, its position in the list and its length.</returns>
     public static IEnumerable<(int At, int Count)> FindRuns(int[] blocks)
     {
-        for (int start = 0, end = 1; start < blocks.Length; end++)
+        int start = 0;
+        for (int end = 1; end <= blocks.Length; end++)
         {
-            if (end == blocks.Length || blocks[end] != blocks[end - 1] + 1)
+            bool isEndOfRun = end == blocks.Length || blocks[end] != blocks[end - 1] + 1;
+            if (isEndOfRun)
             {
                 yield return (start, end - start);
                 start = end;
@@ -80,47 +103,33 @@ internal sealed class SegmentMap
     public int[] Apply(IReadOnlyList<VolumeExtent> changes)
     {
         List<int> stored = [];
-        int changed = 0;
+        int changedBlocks = 0;
         foreach (VolumeExtent change in changes)
         {
-            (int first, int count) = ((int)(change.Offset / BlockBytes), (int)(change.Length / BlockBytes));
+            int first = (int)(change.Offset / BlockBytes);
+            int count = (int)(change.Length / BlockBytes);
             Array.Fill(_places, Zero, first, count);
-            stored.AddRange(Enumerable.Range(first, change.IsData ? count : 0));
-            changed += count;
-        }
+            changedBlocks += count;
 
-        List<(int Size, int[] Live)> packs = ListLivePacks();
+            if (change.IsData)
+            {
+                stored.AddRange(Enumerable.Range(first, count));
+            }
+        }
 
         // With this budget, random overwrites settle at about 1.6 times the live data.
-        int budget = changed * 2 / 3;
-        void Move(ReadOnlySpan<int> blocks)
+        AddBlocksToMove(stored, budget: changedBlocks * 2 / 3);
+
+        foreach (int block in stored)
         {
-            stored.AddRange(blocks);
-            budget -= blocks.Length;
+            _places[block] = Zero;
         }
 
-        while (
-            packs.Count + Math.Min(PacksPerBackup, (stored.Count + Math.Max(budget, 0) + PackBlocks - 1) / PackBlocks)
-            > MaxPacks
-        )
-        {
-            Move(packs[^1].Live);
-            packs.RemoveAt(packs.Count - 1);
-        }
-
-        foreach (
-            (_, int[] live) in packs
-                .Where(static p => 2 * p.Live.Length < p.Size)
-                .OrderBy(static p => (double)p.Live.Length / p.Size)
-        )
-        {
-            Move(live.AsSpan(0, Math.Clamp(budget, 0, live.Length)));
-        }
-
-        stored.ForEach(block => _places[block] = Zero);
         return [.. stored.Order()];
     }
 
+    /// <summary>Records a new pack.</summary>
+    /// <param name="blocks">The blocks that it stores, in order.</param>
     public void Add(Pack pack, IReadOnlyList<int> blocks)
     {
         for (int i = 0; i < blocks.Count; i++)
@@ -135,45 +144,95 @@ internal sealed class SegmentMap
     public SegmentIndex ToIndex()
     {
         SegmentIndex index = new();
-        Dictionary<int, int> positions = [];
-        for (int block = FindStored(0); block < Blocks; )
+        Dictionary<int, int> newPositions = [];
+        int block = FindStored(0);
+        while (block < Blocks)
         {
-            int place = _places[block];
-            int count = CountRun(block);
-            if (positions.TryAdd(place / PackBlocks, positions.Count))
+            (int pack, int packBlock) = Math.DivRem(_places[block], PackBlocks);
+            if (!newPositions.TryGetValue(pack, out int position))
             {
-                index.Packs.Add(_packs[place / PackBlocks]);
+                position = index.Packs.Count;
+                newPositions.Add(pack, position);
+                index.Packs.Add(_packs[pack]);
             }
 
-            (int pack, int packBlock) = Math.DivRem(place, PackBlocks);
-            index.Extents.Add(
-                new Extent
-                {
-                    Block = block,
-                    Count = count,
-                    Pack = positions[pack],
-                    PackBlock = packBlock,
-                }
-            );
-            block = FindStored(block + count);
+            Extent extent = new()
+            {
+                Block = block,
+                Count = CountRun(block),
+                Pack = position,
+                PackBlock = packBlock,
+            };
+            index.Extents.Add(extent);
+            block = FindStored(block + extent.Count);
         }
 
         return index;
     }
 
+    private static bool IsValidPack(Pack pack) =>
+        pack is { Blocks: > 0 and <= PackBlocks, Number: >= 0 and < PacksPerBackup };
+
+    /// <summary>Returns whether an extent is not empty, and is within both the segment and an existing pack.</summary>
+    private static bool IsValidExtent(Extent extent, SegmentIndex index, long segmentBlocks)
+    {
+        if (extent.Block < 0 || extent.PackBlock < 0 || extent.Count <= 0)
+        {
+            return false;
+        }
+
+        if (extent.Pack < 0 || extent.Pack >= index.Packs.Count)
+        {
+            return false;
+        }
+
+        long restOfSegment = segmentBlocks - extent.Block;
+        int restOfPack = index.Packs[extent.Pack].Blocks - extent.PackBlock;
+        return extent.Count <= restOfSegment && extent.Count <= restOfPack;
+    }
+
+    /// <summary>Returns the number of packs that a backup writes for some blocks.</summary>
+    private static int CountNewPacks(int blocks) => Math.Min(PacksPerBackup, (blocks + PackBlocks - 1) / PackBlocks);
+
+    /// <summary>Chooses unchanged blocks to store again, so that their old packs are no longer needed.</summary>
+    /// <param name="stored">The blocks that will be stored, to which the chosen ones are added.</param>
+    /// <param name="budget">The number of blocks to move. More are moved if <see cref="MaxPacks"/> requires it.</param>
+    private void AddBlocksToMove(List<int> stored, int budget)
+    {
+        // While the index could get too many packs, the pack with the fewest live blocks is moved entirely.
+        List<LivePack> packs = ListLivePacks();
+        while (packs.Count + CountNewPacks(stored.Count + budget) > MaxPacks)
+        {
+            int[] live = packs[^1].LiveBlocks;
+            packs.RemoveAt(packs.Count - 1);
+            stored.AddRange(live);
+            budget = Math.Max(budget - live.Length, 0);
+        }
+
+        // The rest of the budget is spent on the packs that are less than half live, the emptiest first.
+        IEnumerable<LivePack> sparse = packs.Where(static pack => pack.IsMostlyDead);
+        foreach (LivePack pack in sparse.OrderBy(static pack => pack.LiveFraction))
+        {
+            int count = Math.Min(budget, pack.LiveBlocks.Length);
+            stored.AddRange(pack.LiveBlocks.AsSpan(0, count));
+            budget -= count;
+        }
+    }
+
     /// <summary>
     /// Lists the packs that are in use, with the blocks that they store. Those with the most blocks come first.
     /// </summary>
-    private List<(int Size, int[] Live)> ListLivePacks()
+    private List<LivePack> ListLivePacks()
     {
-        OrderedDictionary<int, List<int>> live = [];
-        for (int block = FindStored(0); block < Blocks; )
+        OrderedDictionary<int, List<int>> blocksByPack = [];
+        int block = FindStored(0);
+        while (block < Blocks)
         {
             int pack = _places[block] / PackBlocks;
-            if (!live.TryGetValue(pack, out List<int>? blocks))
+            if (!blocksByPack.TryGetValue(pack, out List<int>? blocks))
             {
                 blocks = [];
-                live.Add(pack, blocks);
+                blocksByPack.Add(pack, blocks);
             }
 
             int count = CountRun(block);
@@ -181,11 +240,8 @@ internal sealed class SegmentMap
             block = FindStored(block + count);
         }
 
-        return
-        [
-            .. live.OrderByDescending(static pack => pack.Value.Count)
-                .Select(pack => (_packs[pack.Key].Blocks, pack.Value.ToArray())),
-        ];
+        var packs = blocksByPack.Select(entry => new LivePack(_packs[entry.Key].Blocks, [.. entry.Value]));
+        return [.. packs.OrderByDescending(static pack => pack.LiveBlocks.Length)];
     }
 
     /// <summary>Returns the first block from this one on that is not zero, or the end of the segment.</summary>
@@ -207,5 +263,15 @@ internal sealed class SegmentMap
         }
 
         return count;
+    }
+
+    /// <summary>A pack that the segment still uses.</summary>
+    /// <param name="Size">The number of blocks that were written to it.</param>
+    /// <param name="LiveBlocks">The blocks of the segment that are still mapped to it.</param>
+    private readonly record struct LivePack(int Size, int[] LiveBlocks)
+    {
+        public bool IsMostlyDead => 2 * LiveBlocks.Length < Size;
+
+        public double LiveFraction => (double)LiveBlocks.Length / Size;
     }
 }

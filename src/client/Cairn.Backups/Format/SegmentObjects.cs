@@ -1,54 +1,93 @@
 namespace Cairn.Backups.Format;
 
 /// <summary>The objects that store one segment of a backup: an entry of the manifest.</summary>
+/// <remarks>
+/// A manifest lists the name of each owner once, and refers to it by its position. It stores a pack as one number:
+/// <see cref="SegmentMap.PacksPerBackup"/> times the position of its owner, plus the pack's number.
+/// </remarks>
 /// <param name="Owner">The backup that wrote the index.</param>
-internal sealed record SegmentObjects(long Number, string Owner, (string Owner, int Number)[] Packs)
+internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.PackId[] Packs)
 {
-    public static SegmentObjects From(long number, string owner, SegmentIndex index) =>
-        new(number, owner, [.. index.Packs.Select(static pack => (pack.Owner, pack.Number))]);
+    /// <summary>The offset of a segment with a lower number fits in a long.</summary>
+    private const long NumberLimit = long.MaxValue / SegmentMap.Bytes;
 
+    public static SegmentObjects From(long number, string owner, SegmentIndex index) =>
+        new(number, owner, [.. index.Packs.Select(static pack => new PackId(pack.Owner, pack.Number))]);
+
+    /// <summary>Returns the manifest of some segments. Those without packs read as zeros, and are omitted.</summary>
     public static Manifest Encode(IEnumerable<SegmentObjects> segments)
     {
-        OrderedDictionary<string, uint> owners = [];
-        uint GetPosition(string owner) =>
-            owners.TryAdd(owner, (uint)owners.Count) ? (uint)owners.Count - 1 : owners[owner];
         Manifest manifest = new();
-        manifest.Segments.AddRange(
-            segments
-                .Where(static s => s.Packs.Length > 0)
-                .OrderBy(static s => s.Number)
-                .Select(s => new Manifest.Types.Segment
-                {
-                    Number = s.Number,
-                    Owner = GetPosition(s.Owner),
-                    Packs =
-                    {
-                        s.Packs.Select(pack =>
-                            (GetPosition(pack.Owner) * SegmentMap.PacksPerBackup) + (uint)pack.Number
-                        ),
-                    },
-                })
-        );
-        manifest.Owners.AddRange(owners.Keys);
+        Dictionary<string, uint> ownerPositions = [];
+        IEnumerable<SegmentObjects> withData = segments.Where(static segment => segment.Packs.Length > 0);
+        foreach (SegmentObjects segment in withData.OrderBy(static segment => segment.Number))
+        {
+            uint indexOwner = GetOrAddOwner(segment.Owner);
+            Manifest.Types.Segment encoded = new() { Number = segment.Number, Owner = indexOwner };
+            foreach (PackId pack in segment.Packs)
+            {
+                uint packOwner = GetOrAddOwner(pack.Owner);
+                encoded.Packs.Add((packOwner * SegmentMap.PacksPerBackup) + (uint)pack.Number);
+            }
+
+            manifest.Segments.Add(encoded);
+        }
+
         return manifest;
+
+        uint GetOrAddOwner(string owner)
+        {
+            if (!ownerPositions.TryGetValue(owner, out uint position))
+            {
+                position = (uint)manifest.Owners.Count;
+                ownerPositions.Add(owner, position);
+                manifest.Owners.Add(owner);
+            }
+
+            return position;
+        }
     }
 
-    public static bool IsValid(Manifest manifest) =>
-        manifest.Segments.All(s =>
-            s.Number is >= 0 and < long.MaxValue / SegmentMap.Bytes
-            && s.Owner < manifest.Owners.Count
-            && s.Packs.All(pack => pack / SegmentMap.PacksPerBackup < manifest.Owners.Count)
-        )
-        && manifest.Segments.Zip(manifest.Segments.Skip(1)).All(static pair => pair.First.Number < pair.Second.Number);
+    /// <summary>
+    /// Returns whether the segments of a manifest from a target ascend, and refer only to listed owners.
+    /// </summary>
+    public static bool IsValid(Manifest manifest)
+    {
+        long previousNumber = -1;
+        foreach (Manifest.Types.Segment segment in manifest.Segments)
+        {
+            bool hasValidNumber = segment.Number > previousNumber && segment.Number < NumberLimit;
+            if (!hasValidNumber || !HasValidOwners(segment, manifest.Owners.Count))
+            {
+                return false;
+            }
 
-    public static IEnumerable<SegmentObjects> Decode(Manifest manifest) =>
-        manifest.Segments.Select(s => new SegmentObjects(
-            s.Number,
-            manifest.Owners[(int)s.Owner],
-            [
-                .. s.Packs.Select(p =>
-                    (manifest.Owners[(int)(p / SegmentMap.PacksPerBackup)], (int)(p % SegmentMap.PacksPerBackup))
-                ),
-            ]
-        ));
+            previousNumber = segment.Number;
+        }
+
+        return true;
+    }
+
+    /// <param name="manifest">Must be valid.</param>
+    public static IEnumerable<SegmentObjects> Decode(Manifest manifest)
+    {
+        foreach (Manifest.Types.Segment segment in manifest.Segments)
+        {
+            PackId[] packs = [.. segment.Packs.Select(pack => DecodePack(manifest, pack))];
+            yield return new SegmentObjects(segment.Number, manifest.Owners[(int)segment.Owner], packs);
+        }
+    }
+
+    private static bool HasValidOwners(Manifest.Types.Segment segment, int ownerCount) =>
+        segment.Owner < ownerCount && segment.Packs.All(pack => pack / SegmentMap.PacksPerBackup < ownerCount);
+
+    private static PackId DecodePack(Manifest manifest, uint encoded)
+    {
+        int ownerPosition = (int)(encoded / SegmentMap.PacksPerBackup);
+        int number = (int)(encoded % SegmentMap.PacksPerBackup);
+        return new PackId(manifest.Owners[ownerPosition], number);
+    }
+
+    /// <summary>Identifies a pack of a segment by the backup that wrote it, and by its number in that backup.</summary>
+    public readonly record struct PackId(string Owner, int Number);
 }

@@ -5,148 +5,190 @@ using Microsoft.Win32.SafeHandles;
 namespace Cairn.Backups.Stores;
 
 /// <summary>Stores each object as a file, which only the owner of the directory can read.</summary>
+/// <remarks>
+/// An object is written to a temporary file, which is synced and then renamed. So after a crash it is either complete
+/// or absent.
+/// </remarks>
 internal sealed class DirectoryBackupStore(string root) : IBackupStore
 {
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    /// <summary>The errno EINVAL.</summary>
     private const int InvalidArgument = 22;
 
     /// <summary>Whether the header has been seen. A directory that is being prepared has none yet.</summary>
     private volatile bool _isPrepared;
 
-    public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
-        RunAsync<byte[]?>("read", path, token, file =>
-        {
-            try
-            {
-                // A FIFO has no length, and opening it would block.
-                if (new FileInfo(file) is not { Length: > 0 and <= IBackupStore.MaxObjectBytes, LinkTarget: null })
-                {
-                    return [];
-                }
-
-                using FileStream input = new(
-                    file,
-                    FileMode.Open,
-                    FileAccess.Read,
-                    FileShare.ReadWrite | FileShare.Delete,
-                    bufferSize: 0
-                );
-
-                // The file may have been replaced since its length was checked.
-                byte[] content = new byte[Math.Min(input.Length, IBackupStore.MaxObjectBytes)];
-                input.ReadExactly(content);
-                return content;
-            }
-            catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
-            {
-                return null;
-            }
-        });
+    public Task<byte[]?> ReadAsync(string path, CancellationToken token) => RunAsync("read", path, Read, token);
 
     public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
-        RunAsync("write", path, token, file =>
-        {
-            string directory = Directory.Exists(root) ? root : throw new IOException("the directory does not exist");
-            foreach (string name in path.Split('/')[..^1])
-            {
-                // The entry is synced even if it exists, because its creator may not have done so yet.
-                Directory.CreateDirectory(Path.Combine(directory, name), Private | UnixFileMode.UserExecute);
-                Sync(directory);
-                directory = Path.Combine(directory, name);
-            }
+        ChangeAsync("write", path, file => Write(path, file, content), token);
 
-            // Creating it exclusively does not follow a symbolic link.
-            FileStreamOptions options = new()
-            {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                BufferSize = 0,
-                UnixCreateMode = Private,
-            };
+    public Task DeleteAsync(string path, CancellationToken token) =>
+        ChangeAsync("delete", path, file => Delete(path, file), token);
 
-            // Other objects have a fixed temporary name, by which a removal finds what a killed writer has left.
-            string partial = BackupChain.HasSeveralWriters(path)
-                ? $"{file}.{Guid.NewGuid():N}.partial"
-                : $"{file}.partial";
-            File.Delete(partial);
-            try
-            {
-                using (FileStream output = new(partial, options))
-                {
-                    output.Write(content);
-                    output.Flush(flushToDisk: true);
-                }
-
-                File.Move(partial, file, overwrite: true);
-            }
-            catch (IOException)
-            {
-                File.Delete(partial);
-                throw;
-            }
-
-            return Sync(directory);
-        });
-
-    public Task DeleteAsync(string path, CancellationToken token) => RunAsync("delete", path, token, file =>
-        {
-            string directory = Path.GetDirectoryName(file)!;
-            try
-            {
-                File.Delete(file);
-                if (!path.StartsWith("data/", StringComparison.Ordinal))
-                {
-                    return Sync(directory); // Data that reappears after a power failure is only garbage.
-                }
-
-                if (!Directory.EnumerateFileSystemEntries(directory).Any())
-                {
-                    Directory.Delete(directory);
-                }
-            }
-            catch (DirectoryNotFoundException)
-            {
-                // A concurrent deletion has emptied it.
-            }
-
-            return true;
-        });
-
-    public Task<List<string>> ListAsync(string path, CancellationToken token) =>
-        RunAsync<List<string>>("list", path, token, full =>
-        {
-            try
-            {
-                return
-                [
-                    .. Directory
-                        .EnumerateFileSystemEntries(full)
-                        .Select(static e => Path.GetFileName(e))
-                        .Order(StringComparer.Ordinal),
-                ];
-            }
-            catch (DirectoryNotFoundException)
-            {
-                return [];
-            }
-        });
+    public Task<List<string>> ListAsync(string path, CancellationToken token) => RunAsync("list", path, List, token);
 
     public void Dispose()
     {
         // Nothing stays open.
     }
 
-    private static bool Sync(string directory)
+    /// <returns>Null if the file does not exist, or no bytes if it cannot be a valid object.</returns>
+    private static byte[]? Read(string file)
     {
-        using SafeFileHandle handle = new(Libc.open(directory, flags: 0, mode: 0), ownsHandle: true);
+        try
+        {
+            // A FIFO has no length, and opening it would block.
+            FileInfo info = new(file);
+            bool hasValidLength = info.Length is > 0 and <= IBackupStore.MaxObjectBytes;
+            if (!hasValidLength || info.LinkTarget is not null)
+            {
+                return [];
+            }
 
-        // Not every file system can sync a directory.
-        return (!handle.IsInvalid && Libc.fsync(handle) == 0) || Marshal.GetLastPInvokeError() == InvalidArgument
-            ? true
-            : throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
+            FileShare share = FileShare.ReadWrite | FileShare.Delete;
+            using FileStream input = new(file, FileMode.Open, FileAccess.Read, share, bufferSize: 0);
+
+            // The file may have been replaced since its length was checked.
+            byte[] content = new byte[Math.Min(input.Length, IBackupStore.MaxObjectBytes)];
+            input.ReadExactly(content);
+            return content;
+        }
+        catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return null;
+        }
     }
 
-    /// <summary>An empty mount point would otherwise look like a target without backups, and accept writes.</summary>
+    /// <summary>Creates a file, and syncs its content.</summary>
+    private static void CreateFile(string file, ArraySegment<byte> content)
+    {
+        // Creating the file exclusively does not follow a symbolic link.
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            BufferSize = 0,
+            UnixCreateMode = Private,
+        };
+        using FileStream output = new(file, options);
+        output.Write(content);
+        output.Flush(flushToDisk: true);
+    }
+
+    /// <summary>Deletes a file, and also its directory if that is a data directory which has become empty.</summary>
+    /// <param name="path">The path of the object in the target.</param>
+    /// <param name="file">The full path of its file.</param>
+    private static void Delete(string path, string file)
+    {
+        string directory = Path.GetDirectoryName(file)!;
+        try
+        {
+            File.Delete(file);
+
+            // The deletion of data is not synced, because data that reappears after a power failure is only garbage.
+            bool isData = path.StartsWith("data/", StringComparison.Ordinal);
+            if (!isData)
+            {
+                Sync(directory);
+            }
+            else if (!Directory.EnumerateFileSystemEntries(directory).Any())
+            {
+                Directory.Delete(directory);
+            }
+        }
+        catch (DirectoryNotFoundException)
+        {
+            // A concurrent deletion has emptied and removed the directory.
+        }
+    }
+
+    private static List<string> List(string directory)
+    {
+        try
+        {
+            IEnumerable<string> entries = Directory.EnumerateFileSystemEntries(directory);
+            return [.. entries.Select(static entry => Path.GetFileName(entry)).Order(StringComparer.Ordinal)];
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return [];
+        }
+    }
+
+    /// <summary>Makes the changes to the entries of a directory durable.</summary>
+    private static void Sync(string directory)
+    {
+        using SafeFileHandle handle = new(Libc.open(directory, flags: 0, mode: 0), ownsHandle: true);
+        if (!handle.IsInvalid)
+        {
+            int result = Libc.fsync(handle);
+            if (result == 0)
+            {
+                return;
+            }
+        }
+
+        // Not every file system can sync a directory.
+        bool isUnsupported = Marshal.GetLastPInvokeError() == InvalidArgument;
+        if (!isUnsupported)
+        {
+            throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+    }
+
+    /// <param name="path">The path of the object in the target.</param>
+    /// <param name="file">The full path of its file.</param>
+    private void Write(string path, string file, ArraySegment<byte> content)
+    {
+        string directory = CreateParentDirectories(path);
+
+        // An object with a single writer has a fixed temporary name, by which a removal finds what a killed writer has
+        // left.
+        string partial = BackupChain.HasSeveralWriters(path) ? $"{file}.{Guid.NewGuid():N}.partial" : $"{file}.partial";
+        File.Delete(partial);
+        try
+        {
+            CreateFile(partial, content);
+            File.Move(partial, file, overwrite: true);
+        }
+        catch (IOException)
+        {
+            File.Delete(partial);
+            throw;
+        }
+
+        Sync(directory);
+    }
+
+    /// <summary>
+    /// Durably creates the directories in an object's path, and returns the full path of the last one.
+    /// </summary>
+    private string CreateParentDirectories(string path)
+    {
+        if (!Directory.Exists(root))
+        {
+            throw new IOException("the directory does not exist");
+        }
+
+        string directory = root;
+        foreach (string name in path.Split('/')[..^1])
+        {
+            // The entry is synced even if it exists, because its creator may not have done so yet.
+            string child = Path.Combine(directory, name);
+            Directory.CreateDirectory(child, Private | UnixFileMode.UserExecute);
+            Sync(directory);
+            directory = child;
+        }
+
+        return directory;
+    }
+
+    /// <summary>
+    /// Throws if the header file has disappeared. An empty mount point would otherwise look like a target without
+    /// backups, and accept writes.
+    /// </summary>
     private void RequireMounted()
     {
         if (File.Exists(Path.Combine(root, BackupRepository.Header)))
@@ -161,29 +203,46 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         }
     }
 
-    private Task<T> RunAsync<T>(string verb, string path, CancellationToken token, Func<string, T> work) =>
-        Task.Run(
-            () =>
+    /// <summary>Like <see cref="RunAsync"/>, for work that has no result.</summary>
+    private Task ChangeAsync(string verb, string path, Action<string> change, CancellationToken token)
+    {
+        return RunAsync(verb, path, Apply, token);
+
+        bool Apply(string file)
+        {
+            change(file);
+            return true;
+        }
+    }
+
+    /// <summary>
+    /// Runs blocking work on the thread pool as the owner of the directory, and translates its failures.
+    /// </summary>
+    /// <param name="verb">What the work does, for the error message.</param>
+    /// <param name="work">Gets the full path.</param>
+    private Task<T> RunAsync<T>(string verb, string path, Func<string, T> work, CancellationToken token)
+    {
+        return Task.Run(RunAsOwner, token);
+
+        T RunAsOwner()
+        {
+            try
             {
-                try
-                {
-                    return FileOwnership.RunAsOwner(root, () =>
-                    {
-                        RequireMounted();
-                        T result = work(Path.Combine(root, path));
-                        RequireMounted();
-                        return result;
-                    });
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    throw new BackupException(
-                        e is IOException ? ErrorCode.IoError : ErrorCode.FileAccessDenied,
-                        $"cannot {verb} {path} in {root}: {e.Message}",
-                        e
-                    );
-                }
-            },
-            token
-        );
+                return FileOwnership.RunAsOwner(root, RunWhileMounted);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                ErrorCode code = e is IOException ? ErrorCode.IoError : ErrorCode.FileAccessDenied;
+                throw new BackupException(code, $"cannot {verb} {path} in {root}: {e.Message}", e);
+            }
+        }
+
+        T RunWhileMounted()
+        {
+            RequireMounted();
+            T result = work(Path.Combine(root, path));
+            RequireMounted();
+            return result;
+        }
+    }
 }

@@ -13,8 +13,10 @@ namespace Cairn.Backups.Stores;
 /// </summary>
 internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
 {
+    private const string DefaultRegion = "us-east-1";
+
     /// <summary>
-    /// For a request with its retries. Four packs in flight need about 0.5 Mbit/s to finish within it.
+    /// The timeout for a request with its retries. Four packs in flight need about 0.5 Mbit/s to finish within it.
     /// </summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromMinutes(5);
 
@@ -33,20 +35,17 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
     private readonly TimeProvider _time;
     private readonly string _url;
     private readonly string _bucket;
+
+    /// <summary>What precedes the path of an object in its key. It is empty or ends with a slash.</summary>
     private readonly string _prefix;
 
     public S3BackupStore(BackupLocation location, TimeProvider time)
     {
-        if (
-            !Uri.TryCreate(location.Url, UriKind.Absolute, out Uri? url)
-            || url is not { Scheme: "http" or "https", UserInfo: "", Query: "", Fragment: "" }
-            || url.LocalPath.Split('/', StringSplitOptions.RemoveEmptyEntries) is not [var bucket, .. var prefix]
-        )
+        Uri url = ParseUrl(location.Url);
+        string[] segments = url.LocalPath.Split('/', StringSplitOptions.RemoveEmptyEntries);
+        if (segments.Length == 0)
         {
-            throw new BackupException(
-                ErrorCode.InvalidArgument,
-                "invalid location: expected https://HOST/BUCKET[/PREFIX], or a directory"
-            );
+            throw CreateInvalidLocation();
         }
 
         if (location.AccessKey == "" || location.SecretKey == "")
@@ -59,78 +58,34 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
 
         if (url.Scheme == "https")
         {
-            // The executable does not load the system's CAs by itself.
-            X509ChainPolicy trust = new()
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck,
-            };
-            trust.CustomTrustStore.ImportFromPem(
-                location.TrustedCas is [_, ..] given
-                    ? given
-                    : string.Concat(SystemCas.Where(File.Exists).Select(File.ReadAllText))
-            );
-            _handler.SslOptions.CertificateChainPolicy = trust;
+            _handler.SslOptions.CertificateChainPolicy = CreateTrustPolicy(location);
         }
 
-        (_time, _url, _bucket, _prefix) = (
-            time,
-            location.Url,
-            bucket,
-            string.Concat(prefix.Select(static name => $"{name}/"))
-        );
-        _client = new(
-            location.AccessKey,
-            location.SecretKey,
-            new AmazonS3Config
-            {
-                ServiceURL = url.GetLeftPart(UriPartial.Authority),
-                AuthenticationRegion =
-                    location.Region is [_, ..] region ? region
-                    : url.Host.Split('.') is ["s3", .., var named, "amazonaws", "com"] ? named
-                    : "us-east-1",
-                ForcePathStyle = true,
-                HttpClientFactory = this,
-                RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
-                ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
-            }
-        );
+        _time = time;
+        _url = location.Url;
+        _bucket = segments[0];
+        _prefix = string.Concat(segments.Skip(1).Select(static name => $"{name}/"));
+
+        AmazonS3Config config = new()
+        {
+            ServiceURL = url.GetLeftPart(UriPartial.Authority),
+            AuthenticationRegion = GetRegion(location, url),
+            ForcePathStyle = true,
+            HttpClientFactory = this,
+            RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
+            ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
+        };
+        _client = new AmazonS3Client(location.AccessKey, location.SecretKey, config);
     }
 
     public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
         new(_handler, disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
-        RunAsync<byte[]?>("read", path, token, async limit =>
-        {
-            try
-            {
-                using GetObjectResponse response = await _client.GetObjectAsync(_bucket, _prefix + path, limit);
-                byte[] content = new byte[
-                    response.ContentLength is >= 0 and <= IBackupStore.MaxObjectBytes ? response.ContentLength : 0
-                ];
-                await response.ResponseStream.ReadExactlyAsync(content, limit);
-                return content;
-            }
-            catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
-            {
-                return null;
-            }
-        });
+        RunAsync("read", path, token, limit => GetObjectAsync(path, limit));
 
     public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
-        RunAsync("write", path, token, limit => _client.PutObjectAsync(
-                new()
-                {
-                    BucketName = _bucket,
-                    Key = _prefix + path,
-                    ContentType = "application/octet-stream",
-                    UseChunkEncoding = false,
-                    InputStream = new MemoryStream(content.Array!, content.Offset, content.Count),
-                    MD5Digest = Convert.ToBase64String(MD5.HashData(content)), // Buckets with object lock require it.
-                },
-                limit
-            ));
+        RunAsync("write", path, token, limit => PutObjectAsync(path, content, limit));
 
     public Task DeleteAsync(string path, CancellationToken token) =>
         RunAsync("delete", path, token, limit => _client.DeleteObjectAsync(_bucket, _prefix + path, limit));
@@ -144,28 +99,29 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
             Prefix = $"{_prefix}{path}/",
             Delimiter = "/",
         };
-        do
+        while (true)
         {
             ListObjectsV2Response page = await RunAsync("list", path, token, limit =>
                 _client.ListObjectsV2Async(request, limit)
             );
-            names.AddRange(
-                (page.S3Objects?.Select(static o => o.Key) ?? [])
-                    .Concat(page.CommonPrefixes ?? [])
-                    .Select(key => key[Math.Min(key.Length, request.Prefix.Length)..].TrimEnd('/'))
-                    .Where(static name => name != "")
-            );
+            names.AddRange(GetNames(page, request.Prefix));
+            if (page.IsTruncated != true)
+            {
+                return [.. names.Distinct().Order(StringComparer.Ordinal)];
+            }
 
             // Garbage collection must not take a part of a listing for the whole.
-            request.ContinuationToken =
-                page.IsTruncated != true ? null
-                : page.NextContinuationToken is [_, ..] next && next != request.ContinuationToken ? next
-                : throw new BackupException(
+            string? next = page.NextContinuationToken;
+            if (string.IsNullOrEmpty(next) || next == request.ContinuationToken)
+            {
+                throw new BackupException(
                     ErrorCode.IoError,
                     $"cannot list {path} in {_url}: the server does not continue the listing"
                 );
-        } while (request.ContinuationToken is not null);
-        return [.. names.Distinct().Order(StringComparer.Ordinal)];
+            }
+
+            request.ContinuationToken = next;
+        }
     }
 
     public void Dispose()
@@ -174,6 +130,123 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
         _handler.Dispose();
     }
 
+    /// <summary>Parses an HTTP or HTTPS URL that has nothing but a host, a port and a path.</summary>
+    private static Uri ParseUrl(string text)
+    {
+        if (!Uri.TryCreate(text, UriKind.Absolute, out Uri? url))
+        {
+            throw CreateInvalidLocation();
+        }
+
+        if (url is not { Scheme: "http" or "https", UserInfo: "", Query: "", Fragment: "" })
+        {
+            throw CreateInvalidLocation();
+        }
+
+        return url;
+    }
+
+    private static BackupException CreateInvalidLocation() =>
+        new(ErrorCode.InvalidArgument, "invalid location: expected https://HOST/BUCKET[/PREFIX], or a directory");
+
+    /// <summary>Returns a policy that trusts the CAs of a location or, if it has none, those of the system.</summary>
+    private static X509ChainPolicy CreateTrustPolicy(BackupLocation location)
+    {
+        string pem = location.TrustedCas;
+        if (string.IsNullOrEmpty(pem))
+        {
+            // The executable does not load the system's CAs by itself.
+            pem = string.Concat(SystemCas.Where(File.Exists).Select(File.ReadAllText));
+        }
+
+        X509ChainPolicy trust = new()
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+        };
+        trust.CustomTrustStore.ImportFromPem(pem);
+        return trust;
+    }
+
+    /// <summary>Returns the region to sign for.</summary>
+    private static string GetRegion(BackupLocation location, Uri url)
+    {
+        if (!string.IsNullOrEmpty(location.Region))
+        {
+            return location.Region;
+        }
+
+        if (url.Host.Split('.') is ["s3", .., string region, "amazonaws", "com"])
+        {
+            return region;
+        }
+
+        return DefaultRegion;
+    }
+
+    /// <summary>
+    /// Returns the names of the objects and the common prefixes in a page, relative to the listed prefix.
+    /// </summary>
+    private static IEnumerable<string> GetNames(ListObjectsV2Response page, string prefix)
+    {
+        IEnumerable<string> objectKeys = page.S3Objects?.Select(static listed => listed.Key) ?? [];
+        IEnumerable<string> commonPrefixes = page.CommonPrefixes ?? [];
+        foreach (string key in objectKeys.Concat(commonPrefixes))
+        {
+            int start = Math.Min(key.Length, prefix.Length);
+            string name = key[start..].TrimEnd('/');
+            if (name != "")
+            {
+                yield return name;
+            }
+        }
+    }
+
+    private static string DescribeFailure(Exception failure) =>
+        failure switch
+        {
+            OperationCanceledException => "the request timed out",
+            AmazonS3Exception refusal => $"{refusal.ErrorCode}: {refusal.Message}",
+            _ => failure.GetBaseException().Message,
+        };
+
+    /// <returns>Null if the object does not exist, or no bytes if its length is unknown or too large.</returns>
+    private async Task<byte[]?> GetObjectAsync(string path, CancellationToken token)
+    {
+        try
+        {
+            using GetObjectResponse response = await _client.GetObjectAsync(_bucket, _prefix + path, token);
+            bool hasValidLength = response.ContentLength is >= 0 and <= IBackupStore.MaxObjectBytes;
+            long length = hasValidLength ? response.ContentLength : 0;
+
+            byte[] content = new byte[length];
+            await response.ResponseStream.ReadExactlyAsync(content, token);
+            return content;
+        }
+        catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+        {
+            return null;
+        }
+    }
+
+    private Task<PutObjectResponse> PutObjectAsync(string path, ArraySegment<byte> content, CancellationToken token)
+    {
+        PutObjectRequest request = new()
+        {
+            BucketName = _bucket,
+            Key = _prefix + path,
+            ContentType = "application/octet-stream",
+            UseChunkEncoding = false,
+            InputStream = new MemoryStream(content.Array!, content.Offset, content.Count),
+
+            // Buckets with object lock require the digest.
+            MD5Digest = Convert.ToBase64String(MD5.HashData(content)),
+        };
+        return _client.PutObjectAsync(request, token);
+    }
+
+    /// <summary>Runs a request with a timeout, and translates its failures.</summary>
+    /// <param name="verb">What the request does, for the error message.</param>
     private async Task<T> RunAsync<T>(
         string verb,
         string path,
@@ -189,18 +262,9 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             // The SDK passes on the exceptions of HTTP, TLS, sockets and XML.
-            throw new BackupException(
-                e is AmazonS3Exception { StatusCode: HttpStatusCode.Forbidden }
-                    ? ErrorCode.PermissionDenied
-                    : ErrorCode.IoError,
-                $"cannot {verb} {path} in {_url}: "
-                    + (
-                        e is OperationCanceledException ? "the request timed out"
-                        : e is AmazonS3Exception refusal ? $"{refusal.ErrorCode}: {e.Message}"
-                        : e.GetBaseException().Message
-                    ),
-                e
-            );
+            bool isForbidden = e is AmazonS3Exception { StatusCode: HttpStatusCode.Forbidden };
+            ErrorCode code = isForbidden ? ErrorCode.PermissionDenied : ErrorCode.IoError;
+            throw new BackupException(code, $"cannot {verb} {path} in {_url}: {DescribeFailure(e)}", e);
         }
     }
 }
