@@ -49,10 +49,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                     (_random.Next(1, 4) * Segment) + (_random.Next(64) * 4096),
                     allowShrink: true
                 );
-                _content
-                    .Keys.Where(offset => offset >= _volume.Size)
-                    .ToList()
-                    .ForEach(offset => _content.Remove(offset));
+                foreach (long offset in _content.Keys.Where(offset => offset >= _volume.Size).ToList())
+                {
+                    _content.Remove(offset);
+                }
             }
 
             BackupResult result = Assert.Single(await BackUpAsync());
@@ -62,7 +62,11 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 await WriteAsync();
                 await Pool.Snapshots.RestoreAsync(_volume, result.Backup.Snapshot);
                 _content.Clear();
-                _expected[result.Backup.Snapshot].ToList().ForEach(block => _content.Add(block.Key, block.Value));
+                foreach ((long offset, byte value) in _expected[result.Backup.Snapshot])
+                {
+                    _content.Add(offset, value);
+                }
+
                 await Open()
                     .RemoveAsync([
                         .. (await CheckAsync()).SkipLast(1).Where(_ => _random.Next(2) == 0).Select(static b => b.Id),
@@ -326,7 +330,8 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         await WriteAsync();
 
         // The only request between choosing the base and opening it is the removal of an abandoned attempt.
-        (int objects, int listing) = (_objects.Count, 0);
+        int objects = _objects.Count;
+        int listing = 0;
         await Assert.ThrowsAsync<IOException>(() =>
             BackUpAsync(_ => _objects.Count > objects ? throw new IOException() : Task.CompletedTask)
         );
@@ -433,9 +438,10 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
         finally
         {
-            (await Pool.Snapshots.ListAsync(_volume))
-                .ToList()
-                .ForEach(snapshot => _expected.TryAdd(snapshot.Name, [.. _content]));
+            foreach (VolumeSnapshot snapshot in await Pool.Snapshots.ListAsync(_volume))
+            {
+                _expected.TryAdd(snapshot.Name, [.. _content]);
+            }
         }
     }
 

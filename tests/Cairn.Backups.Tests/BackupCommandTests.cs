@@ -158,7 +158,8 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     [Fact]
     public async Task The_service_mirrors_a_volume_with_the_rights_in_the_guide_and_follows_a_failover()
     {
-        (string standby, string profile) = ($"{_name}/{_name}", $"profile volumes pool={_name}");
+        string standby = $"{_name}/{_name}";
+        string profile = $"profile volumes pool={_name}";
         await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync(
             "auth",

@@ -39,10 +39,8 @@ public sealed class BackupScheduleTests
     [Fact]
     public void A_failed_backup_is_retried_within_a_quarter_of_an_hour_but_not_at_once()
     {
-        (BackupSchedule schedule, StatusRecord status) = (
-            new(["daily=1"]),
-            new() { FailureUnixMs = Midnight, Failures = 1000 }
-        );
+        BackupSchedule schedule = new(["daily=1"]);
+        StatusRecord status = new() { FailureUnixMs = Midnight, Failures = 1000 };
 
         Assert.False(schedule.IsDue(status, Midnight + 60_000));
         Assert.True(schedule.IsDue(status, Midnight + (Hour / 4)));

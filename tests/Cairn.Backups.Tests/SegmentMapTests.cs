@@ -72,10 +72,15 @@ public sealed class SegmentMapTests
         {
             foreach ((int first, int count, bool isData) in changes)
             {
-                Enumerable.Range(first, count).ToList().ForEach(block => Content[block] = isData ? ++_last : 0);
+                for (int block = first; block < first + count; block++)
+                {
+                    Content[block] = isData ? ++_last : 0;
+                }
             }
 
-            (SegmentMap map, string owner) = (new(Index), $"{++_last}");
+            SegmentMap map = new(Index);
+            _last++;
+            string owner = $"{_last}";
             int[] pending = map.Apply([
                 .. changes.Select(static c => new VolumeExtent(c.Block * 4096L, c.Count * 4096L, c.IsData)),
             ]);

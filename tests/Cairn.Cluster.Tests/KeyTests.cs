@@ -249,9 +249,11 @@ public sealed class KeyTests
 
         // mon.b is on a host without the CA key.
         string ofB = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-b")).FullName;
-        Array.ForEach(["ca.crt", "mon.b.crt", "mon.b.key"], file =>
-            File.Copy(Path.Combine(tls, file), Path.Combine(ofB, file))
-        );
+        foreach (string file in (string[])["ca.crt", "mon.b.crt", "mon.b.key"])
+        {
+            File.Copy(Path.Combine(tls, file), Path.Combine(ofB, file));
+        }
+
         string text = await File.ReadAllTextAsync(cluster.ConfPath);
         await File.WriteAllTextAsync(
             cluster.ConfPath,
@@ -264,9 +266,11 @@ public sealed class KeyTests
 
         X509Certificate2 old = TrustedCas.Read(tls).Current;
         string away = Directory.CreateDirectory(Path.Combine(cluster.DataDirectory, "tls-away")).FullName;
-        Array.ForEach(["ca.crt", "client.admin.crt", "client.admin.key"], file =>
-            File.Copy(Path.Combine(tls, file), Path.Combine(away, file))
-        );
+        foreach (string file in (string[])["ca.crt", "client.admin.crt", "client.admin.key"])
+        {
+            File.Copy(Path.Combine(tls, file), Path.Combine(away, file));
+        }
+
         for (int step = 1; step <= 3; step++)
         {
             await cluster.CairnAsync("auth", "rotate-ca");

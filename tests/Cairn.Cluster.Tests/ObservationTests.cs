@@ -74,11 +74,7 @@ public sealed class ObservationTests
         Assert.Equal(("write", application.SpanId), (write!.OperationName, write.ParentSpanId));
         using CancellationTokenSource limit = new(Hang.Limit);
         List<CollectedSpan> spans = [];
-        while (
-            spans.Count(static s => s.Name == "replica write") < 2
-            || spans.Find(static s => s.Name == "replica write")!.ParentId is var parent
-                && !spans.Exists(s => s.SpanId == parent)
-        )
+        while (!HasReplicaWritesAndParent(spans))
         {
             spans.Add(await collector.Spans.ReadAsync(limit.Token));
         }
@@ -88,6 +84,13 @@ public sealed class ObservationTests
         CollectedSpan[] primaries = [.. spans.Where(static s => s.Name == "primary write")];
         Assert.NotEmpty(primaries);
         Assert.All(primaries, span => Assert.Equal(write.SpanId.ToHexString(), span.ParentId));
+    }
+
+    /// <summary>Whether two replica writes have arrived, and also the parent of the first one.</summary>
+    private static bool HasReplicaWritesAndParent(List<CollectedSpan> spans)
+    {
+        List<CollectedSpan> replicaWrites = spans.FindAll(static s => s.Name == "replica write");
+        return replicaWrites.Count >= 2 && spans.Exists(s => s.SpanId == replicaWrites[0].ParentId);
     }
 
     private static async Task AssertTopListsClientAsync(TestCluster cluster, PoolContext pool)

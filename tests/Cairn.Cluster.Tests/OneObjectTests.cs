@@ -65,12 +65,9 @@ public sealed class OneObjectTests(ObjectToolsFixture tools) : IClassFixture<Obj
                     read.AsSpan().SequenceEqual(isRefused ? before : after),
                     $"wrong contents after {other.Name} overwrote the file from {writer}"
                 );
-                Assert.Equal(
-                    isRefused ? 2
-                        : tools.IsStriped(other.Name, after.Length) ? 1
-                        : 0,
-                    await tools.CountPiecesAsync(name)
-                );
+
+                int piecesIfReplaced = tools.IsStriped(other.Name, after.Length) ? 1 : 0;
+                Assert.Equal(isRefused ? 2 : piecesIfReplaced, await tools.CountPiecesAsync(name));
             })
         );
     }

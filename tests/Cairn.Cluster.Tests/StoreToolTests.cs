@@ -98,10 +98,8 @@ public sealed class StoreToolTests
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
         await cluster.DevAsync("stop", "osd.0");
-        (string parent, string child) = (
-            Path.Combine(cluster.DataDirectory, "parent"),
-            Path.Combine(cluster.DataDirectory, "child")
-        );
+        string parent = Path.Combine(cluster.DataDirectory, "parent");
+        string child = Path.Combine(cluster.DataDirectory, "child");
         (await StoreAsync(cluster, "export", "1.0", parent)).EnsureSuccess();
         await cluster.DevAsync("start", "osd.0");
         await cluster.CairnAsync("pool", "set", "data", "pg_num", "2");

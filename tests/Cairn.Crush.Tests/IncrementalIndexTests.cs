@@ -115,7 +115,9 @@ public sealed class IncrementalIndexTests
 
     private static Action<CrushEditor> CreateRandomEdit(Random random)
     {
-        (int osd, int host, uint weight) = (random.Next(40), random.Next(12), (uint)random.Next(1, 0x30000));
+        int osd = random.Next(40);
+        int host = random.Next(12);
+        uint weight = (uint)random.Next(1, 0x30000);
         CrushLocation[] location = CreateLocation(host, random.Next(4), random.Next(5) == 0 ? "other" : "default");
         string deviceClass = Classes[random.Next(8) == 0 ? random.Next(3) : osd % 2];
         return random.Next(20) switch

@@ -93,7 +93,11 @@ public sealed class MovementTests
                 byHost[0].AddRange(newcomers);
                 break;
             case "add 20 devices, one to each of 20 hosts":
-                newcomers.ForEach(d => byHost[d - 2000].Add(d));
+                foreach (int device in newcomers)
+                {
+                    byHost[device - 2000].Add(device);
+                }
+
                 break;
             case "add 20 devices as one new host in an existing rack":
                 byHost.Add(newcomers);
@@ -116,11 +120,12 @@ public sealed class MovementTests
                 break;
         }
 
-        uint deviceWeight = change.StartsWith("crush weight", StringComparison.Ordinal)
-            ? change.EndsWith('0')
-                ? 0u
-                : 0x8000u
-            : 0x10000u;
+        uint deviceWeight = change switch
+        {
+            "crush weight of one device to 0" => 0,
+            "crush weight of one device to one half" => 0x8000,
+            _ => 0x10000,
+        };
         CrushItem Item(int device) => new(device, device == Device ? deviceWeight : 0x10000);
 
         // The same ids as in the original maps: the root is -1, then the racks, then the hosts, then a new rack.

@@ -85,7 +85,8 @@ internal sealed record VectorCase(string Map, int Number)
                     cases[^1].NumRep = Int(1);
                     break;
                 case "x":
-                    (cases[^1].First, cases[^1].Last) = (Int(1), Int(2));
+                    cases[^1].First = Int(1);
+                    cases[^1].Last = Int(2);
                     break;
                 case "pool_id":
                     cases[^1].PoolId = Int(1);

@@ -96,11 +96,9 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     [Fact]
     public async Task A_volume_is_published_to_one_node_unless_it_is_shared()
     {
-        (string id, string a, string b) = (
-            await csi.CreateAsync("one-node"),
-            await csi.AddHostAsync(),
-            await csi.AddHostAsync()
-        );
+        string id = await csi.CreateAsync("one-node");
+        string a = await csi.AddHostAsync();
+        string b = await csi.AddHostAsync();
         await csi.PublishAsync(id, a);
         await csi.PublishAsync(id, a);
         await AssertFailsAsync(
@@ -135,7 +133,8 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     [Fact]
     public async Task A_node_can_access_only_its_volumes_and_the_snapshots_that_they_depend_on()
     {
-        (string parent, string node) = (await csi.CreateAsync("parent"), await csi.AddHostAsync());
+        string parent = await csi.CreateAsync("parent");
+        string node = await csi.AddHostAsync();
         await WriteAsync("parent", 1);
         string snapshot = await csi.SnapshotAsync(parent, "first");
         await WriteAsync("parent", 2);

@@ -9,7 +9,8 @@ internal static unsafe class IsaL
 
     public static byte[][] Encode(byte[][] data, int parityShards)
     {
-        (int k, int length) = (data.Length, data[0].Length);
+        int k = data.Length;
+        int length = data[0].Length;
         byte[] shards = [.. data.SelectMany(static shard => shard), .. new byte[parityShards * length]];
         byte* matrix = stackalloc byte[(k + parityShards) * k],
             tables = stackalloc byte[32 * k * parityShards];

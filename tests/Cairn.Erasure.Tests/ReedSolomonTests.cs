@@ -121,7 +121,8 @@ public sealed class ReedSolomonTests
 
     private void AssertDecodes(ReedSolomon code, int[] sources)
     {
-        (byte[][] data, int[] wanted) = (CreateShards(code.DataShards, 40), Shuffle(code.Shards));
+        byte[][] data = CreateShards(code.DataShards, 40);
+        int[] wanted = Shuffle(code.Shards);
         byte[][] all = [.. data, .. IsaL.Encode(data, code.ParityShards)];
         CodingMatrix decoder = code.GetDecoder(sources, wanted);
         Assert.Equal(wanted.Select(i => all[i]), Run(decoder.Apply, [.. sources.Select(i => all[i])], code.Shards));

@@ -27,8 +27,19 @@ public sealed class WritePlanTests
                 .. plan.Reads.Select(r => shards[r.Shard][(int)r.Range.From..(int)r.Range.To]),
             ]);
 
-            Array.ForEach(writes, write => Apply(write, content));
-            changes.Zip(shards).ToList().ForEach(shard => shard.First.ForEach(write => Apply(write, shard.Second)));
+            foreach (RangeWrite write in writes)
+            {
+                Apply(write, content);
+            }
+
+            foreach ((List<RangeWrite> shardWrites, byte[] shard) in changes.Zip(shards))
+            {
+                foreach (RangeWrite write in shardWrites)
+                {
+                    Apply(write, shard);
+                }
+            }
+
             Assert.True(
                 Encode(code, layout, content).Zip(shards).All(static s => s.First.SequenceEqual(s.Second)),
                 $"seed {seed}"
@@ -66,26 +77,24 @@ public sealed class WritePlanTests
     [Fact]
     public void Signatures_are_a_codeword_unless_a_shard_does_not_fit()
     {
-        (Random random, ReedSolomon code) = (new(1), new(4, 2));
+        Random random = new(1);
+        ReedSolomon code = new(4, 2);
         byte[] content = new byte[4 * 10_000];
         random.NextBytes(content);
-        byte[][] data = [.. content.Chunk(10_000)],
-            shards = [.. data, .. IsaL.Encode(data, 2)];
+        byte[][] data = [.. content.Chunk(10_000)];
+        byte[][] shards = [.. data, .. IsaL.Encode(data, 2)];
+
+        ReadOnlyMemory<byte> SignInTwoParts(byte[] shard, ulong seed)
+        {
+            byte[] signature = new byte[ShardSignature.Bytes];
+            int split = random.Next(shard.Length);
+            ShardSignature.Add(signature, seed, 0, shard.AsMemory(..split));
+            ShardSignature.Add(signature, seed, (ulong)split, shard.AsMemory(split..));
+            return signature;
+        }
+
         bool AreConsistent(ulong seed) =>
-            ShardSignature.AreConsistent(
-                code,
-                [
-                    .. shards.Select(
-                        (shard, i) =>
-                        {
-                            (byte[] signature, int split) = (new byte[ShardSignature.Bytes], random.Next(shard.Length));
-                            ShardSignature.Add(signature, seed, 0, shard.AsMemory(..split));
-                            ShardSignature.Add(signature, seed, (ulong)split, shard.AsMemory(split..));
-                            return (i, (ReadOnlyMemory<byte>)signature);
-                        }
-                    ),
-                ]
-            );
+            ShardSignature.AreConsistent(code, [.. shards.Select((shard, i) => (i, SignInTwoParts(shard, seed)))]);
 
         Assert.True(AreConsistent(1));
         shards[5][9000] ^= 1;

@@ -99,7 +99,11 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
     public void OnMap(OsdMap map)
     {
         _map = map;
-        _listeners.ForEach(static listener => listener.CloseUnauthorizedConnections());
+        foreach (OsdListener listener in _listeners)
+        {
+            listener.CloseUnauthorizedConnections();
+        }
+
         _simulator.Post(cluster => ((RealMonitorLink)cluster.MonitorLink).Publish(map));
     }
 
@@ -111,7 +115,11 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
             await part.DisposeAsync();
         }
 
-        _identities.ForEach(static identity => identity.Dispose());
+        foreach (EntityIdentity identity in _identities)
+        {
+            identity.Dispose();
+        }
+
         _administrator.Dispose();
     }
 

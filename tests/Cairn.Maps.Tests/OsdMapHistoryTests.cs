@@ -137,97 +137,96 @@ public sealed class OsdMapHistoryTests
     }
 
     private static Func<OsdMap, OsdMap> CreateChange(int kind, int osd, uint weight, int pool) =>
-        map =>
-            kind switch
+        map => ApplyChange(map, kind, osd, weight, pool);
+
+    private static OsdMap ApplyChange(OsdMap map, int kind, int osd, uint weight, int pool) =>
+        kind switch
+        {
+            0 when map.Osds[osd] is not null => map.WithOsd(osd, o => o with { Up = !o.Up, DownAt = map.Epoch }),
+            1 when map.Osds[osd] is not null => map.WithOsd(osd, o =>
+                o with
+                {
+                    Weight = weight,
+                    AutoOut = weight == 0,
+                }
+            ),
+            2 when map.Osds[osd] is not null => map.WithOsd(osd, o =>
+                o with
+                {
+                    PrimaryAffinity = weight,
+                    LastCleanEnd = map.Epoch,
+                }
+            ),
+            3 => map with
             {
-                0 when map.Osds[osd] is not null => map.WithOsd(osd, o => o with { Up = !o.Up, DownAt = map.Epoch }),
-                1 when map.Osds[osd] is not null => map.WithOsd(osd, o =>
-                    o with
-                    {
-                        Weight = weight,
-                        AutoOut = weight == 0,
-                    }
+                Osds = map.Osds.SetItem(osd, map.Osds[osd] is null ? TestMapBuilder.CreateOsd(osd) : null),
+            },
+            4 => map.WithPool(pool, weight / 1024 + 1),
+            5 => map with { Pools = map.Pools.Remove(pool) },
+            6 => map with
+            {
+                PgTemp = map.PgTemp.SetItem(new PgId(pool, weight % 8), [new OsdId(osd), new OsdId((osd + 1) % Osds)]),
+            },
+            7 => map with
+            {
+                PgTemp = map.PgTemp.Clear(),
+                PrimaryTemp = map.PrimaryTemp.SetItem(new PgId(pool, weight % 8), new OsdId(osd)),
+            },
+            8 => map with
+            {
+                PgUpmap = map.PgUpmap.SetItem(
+                    new PgId(pool, weight % 8),
+                    [new OsdId(osd), new OsdId((osd + 5) % Osds)]
                 ),
-                2 when map.Osds[osd] is not null => map.WithOsd(osd, o =>
-                    o with
-                    {
-                        PrimaryAffinity = weight,
-                        LastCleanEnd = map.Epoch,
-                    }
+            },
+            9 => map with
+            {
+                PgUpmapItems = map.PgUpmapItems.SetItem(
+                    new PgId(pool, weight % 8),
+                    [(new OsdId(osd), new OsdId((osd + 3) % Osds))]
                 ),
-                3 => map with
-                {
-                    Osds = map.Osds.SetItem(osd, map.Osds[osd] is null ? TestMapBuilder.CreateOsd(osd) : null),
-                },
-                4 => map.WithPool(pool, weight / 1024 + 1),
-                5 => map with { Pools = map.Pools.Remove(pool) },
-                6 => map with
-                {
-                    PgTemp = map.PgTemp.SetItem(
-                        new PgId(pool, weight % 8),
-                        [new OsdId(osd), new OsdId((osd + 1) % Osds)]
-                    ),
-                },
-                7 => map with
-                {
-                    PgTemp = map.PgTemp.Clear(),
-                    PrimaryTemp = map.PrimaryTemp.SetItem(new PgId(pool, weight % 8), new OsdId(osd)),
-                },
-                8 => map with
-                {
-                    PgUpmap = map.PgUpmap.SetItem(
-                        new PgId(pool, weight % 8),
-                        [new OsdId(osd), new OsdId((osd + 5) % Osds)]
-                    ),
-                },
-                9 => map with
-                {
-                    PgUpmapItems = map.PgUpmapItems.SetItem(
-                        new PgId(pool, weight % 8),
-                        [(new OsdId(osd), new OsdId((osd + 3) % Osds))]
-                    ),
-                },
-                10 => map with
-                {
-                    PgUpmap = map.PgUpmap.Clear(),
-                    PgUpmapItems = map.PgUpmapItems.Remove(new PgId(pool, weight % 8)),
-                },
-                11 => map with
-                {
-                    Blocklist = map.Blocklist.ContainsKey($"client.{osd}")
-                        ? map.Blocklist.Remove($"client.{osd}")
-                        : map.Blocklist.Add($"client.{osd}", weight),
-                },
-                12 => map with { Flags = map.Flags ^ OsdMapFlags.NoOut, FullRatio = weight / 65536.0 },
-                13 => map with
-                {
-                    ErasureProfiles = map.ErasureProfiles.SetItem(
-                        $"p{pool}",
-                        ImmutableSortedDictionary
-                            .Create<string, string>(StringComparer.Ordinal)
-                            .Add("k", $"{osd}")
-                            .Add("m", "2")
-                    ),
-                },
-                14 => map with
-                {
-                    Crush = Edit(map.Crush, e =>
-                        e.SetDevice(osd, weight, [new("host", $"h{weight % 7}"), new("root", "default")])
-                    ),
-                },
-                15 => map with { Crush = Edit(map.Crush, e => SetClass(e, osd, weight % 2 == 0 ? "ssd" : "hdd")) },
-                16 => map with
-                {
-                    Auth =
-                        map.Auth.ContainsKey($"client.{pool}") && weight % 2 == 0
-                            ? map.Auth.Remove($"client.{pool}")
-                            : map.Auth.SetItem($"client.{pool}", new ClientCaps("allow r", $"allow rw pool={osd}")),
-                },
-                17 => ChangeNamespace(map, new NamespaceId(pool, $"n{osd}"), weight),
-                18 => ChangeSnapshots(map, new NamespaceId(pool, $"n{osd}"), weight),
-                19 => ChangeSchedule(map, new NamespaceId(pool, $"n{osd}"), weight),
-                _ => map,
-            };
+            },
+            10 => map with
+            {
+                PgUpmap = map.PgUpmap.Clear(),
+                PgUpmapItems = map.PgUpmapItems.Remove(new PgId(pool, weight % 8)),
+            },
+            11 => map with
+            {
+                Blocklist = map.Blocklist.ContainsKey($"client.{osd}")
+                    ? map.Blocklist.Remove($"client.{osd}")
+                    : map.Blocklist.Add($"client.{osd}", weight),
+            },
+            12 => map with { Flags = map.Flags ^ OsdMapFlags.NoOut, FullRatio = weight / 65536.0 },
+            13 => map with
+            {
+                ErasureProfiles = map.ErasureProfiles.SetItem(
+                    $"p{pool}",
+                    ImmutableSortedDictionary
+                        .Create<string, string>(StringComparer.Ordinal)
+                        .Add("k", $"{osd}")
+                        .Add("m", "2")
+                ),
+            },
+            14 => map with
+            {
+                Crush = Edit(map.Crush, e =>
+                    e.SetDevice(osd, weight, [new("host", $"h{weight % 7}"), new("root", "default")])
+                ),
+            },
+            15 => map with { Crush = Edit(map.Crush, e => SetClass(e, osd, weight % 2 == 0 ? "ssd" : "hdd")) },
+            16 => map with
+            {
+                Auth =
+                    map.Auth.ContainsKey($"client.{pool}") && weight % 2 == 0
+                        ? map.Auth.Remove($"client.{pool}")
+                        : map.Auth.SetItem($"client.{pool}", new ClientCaps("allow r", $"allow rw pool={osd}")),
+            },
+            17 => ChangeNamespace(map, new NamespaceId(pool, $"n{osd}"), weight),
+            18 => ChangeSnapshots(map, new NamespaceId(pool, $"n{osd}"), weight),
+            19 => ChangeSchedule(map, new NamespaceId(pool, $"n{osd}"), weight),
+            _ => map,
+        };
 
     private static OsdMap ChangeSchedule(OsdMap map, NamespaceId id, uint weight) =>
         map with

@@ -39,10 +39,8 @@ public sealed class PgMappingVectorTests
             PoolMapping poolMapping = PoolMapping.Compute(map, pool.Id);
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                (PgMapping expected, PgMapping mapped) = (
-                    later.MapPg(new PgId(pool.Id, seed)),
-                    poolMapping.RecomputeMapping(later, seed)
-                );
+                PgMapping expected = later.MapPg(new PgId(pool.Id, seed));
+                PgMapping mapped = poolMapping.RecomputeMapping(later, seed);
                 Assert.Equal((expected.UpPrimary, expected.ActingPrimary), (mapped.UpPrimary, mapped.ActingPrimary));
                 Assert.True(expected.Up.SequenceEqual(mapped.Up) && expected.Acting.SequenceEqual(mapped.Acting));
             }
@@ -77,7 +75,8 @@ public sealed class PgMappingVectorTests
         {
             using JsonDocument json = JsonDocument.Parse(line);
             JsonElement row = json.RootElement;
-            (string nspace, string name) = (row[1].GetString()!, row[2].GetString()!);
+            string nspace = row[1].GetString()!;
+            string name = row[2].GetString()!;
             Assert.Equal(
                 row[3].GetString(),
                 ObjectHash.Compute(nspace, name).ToString("x", CultureInfo.InvariantCulture)

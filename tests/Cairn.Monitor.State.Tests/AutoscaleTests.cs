@@ -83,7 +83,8 @@ public sealed class AutoscaleTests
         CreatePool("data", 4000 * GiB);
         _firstPg = PgStates.Active;
         Assert.StartsWith("pg 1.0 is", GetPlan("data").WaitReason, StringComparison.Ordinal);
-        (_firstPg, _fullest) = (Clean, 0.9);
+        _firstPg = Clean;
+        _fullest = 0.9;
         Assert.Contains("nearly full", GetPlan("data").WaitReason, StringComparison.Ordinal);
         _fullest = 0.5;
         Assert.True(GetPlan("data").IsDue);

@@ -180,7 +180,8 @@ public sealed class CommandPolicyTests
     [Fact]
     public void A_pool_owner_manages_its_own_pool_except_for_the_quota()
     {
-        (long mine, long other) = (_world.CreatePool("mine").Pool, _world.CreatePool("other").Pool);
+        long mine = _world.CreatePool("mine").Pool;
+        long other = _world.CreatePool("other").Pool;
         static Command Set(string pool, string variable) =>
             new()
             {

@@ -185,7 +185,9 @@ public sealed class HealthTests
     {
         World world = CreateHealthyCluster();
         OsdStat stat = Stat(world, 0, used: 0);
-        (stat.CapacityBytes, stat.AvailableBytes, stat.Full) = (0, 0, true);
+        stat.CapacityBytes = 0;
+        stat.AvailableBytes = 0;
+        stat.Full = true;
         _stats.Record(world.Map, stat, [], world.NowMs);
         Assert.Equal(["OSD_FULL"], Codes(Evaluate(world)));
     }
@@ -481,7 +483,8 @@ public sealed class HealthTests
         int former = world.Map.MapPg(pg).ActingPrimary.Value;
         Evaluate(world);
         world.MarkDown(former);
-        (int next, uint since) = (world.Map.MapPg(pg).ActingPrimary.Value, world.Map.Epoch.Value);
+        int next = world.Map.MapPg(pg).ActingPrimary.Value;
+        uint since = world.Map.Epoch.Value;
         world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
 
         SendReport(former, since + 1);

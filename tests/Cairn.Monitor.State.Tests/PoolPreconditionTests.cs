@@ -14,7 +14,8 @@ public sealed class PoolPreconditionTests
     public void A_command_spares_a_pool_with_another_ID(bool isRemoval)
     {
         World world = World.WithOsds(4);
-        (long confirmed, long other) = (world.CreatePool("a").Pool, world.CreatePool("b").Pool);
+        long confirmed = world.CreatePool("a").Pool;
+        long other = world.CreatePool("b").Pool;
         Command CreateCommand(long id) =>
             isRemoval
                 ? new()

@@ -258,7 +258,15 @@ public sealed class PoolTests
         Assert.Single(world.Map.PgTemp);
 
         // Marking an OSD down does not change the CRUSH result, but marking it out does.
-        _ = byWeight ? world.Command(new Command { OsdOut = new OsdOut { Osds = { up[2] } } }) : world.MarkDown(up[2]);
+        if (byWeight)
+        {
+            world.Command(new Command { OsdOut = new OsdOut { Osds = { up[2] } } });
+        }
+        else
+        {
+            world.MarkDown(up[2]);
+        }
+
         Assert.Empty(world.Map.PgTemp);
     }
 

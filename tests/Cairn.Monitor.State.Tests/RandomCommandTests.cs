@@ -110,49 +110,49 @@ public sealed class RandomCommandTests
 
     [Fact]
     public void No_command_with_random_fields_corrupts_the_state() =>
-        Gen.Int[0, 1_000_000]
-            .Sample(
-                seed =>
-                {
-                    Random random = new(seed);
-                    World world = World.WithOsds(8, perHost: 2);
-                    world.CreatePool("p0");
-                    ulong incarnation = 10;
-                    for (int i = 0; i < 60; i++)
-                    {
-                        Change[] changes =
-                        [
-                            .. Enumerable
-                                .Range(0, random.Next(1, 4))
-                                .Select(_ =>
-                                    random.Next(6) == 0
-                                        ? CreateRandomDaemonChange(random, world, ref incarnation)
-                                        : world.Change(CreateRandomCommand(random))
-                                ),
-                        ];
-                        Epoch before = world.Map.Epoch;
-                        world.Apply(changes);
-                        if (world.Map.Epoch == before)
-                        {
-                            continue;
-                        }
+        Gen.Int[0, 1_000_000].Sample(RunRandomHistory, iter: 40, threads: 1);
 
-                        OsdMap.Decode(world.Map.Encode());
-                        foreach (Pool pool in world.Map.Pools.Values)
-                        {
-                            for (uint pg = 0; pg < Math.Min(pool.PgNum, 16); pg++)
-                            {
-                                world.Map.MapPg(new PgId(pool.Id, pg));
-                            }
-                        }
-                    }
+    private static void RunRandomHistory(int seed)
+    {
+        Random random = new(seed);
+        World world = World.WithOsds(8, perHost: 2);
+        world.CreatePool("p0");
+        ulong incarnation = 10;
+        for (int i = 0; i < 60; i++)
+        {
+            Change[] changes = new Change[random.Next(1, 4)];
+            for (int n = 0; n < changes.Length; n++)
+            {
+                changes[n] =
+                    random.Next(6) == 0
+                        ? CreateRandomDaemonChange(random, world, ref incarnation)
+                        : world.Change(CreateRandomCommand(random));
+            }
 
-                    byte[] snapshot = MonitorStateCodec.Encode(world.State);
-                    Assert.Equal(snapshot, MonitorStateCodec.Encode(MonitorStateCodec.Decode(snapshot)));
-                },
-                iter: 40,
-                threads: 1
-            );
+            Epoch before = world.Map.Epoch;
+            world.Apply(changes);
+            if (world.Map.Epoch != before)
+            {
+                AssertIsUsable(world.Map);
+            }
+        }
+
+        byte[] snapshot = MonitorStateCodec.Encode(world.State);
+        Assert.Equal(snapshot, MonitorStateCodec.Encode(MonitorStateCodec.Decode(snapshot)));
+    }
+
+    /// <summary>Throws if the map cannot be decoded, or cannot map the first PGs of each pool.</summary>
+    private static void AssertIsUsable(OsdMap map)
+    {
+        OsdMap.Decode(map.Encode());
+        foreach (Pool pool in map.Pools.Values)
+        {
+            for (uint pg = 0; pg < Math.Min(pool.PgNum, 16); pg++)
+            {
+                map.MapPg(new PgId(pool.Id, pg));
+            }
+        }
+    }
 
     internal static Change CreateRandomDaemonChange(Random random, World world, ref ulong incarnation)
     {

@@ -99,7 +99,11 @@ public sealed class RecoveryEstimatorTests
     /// </summary>
     private void AssertAccurate()
     {
-        _pgs.ForEach(pg => Report(pg, 0));
+        foreach (PgStat pg in _pgs)
+        {
+            Report(pg, 0);
+        }
+
         List<PgStat> running = [];
         List<(long AtMs, long? LeftMs)> estimates = [];
         long now = 0;

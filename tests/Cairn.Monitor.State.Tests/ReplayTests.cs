@@ -190,7 +190,8 @@ public sealed class ReplayTests
         world.MarkDown(3);
         for (int i = 0; i < 200; i++)
         {
-            (int osd, ByteString value) = (random.Next(5), ByteString.CopyFrom((byte)random.Next(2)));
+            int osd = random.Next(5);
+            ByteString value = ByteString.CopyFrom((byte)random.Next(2));
             Secret secret = new()
             {
                 Owner = osd == 4 ? "client.admin" : $"osd.{osd}",

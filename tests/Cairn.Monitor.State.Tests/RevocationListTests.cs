@@ -174,7 +174,8 @@ public sealed class RevocationListTests
     [Fact]
     public void CA_rotation_steps_must_be_taken_in_order()
     {
-        (ByteString old, ByteString next) = (ByteString.CopyFromUtf8("old"), ByteString.CopyFromUtf8("next"));
+        ByteString old = ByteString.CopyFromUtf8("old");
+        ByteString next = ByteString.CopyFromUtf8("next");
         TrustedCaList[] steps =
         [
             new() { Current = old, Next = next },
@@ -197,7 +198,8 @@ public sealed class RevocationListTests
     [Fact]
     public void A_CA_rotation_is_aborted_one_step_at_a_time()
     {
-        (ByteString old, ByteString next) = (ByteString.CopyFromUtf8("old"), ByteString.CopyFromUtf8("next"));
+        ByteString old = ByteString.CopyFromUtf8("old");
+        ByteString next = ByteString.CopyFromUtf8("next");
         bool TrySet(TrustedCaList list, bool abort)
         {
             list.Version = (_world.Map.Revocations.TrustedCas?.Version ?? 0) + 1;

@@ -66,7 +66,11 @@ public sealed class SafetyTests
 
                 bool isOk =
                     OkToStopChecker.Check(world.Map, [.. stopping.Select(o => new OsdId(o))], pgs).Reason is null;
-                Array.ForEach(stopping, o => world.MarkDown(o));
+                foreach (int osd in stopping)
+                {
+                    world.MarkDown(osd);
+                }
+
                 bool serves = world.Map.Pools.Values.All(pool =>
                     Enumerable
                         .Range(0, (int)pool.PgNum)

@@ -14,7 +14,8 @@ public sealed class LargeReplyLimiterTests
     {
         const int Large = 32 << 20;
         LargeReplyLimiter limiter = new();
-        (EntityName slow, EntityName other) = (EntityName.Monitor("a"), EntityName.Monitor("b"));
+        EntityName slow = EntityName.Monitor("a");
+        EntityName other = EntityName.Monitor("b");
         Pipe unread = new(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
         DefaultHttpContext call = new();
         call.Features.Set<IHttpResponseBodyFeature>(new StreamResponseBodyFeature(unread.Writer.AsStream()));

@@ -95,7 +95,11 @@ public sealed class MemberTests
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(2);
         Assert.Equal(0, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
-        quorum.Names.ToList().ForEach(quorum.Kill);
+        foreach (string name in quorum.Names.ToList())
+        {
+            quorum.Kill(name);
+        }
+
         string host = quorum.ChangeAddress();
         quorum.Start("a");
         await quorum.GetProcess("a").WaitForLogAsync("Change the addresses of all hosts").WaitAsync(Hang.Limit);

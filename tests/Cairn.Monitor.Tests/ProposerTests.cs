@@ -148,9 +148,12 @@ public sealed class ProposerTests
                 batch.Complete(applied.Results);
             }
 
-            return method.Name == "get_AuditTrail" ? _log
-                : method.ReturnType.IsValueType ? Activator.CreateInstance(method.ReturnType)
-                : Task.CompletedTask;
+            if (method.Name == "get_AuditTrail")
+            {
+                return _log;
+            }
+
+            return method.ReturnType.IsValueType ? Activator.CreateInstance(method.ReturnType) : Task.CompletedTask;
         }
     }
 }

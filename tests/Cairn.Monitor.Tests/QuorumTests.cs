@@ -89,6 +89,7 @@ public sealed class QuorumTests
         using TestQuorum quorum = await TestQuorum.StartAsync(3);
         MonStatReply stat;
         bool isConnected;
+        bool hadElection;
         do
         {
             stat = await quorum.WaitForUnconnectedLeaderAsync();
@@ -101,7 +102,13 @@ public sealed class QuorumTests
             }
 
             isConnected = TestQuorum.IsLeaderConnectedTo(stat);
-        } while (isConnected && (await quorum.GetClient("a").MonStatAsync(new MonStatRequest())).Term != stat.Term); // There was an election.
+            hadElection = false;
+            if (isConnected)
+            {
+                MonStatReply later = await quorum.GetClient("a").MonStatAsync(new MonStatRequest());
+                hadElection = later.Term != stat.Term;
+            }
+        } while (hadElection);
 
         Assert.False(isConnected);
     }

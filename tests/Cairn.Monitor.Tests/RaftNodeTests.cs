@@ -96,7 +96,10 @@ public sealed class RaftNodeTests : IDisposable
         {
             if (isFirst)
             {
-                others.ForEach(Disconnect);
+                foreach (RaftNode other in others)
+                {
+                    Disconnect(other);
+                }
             }
 
             isFirst = false;

@@ -20,7 +20,11 @@ public sealed class SilentConnectionTests : IDisposable
 
     public void Dispose()
     {
-        _silent.ForEach(static socket => socket.Dispose());
+        foreach (Socket socket in _silent)
+        {
+            socket.Dispose();
+        }
+
         _directory.Delete(recursive: true);
     }
 

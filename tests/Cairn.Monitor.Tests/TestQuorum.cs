@@ -133,7 +133,11 @@ internal sealed class TestQuorum : IDisposable
             File.ReadAllText(ConfPath).Replace($"{old}:", $"{Address}:", StringComparison.Ordinal)
         );
         using Lock.Scope locked = _channelsGate.EnterScope();
-        _channels.Values.ToList().ForEach(static c => c.Dispose());
+        foreach (GrpcChannel channel in _channels.Values)
+        {
+            channel.Dispose();
+        }
+
         _channels.Clear();
         return Address;
     }

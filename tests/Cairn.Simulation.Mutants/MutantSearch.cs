@@ -50,8 +50,16 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
         }
 
         var workers = Enumerable.Range(0, threads).Select(_ => new Thread(Work, 16 << 20)).ToList();
-        workers.ForEach(static w => w.Start());
-        workers.ForEach(static w => w.Join());
+        foreach (Thread worker in workers)
+        {
+            worker.Start();
+        }
+
+        foreach (Thread worker in workers)
+        {
+            worker.Join();
+        }
+
         if (found is null)
         {
             return new MutantSearch(patch, done, Seed: 0, Found: null);

@@ -73,18 +73,19 @@ foreach (
         knownSeeds.Record(patch.Name, hunt.Seed);
     }
 
-    survived += hunt.Found is null ? 1 : 0;
-    Console.WriteLine(
-        hunt.Found is { } found
-            ? string.Create(
-                CultureInfo.InvariantCulture,
-                $"{patch.Name, -34} found after {hunt.Histories, 4} runs, seed {hunt.Seed}: {(found.Length > 110 ? found[..110] : found)}"
-            )
-            : string.Create(
-                CultureInfo.InvariantCulture,
-                $"{patch.Name, -34} SURVIVED {hunt.Histories} runs: {patch.Bug}"
-            )
-    );
+    FormattableString line;
+    if (hunt.Found is null)
+    {
+        survived++;
+        line = $"{patch.Name, -34} SURVIVED {hunt.Histories} runs: {patch.Bug}";
+    }
+    else
+    {
+        string summary = hunt.Found.Length > 110 ? hunt.Found[..110] : hunt.Found;
+        line = $"{patch.Name, -34} found after {hunt.Histories, 4} runs, seed {hunt.Seed}: {summary}";
+    }
+
+    Console.WriteLine(line.ToString(CultureInfo.InvariantCulture));
 }
 
 Console.WriteLine($"{hunted} mutants, {survived} survived, {failed} searches failed");

@@ -61,57 +61,67 @@ internal static class AgedCommands
     {
         await using CairnClient client = new(CairnClientOptions.FromFile(conf, "client.admin"));
         PoolContext pool = await client.OpenPoolAsync("bench");
-        (Stopwatch clock, long filled) = (Stopwatch.StartNew(), -1);
-        (double End, double Ms)[] done = [.. (
-                await Task.WhenAll(
-                    Enumerable
-                        .Range(0, inFlight)
-                        .Select(async _ =>
-                        {
-                            (List<(double, double)> times, byte[] data) = ([], new byte[bytes]);
-                            Random.Shared.NextBytes(data);
-                            while (
-                                (work == "fill" ? Interlocked.Increment(ref filled) : Random.Shared.NextInt64(items))
-                                    is var item
-                                && item < items
-                                && clock.Elapsed.TotalSeconds is var start
-                                && start < seconds
-                            )
-                            {
-                                long offset = (long)Random.Shared.Next(AgedStoreBuilder.ObjectBytes / bytes) * bytes;
-                                switch (work)
-                                {
-                                    case "fill" or "write":
-                                        while (
-                                            !await TryWriteAsync(pool, $"o.{item}", offset, data)
-                                            && clock.Elapsed.TotalSeconds < seconds
-                                        )
-                                        {
-                                            await Task.Delay(100);
-                                        }
+        Stopwatch clock = Stopwatch.StartNew();
+        long filled = -1;
+        List<Timing>[] byWorker = await Task.WhenAll(Enumerable.Range(0, inFlight).Select(_ => WorkAsync()));
+        Timing[] done = [.. byWorker.SelectMany(static t => t).OrderBy(static t => t.End).ThenBy(static t => t.Ms)];
+        return Summarize(done);
 
-                                        break;
-                                    case "read"
-                                        when await pool.ReadAsync($"o.{item}", offset, data.AsMemory()) != bytes:
-                                        throw new IOException($"o.{item} is too short");
-                                    case "stat":
-                                        await pool.StatAsync($"o.{item}");
-                                        break;
-                                    case "omap":
-                                        await pool.SetOmapAsync("o.0", [new(AgedStoreBuilder.GetOmapKey(item), data)]);
-                                        break;
-                                }
+        async Task<List<Timing>> WorkAsync()
+        {
+            List<Timing> times = [];
+            byte[] data = new byte[bytes];
+            Random.Shared.NextBytes(data);
+            while (true)
+            {
+                long item = work == "fill" ? Interlocked.Increment(ref filled) : Random.Shared.NextInt64(items);
+                double start = clock.Elapsed.TotalSeconds;
+                if (item >= items || start >= seconds)
+                {
+                    return times;
+                }
 
-                                times.Add((clock.Elapsed.TotalSeconds, (clock.Elapsed.TotalSeconds - start) * 1e3));
-                            }
+                await OperateAsync(pool, work, item, data, HasTimeLeft);
+                times.Add(new Timing(clock.Elapsed.TotalSeconds, (clock.Elapsed.TotalSeconds - start) * 1e3));
+            }
+        }
 
-                            return times;
-                        })
-                )
-            ).SelectMany(static t => t).Order()];
+        bool HasTimeLeft() => clock.Elapsed.TotalSeconds < seconds;
+    }
 
+    private static async Task OperateAsync(PoolContext pool, string work, long item, byte[] data, Func<bool> mayRetry)
+    {
+        long offset = (long)Random.Shared.Next(AgedStoreBuilder.ObjectBytes / data.Length) * data.Length;
+        switch (work)
+        {
+            case "fill" or "write":
+                while (!await TryWriteAsync(pool, $"o.{item}", offset, data) && mayRetry())
+                {
+                    await Task.Delay(100);
+                }
+
+                break;
+            case "read":
+                int read = await pool.ReadAsync($"o.{item}", offset, data.AsMemory());
+                if (read != data.Length)
+                {
+                    throw new IOException($"o.{item} is too short");
+                }
+
+                break;
+            case "stat":
+                await pool.StatAsync($"o.{item}");
+                break;
+            case "omap":
+                await pool.SetOmapAsync("o.0", [new(AgedStoreBuilder.GetOmapKey(item), data)]);
+                break;
+        }
+    }
+
+    private static object Summarize(Timing[] done)
+    {
         // The first operations include connecting and just-in-time compilation.
-        (double End, double Ms)[] warm = done[Math.Min(done.Length / 10, 1000)..];
+        Timing[] warm = done[Math.Min(done.Length / 10, 1000)..];
         double[] ms = [.. warm.Select(static d => d.Ms).Order()];
         return new
         {
@@ -123,4 +133,8 @@ internal static class AgedCommands
             by_second = done.CountBy(static d => (int)d.End).Select(static s => s.Value),
         };
     }
+
+    /// <param name="End">When an operation completed, in seconds since the start of the load.</param>
+    /// <param name="Ms">Its latency.</param>
+    private readonly record struct Timing(double End, double Ms);
 }

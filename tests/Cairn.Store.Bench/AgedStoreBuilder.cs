@@ -47,17 +47,17 @@ internal sealed class AgedStoreBuilder : IDisposable
     /// </summary>
     public object Describe()
     {
-        (long chunks, long extents, long bytes) = (0, 0, 0);
+        long chunks = 0;
+        long extents = 0;
+        long bytes = 0;
         _engine.Index.ScanBlocking(
             _key.Begin(RecordKind.Chunk)
                 .ToScan(
                     (key, value) =>
                     {
-                        (chunks, extents, bytes) = (
-                            chunks + 1,
-                            extents + ChunkCodec.Decode(default, value).Extents.Length,
-                            bytes + value.Length
-                        );
+                        chunks++;
+                        extents += ChunkCodec.Decode(default, value).Extents.Length;
+                        bytes += value.Length;
                         return chunks < 100_000;
                     }
                 )
@@ -83,10 +83,8 @@ internal sealed class AgedStoreBuilder : IDisposable
     {
         SegmentTable segments = _engine.Segments;
         int first = Math.Max(segments.All.Count, segments.FreeSlotsAtStartOfCleaning);
-        (int count, long objects) = (
-            segments.PlannedSlots - first,
-            (long)(_engine.Space.TotalBytes * fullness / ObjectBytes)
-        );
+        int count = segments.PlannedSlots - first;
+        long objects = (long)(_engine.Space.TotalBytes * fullness / ObjectBytes);
         AllocateSegments(first, count);
         Func<(int Age, int Position)> place = CreatePlacement(
             count,
@@ -169,11 +167,9 @@ internal sealed class AgedStoreBuilder : IDisposable
             oldestLive += (oldestLive - 1) / Math.Log(oldestLive) > meanLive ? -step : step;
         }
 
-        (int blocks, int[] taken, Random random) = (
-            _engine.Segments.SegmentBytes / BlockBytes,
-            new int[segments],
-            new Random(1)
-        );
+        int blocks = _engine.Segments.SegmentBytes / BlockBytes;
+        int[] taken = new int[segments];
+        Random random = new Random(1);
         double scale = segments / Math.Log(oldestLive);
         return () =>
         {

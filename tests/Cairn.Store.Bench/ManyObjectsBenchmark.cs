@@ -27,7 +27,11 @@ internal static class ManyObjectsBenchmark
             for (int round = 0; round < options.Rounds; round++)
             {
                 // Overwrite a third of the objects before each kill, so that there is a WAL to replay.
-                _ = round == 0 ? null : await RunChildAsync("overwrite", directory, objects / 3, kill: true);
+                if (round > 0)
+                {
+                    await RunChildAsync("overwrite", directory, objects / 3, kill: true);
+                }
+
                 crashed.Add(await RunChildAsync("open", directory, objects, kill: false));
                 clean.Add(await RunChildAsync("open", directory, objects, kill: false));
             }

@@ -13,11 +13,9 @@ internal static class ManyObjectsChild
 {
     public static async Task<int> RunAsync(string[] arguments)
     {
-        (string action, string directory, int count) = (
-            arguments[0],
-            arguments[1],
-            int.Parse(arguments[2], CultureInfo.InvariantCulture)
-        );
+        string action = arguments[0];
+        string directory = arguments[1];
+        int count = int.Parse(arguments[2], CultureInfo.InvariantCulture);
         var options = new StoreOptions { CapacityBytes = 20L << 30 };
         if (action == "fill")
         {

@@ -119,11 +119,15 @@ internal sealed class RawDisk : IDisposable
             // Complete them in one work item, as in the measurements that the goals are based on.
             TaskCompletionSource[] done = [.. batch.Select(static b => b.Source)];
             batch.Clear();
-            ThreadPool.UnsafeQueueUserWorkItem(
-                static done => Array.ForEach(done, static d => d.SetResult()),
-                done,
-                preferLocal: false
-            );
+            ThreadPool.UnsafeQueueUserWorkItem(CompleteAll, done, preferLocal: false);
+        }
+    }
+
+    private static void CompleteAll(TaskCompletionSource[] sources)
+    {
+        foreach (TaskCompletionSource source in sources)
+        {
+            source.SetResult();
         }
     }
 

@@ -13,20 +13,13 @@ internal sealed class Report
     public void Add(string name, IEnumerable<double> values, string unit, double? goal = null, bool atMost = false)
     {
         double[] sorted = [.. values.Order()];
-        var measurement = new Measurement(
-            name,
-            Math.Round(sorted[sorted.Length / 2], 3),
-            unit,
-            goal,
-            goal is null ? null
-                : atMost ? "at most"
-                : "at least",
-            sorted.Length
-        );
+        double median = Math.Round(sorted[sorted.Length / 2], 3);
+        string bound = atMost ? "at most" : "at least";
+        var measurement = new Measurement(name, median, unit, goal, goal is null ? null : bound, sorted.Length);
         _measurements.Add(measurement);
-        string verdict = goal is null
-            ? ""
-            : $"  goal {measurement.Bound} {goal:#,0.##}{(measurement.IsMet ? "" : ": MISSED")}";
+
+        string missed = measurement.IsMet ? "" : ": MISSED";
+        string verdict = goal is null ? "" : $"  goal {bound} {goal:#,0.##}{missed}";
         Console.WriteLine($"{name, -52} {measurement.Median, 12:#,0.##} {unit, -8}{verdict}");
     }
 

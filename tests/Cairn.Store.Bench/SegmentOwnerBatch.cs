@@ -42,7 +42,8 @@ internal sealed class SegmentOwnerBatch(EngineContext engine, int maxExtents)
 
     public void Flush()
     {
-        (int[] next, int[] sorted) = (new int[_bySlot.Length], new int[_extents.Count]);
+        int[] next = new int[_bySlot.Length];
+        int[] sorted = new int[_extents.Count];
         for (int slot = 1; slot < next.Length; slot++)
         {
             next[slot] = next[slot - 1] + _bySlot[slot - 1].Count;

@@ -56,7 +56,8 @@ public sealed class BitFlipTests
         int reported = 0;
         for (int page = 0; page < filled.Names[table].Length / PageBytes; page++)
         {
-            (FaultStorage storage, int reads) = (filled.Copy(), 0);
+            FaultStorage storage = filled.Copy();
+            int reads = 0;
             storage.Names[table].Flip((page * PageBytes * 8) + BitWorthOnePage);
             storage.Fault = (call, file) =>
             {

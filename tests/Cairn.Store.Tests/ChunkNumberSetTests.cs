@@ -24,7 +24,8 @@ public sealed class ChunkNumberSetTests
                 numbers.Remove(number);
             }
 
-            (uint first, uint last) = ((uint)random.Next(60), (uint)random.Next(60, 70));
+            uint first = (uint)random.Next(60);
+            uint last = (uint)random.Next(60, 70);
             Assert.Equal(expected, numbers.EnumerateAll());
             Assert.Equal(expected.GetViewBetween(first, last), numbers.EnumerateRange(first, last));
         }

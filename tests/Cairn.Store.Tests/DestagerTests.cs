@@ -164,7 +164,11 @@ public sealed class DestagerTests
     private static async Task Submit(ObjectStore store, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         await store.SubmitAsync(Pg, transaction, CancellationToken.None);
     }
 

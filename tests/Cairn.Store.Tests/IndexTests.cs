@@ -40,15 +40,7 @@ public sealed class IndexTests : IDisposable
         Random random = new(seed);
         for (int round = 0; round < Campaign.Choose(quick: 35, full: 60); round++)
         {
-            for (int changes = random.Next(1, round % 10 == 0 ? 3000 : 300); changes > 0; changes--)
-            {
-                int length = random.Next(200) == 0 ? random.Next(200_000) : random.Next(80);
-                Change(
-                    PickKey(random),
-                    random.Next(3) == 0 ? null : [.. Enumerable.Repeat((byte)random.Next(256), 1 + length)]
-                );
-            }
-
+            ApplyRandomChanges(random, count: random.Next(1, round % 10 == 0 ? 3000 : 300));
             Compare(random);
             WriteRun();
             for (int steps = random.Next(8); steps > 0 && _compactor.RunStep(); steps--)
@@ -92,7 +84,8 @@ public sealed class IndexTests : IDisposable
             WriteRun();
         }
 
-        (IReadOnlyList<IndexRun> runs, IReadOnlyList<string> files) = (_engine.Manifest.Runs, _storage.List("index"));
+        IReadOnlyList<IndexRun> runs = _engine.Manifest.Runs;
+        IReadOnlyList<string> files = _storage.List("index");
         _storage.Fault = static (call, _) =>
         {
             if (call == DiskCall.Write)
@@ -173,7 +166,8 @@ public sealed class IndexTests : IDisposable
     public void The_cache_never_returns_an_old_value_when_it_runs_out_of_addresses()
     {
         using IndexCache cache = new(1 << 20) { MaxAddress = 300_000 };
-        (byte[] value, int misses) = (new byte[1000], 0);
+        byte[] value = new byte[1000];
+        int misses = 0;
         for (int i = 0; i < 1000; i++)
         {
             value[0] = (byte)i;
@@ -221,6 +215,17 @@ public sealed class IndexTests : IDisposable
         ];
     }
 
+    private void ApplyRandomChanges(Random random, int count)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            int length = random.Next(200) == 0 ? random.Next(200_000) : random.Next(80);
+            byte[] key = PickKey(random);
+            byte[]? value = random.Next(3) == 0 ? null : [.. Enumerable.Repeat((byte)random.Next(256), 1 + length)];
+            Change(key, value);
+        }
+    }
+
     private void Change(byte[] key, byte[]? value)
     {
         if (value is null)
@@ -247,7 +252,9 @@ public sealed class IndexTests : IDisposable
             );
         }
 
-        (byte[] from, byte[] to, int max) = (PickKey(random), PickKey(random), random.Next(1, 1500));
+        byte[] from = PickKey(random);
+        byte[] to = PickKey(random);
+        int max = random.Next(1, 1500);
         Assert.Equal(
             _model
                 .Where(e => e.Key.SequenceCompareTo(from) >= 0 && e.Key.SequenceCompareTo(to) < 0)

@@ -168,7 +168,11 @@ public sealed class LastBatchVerifierTests
     private static Task Submit(ObjectStore store, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         return store.SubmitAsync(Pg, transaction, CancellationToken.None).AsTask();
     }
 

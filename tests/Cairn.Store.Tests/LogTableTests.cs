@@ -97,6 +97,12 @@ public sealed class LogTableTests : IDisposable
         Assert.InRange(least / 5000, 0, 20);
     }
 
+    private static Eversion PickVersionAfter(Eversion head, Random random)
+    {
+        Epoch epoch = new(head.Epoch.Value + (random.Next(30) == 0 ? 1u : 0));
+        return new Eversion(epoch, head.Version + (ulong)random.Next(1, 4));
+    }
+
     private void ApplyRandomChanges(Random random, int count)
     {
         LogTable log = _engine.Catalog.Log;
@@ -107,10 +113,7 @@ public sealed class LogTableTests : IDisposable
             switch (random.Next(100))
             {
                 case < 80:
-                    var next = new Eversion(
-                        new Epoch(head.Epoch.Value + (random.Next(30) == 0 ? 1u : 0)),
-                        head.Version + (ulong)random.Next(1, 4)
-                    );
+                    Eversion next = PickVersionAfter(head, random);
                     Set(next, random.Next(0, 200));
                     break;
                 case < 90:
@@ -129,7 +132,11 @@ public sealed class LogTableTests : IDisposable
                     break;
                 case < 99:
                     log.TrimTo(_collection, any);
-                    _model.Keys.TakeWhile(v => v <= any).ToList().ForEach(v => _model.Remove(v));
+                    foreach (Eversion trimmed in _model.Keys.TakeWhile(v => v <= any).ToList())
+                    {
+                        _model.Remove(trimmed);
+                    }
+
                     break;
                 case 99 when random.Next(5) == 0:
                     log.RemoveAll(_collection);

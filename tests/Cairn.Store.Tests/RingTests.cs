@@ -64,7 +64,8 @@ public sealed class RingTests
         // The loop ends as soon as the write has started. Only a write that has been acknowledged must survive the
         // power cuts.
         await Task.WhenAny(sink.WaitUntilDurableAsync(), store.Failed).WaitAsync(Limit);
-        (int acknowledged, int eventsBeforeClose) = (sink.Durable, disk.Events.Count);
+        int acknowledged = sink.Durable;
+        int eventsBeforeClose = disk.Events.Count;
         await store.DisposeAsync();
 
         // The checkpoint of a clean shutdown would hide an incomplete write, so also cut the power before it.
@@ -98,7 +99,13 @@ public sealed class RingTests
         disk.IsPageCacheCorrupt = true;
         await AssertReadAsync(8192, 4096);
 
-        disk.Fault = static (call, name) => _ = call == DiskCall.Read ? throw new IOException($"{name}: injected") : 0;
+        disk.Fault = static (call, name) =>
+        {
+            if (call == DiskCall.Read)
+            {
+                throw new IOException($"{name}: injected");
+            }
+        };
         await Assert.ThrowsAsync<ObjectCorruptException>(() => AssertReadAsync(40_960, 4096));
         Assert.Equal(4, ring.Reads);
         disk.Fault = null;
@@ -116,7 +123,8 @@ public sealed class RingTests
     public async Task Cold_reads_fill_the_page_cache_slowly_until_it_has_all_of_the_data()
     {
         await using ObjectStore store = await OpenAsync(new FaultStorage());
-        (FaultRing ring, Random random) = (new(), new(1));
+        FaultRing ring = new();
+        Random random = new(1);
         int[] blocks = [.. Enumerable.Range(1, (Data.Length / 4096) - 1)];
         List<int> misses = [];
         while (misses is not [.., 0] && misses.Count < 100)

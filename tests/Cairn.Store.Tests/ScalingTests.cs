@@ -58,20 +58,25 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     public void A_new_segment_costs_a_bounded_part_of_the_file_table(int slots)
     {
         const int Added = 500;
-        (FaultStorage storage, long entries) = (new(), 0);
+        FaultStorage storage = new();
+        long entries = 0;
         storage.Fault = (call, _) => entries += call == DiskCall.SyncDirectory ? slots : 0;
         using SegmentTable segments = new(storage, segmentBytes: 4096, slots + (2 * Added), otherBytes: 0);
         SegmentPreallocator preallocator = new(segments);
-        Enumerable.Range(0, slots).ToList().ForEach(segments.RetainForReplay);
+        for (int slot = 0; slot < slots; slot++)
+        {
+            segments.RetainForReplay(slot);
+        }
+
         for (int i = 0; i < Added; i++)
         {
             segments.TryAllocate(AppendStream.Bulk, 4096);
             if (preallocator.AcquireForPreallocation() is [_, ..] batch)
             {
-                batch
-                    .Zip(segments.Files.Preallocate(batch))
-                    .ToList()
-                    .ForEach(s => segments.ReturnSlot(s.First, s.Second));
+                foreach (var (segment, file) in batch.Zip(segments.Files.Preallocate(batch)))
+                {
+                    segments.ReturnSlot(segment, file);
+                }
             }
         }
 
@@ -84,7 +89,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         await AssertFlat(async storage =>
         {
             ObjectStore store = ObjectStore.Open(storage, Options);
-            (long blockingReads, long records) = (store.Engine.Index.BlockingReads, store.Engine.Index.RecordsTouched);
+            long blockingReads = store.Engine.Index.BlockingReads;
+            long records = store.Engine.Index.RecordsTouched;
             await Steps[name](store);
             await store.CloseWithoutCheckpointAsync();
             Assert.Equal(blockingReads, store.Engine.Index.BlockingReads);
@@ -126,7 +132,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
         AssertFlat(storage =>
         {
             using EngineContext engine = StoreLoader.Load(storage, Options);
-            (long reads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
+            long reads = engine.Index.BlockingReads;
+            long records = engine.Index.RecordsTouched;
             engine.Applier.Apply(
                 Pg,
                 new StoreTransaction().Add(isPg ? new RemoveCollection() : new RemoveObject(Bucket)),
@@ -143,7 +150,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
             using EngineContext engine = StoreLoader.Load(storage, Options);
             using ExtentMover mover = new(engine, AppendStream.Clean);
             using SegmentCleaner cleaner = new(engine, mover);
-            (long blockingReads, long records) = (engine.Index.BlockingReads, engine.Index.RecordsTouched);
+            long blockingReads = engine.Index.BlockingReads;
+            long records = engine.Index.RecordsTouched;
             Assert.True(cleaner.Run());
             Assert.Equal(blockingReads, engine.Index.BlockingReads);
             return Task.FromResult((engine.IndexReader.Reads, engine.Index.RecordsTouched - records));
@@ -153,7 +161,8 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     public async Task A_prefetch_completes_when_two_threads_poll_its_ring()
     {
         await using ObjectStore store = ObjectStore.Open(stores.Large.Copy(), Options);
-        (FaultRing ring, Random random) = (new(isPolled: false), new(1));
+        FaultRing ring = new(isPolled: false);
+        Random random = new(1);
         for (int round = 0; round < Campaign.Choose(quick: 60, full: 300); round++)
         {
             StoreTransaction write = new();
@@ -171,7 +180,9 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
     [Fact]
     public async Task After_a_prefetch_an_operation_reads_no_index()
     {
-        (FaultStorage storage, AsyncLocal<bool> isClient, int reads) = (stores.Large.Copy(), new(), 0);
+        FaultStorage storage = stores.Large.Copy();
+        AsyncLocal<bool> isClient = new();
+        int reads = 0;
         await using ObjectStore store = ObjectStore.Open(storage, Options);
         StoreTransaction write = new StoreTransaction().Add(new WriteData(GetId(7), 10, new byte[10]));
         await Assert.IsType<Task>(store.Prefetch(Pg, write), exactMatch: false);
@@ -222,8 +233,11 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
 
         internal FaultStorage Large { get; private set; } = null!;
 
-        public async ValueTask InitializeAsync() =>
-            (Small, Large) = (await CreateAsync(SmallCount), await CreateAsync(100 * SmallCount));
+        public async ValueTask InitializeAsync()
+        {
+            Small = await CreateAsync(SmallCount);
+            Large = await CreateAsync(100 * SmallCount);
+        }
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

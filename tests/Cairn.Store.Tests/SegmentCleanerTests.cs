@@ -131,7 +131,11 @@ public sealed class SegmentCleanerTests
         [
             .. engine.Segments.All.Where(s => corrupt.Contains(SegmentTable.GetFileName(s.Slot))),
         ];
-        rewritten.ForEach(static s => s.Generation++);
+        foreach (Segment segment in rewritten)
+        {
+            segment.Generation++;
+        }
+
         segmentCleaner.Run();
         Assert.NotEmpty(rewritten);
         Assert.All(rewritten, static s => Assert.Equal(0, s.LiveBytes));
@@ -179,7 +183,11 @@ public sealed class SegmentCleanerTests
         byte[] data = new byte[ObjectBytes];
         random.NextBytes(data);
         var transaction = new StoreTransaction();
-        Array.ForEach(before, op => transaction.Add(op));
+        foreach (StoreOp op in before)
+        {
+            transaction.Add(op);
+        }
+
         await store.SubmitAsync(Pg, transaction.Add(new WriteData(id, 0, data)), CancellationToken.None);
     }
 

@@ -271,7 +271,8 @@ public sealed class SnapshotCloneStorageTests
     {
         for (int i = 1; i < versions.Length; i++)
         {
-            (byte[] earlier, byte[] later) = (versions[i - 1].Value, versions[i].Value);
+            byte[] earlier = versions[i - 1].Value;
+            byte[] later = versions[i].Value;
             Assert.True(store.TryStat(Pg, Id.AtSnapshot(versions[i - 1].Key), out ObjectStat older));
             Assert.True(store.TryStat(Pg, Id.AtSnapshot(versions[i].Key), out ObjectStat newer));
             int at = 0;
@@ -301,7 +302,11 @@ public sealed class SnapshotCloneStorageTests
     private static Task Submit(ObjectStore store, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         return store.SubmitAsync(Pg, transaction, CancellationToken.None).AsTask();
     }
 }

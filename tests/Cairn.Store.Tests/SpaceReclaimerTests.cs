@@ -82,7 +82,8 @@ public sealed class SpaceReclaimerTests
     {
         const int Blocks = 1024;
         ObjectStore.Create(_storage, TemporaryStore.Identity, Options with { SegmentBytes = 2 << 20 });
-        (Random random, string content) = (new Random(1), "");
+        Random random = new Random(1);
+        string content = "";
         await using (ObjectStore store = ObjectStore.Open(_storage, Options))
         {
             await Submit(store, new CreateCollection(), new WriteData(Id, 0, new byte[Blocks * 4096]));
@@ -180,7 +181,8 @@ public sealed class SpaceReclaimerTests
         ObjectStore.Create(Open(), TemporaryStore.Identity, options);
         await using ObjectStore store = ObjectStore.Open(Open(), options);
         await Submit(store, new CreateCollection());
-        (Random random, int blocks) = (new(1), (int)(store.Usage.TotalBytes * fragmentedShare / 4096));
+        Random random = new(1);
+        int blocks = (int)(store.Usage.TotalBytes * fragmentedShare / 4096);
         foreach (
             int[] some in Enumerable.Range(0, 4 * blocks).Select(i => i < blocks ? i : random.Next(blocks)).Chunk(16)
         )

@@ -52,7 +52,13 @@ public sealed class StagingTests
         StagedBlob[] RentMany(int count, int length) =>
             [.. Enumerable.Range(0, count).Select(_ => buffers.Rent(default, new byte[length]))];
 
-        static void Release(StagedBlob[] blobs) => Array.ForEach(blobs, static b => b.Release());
+        static void Release(StagedBlob[] blobs)
+        {
+            foreach (StagedBlob blob in blobs)
+            {
+                blob.Release();
+            }
+        }
     }
 
     [Fact]
@@ -61,7 +67,11 @@ public sealed class StagingTests
         var buffers = new StagedBlobPool(1 << 20);
         var table = new StagingTable();
         StagedBlob[] blobs = [.. Enumerable.Range(1, 5).Select(i => buffers.Rent(new StagedWriteId((ulong)i, 0), [1]))];
-        Array.ForEach(blobs, table.Add);
+        foreach (StagedBlob blob in blobs)
+        {
+            table.Add(blob);
+        }
+
         table.DeferToDestager(blobs[1]);
         table.DeferToDestager(blobs[0]); // Deferring an earlier write afterwards changes nothing.
         table.Drop(blobs[2]);

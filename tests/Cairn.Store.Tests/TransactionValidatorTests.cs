@@ -103,7 +103,11 @@ public sealed class TransactionValidatorTests
         await using ObjectStore store = await directory.OpenAsync(Options);
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new CreateCollection()), CancellationToken.None);
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         await Assert.ThrowsAsync<ArgumentException>(() =>
             store.SubmitAsync(Pg, transaction, CancellationToken.None).AsTask()
         );

@@ -262,15 +262,7 @@ public sealed class WalSegmentTests
                 continue;
             }
 
-            byte[] bytes = new byte[random.Next(5) == 0 ? 5000 : 4096];
-            random.NextBytes(bytes);
-            bool isOverwrite = data[to]?.Length <= bytes.Length && random.Next(2) == 0;
-            data[to] = bytes;
-            Task durable = Submit(
-                store,
-                isOverwrite ? new TouchObject(GetObjectId(to)) : new TruncateData(GetObjectId(to), 0),
-                new WriteData(GetObjectId(to), 0, bytes)
-            );
+            Task durable = SubmitRandomWrite(store, random, data, to);
             if (random.Next(3) == 0)
             {
                 await durable;
@@ -315,10 +307,26 @@ public sealed class WalSegmentTests
 
     private static ObjectId GetObjectId(int number) => new(1, "", $"o{number}");
 
+    /// <summary>Replaces the data of an object, both in the store and in <paramref name="data"/>.</summary>
+    private static Task SubmitRandomWrite(ObjectStore store, Random random, byte[][] data, int index)
+    {
+        byte[] bytes = new byte[random.Next(5) == 0 ? 5000 : 4096];
+        random.NextBytes(bytes);
+        bool isOverwrite = data[index]?.Length <= bytes.Length && random.Next(2) == 0;
+        data[index] = bytes;
+
+        ObjectId id = GetObjectId(index);
+        return Submit(store, isOverwrite ? new TouchObject(id) : new TruncateData(id, 0), new WriteData(id, 0, bytes));
+    }
+
     private static Task Submit(ObjectStore store, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         return store.SubmitAsync(Pg, transaction, CancellationToken.None).AsTask();
     }
 

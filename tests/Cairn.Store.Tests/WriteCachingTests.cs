@@ -45,7 +45,11 @@ public sealed class WriteCachingTests
     private static async Task Submit(ObjectStore store, bool shouldCache, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         CommitWaiter waiter = CommitWaiter.Rent();
         ValueTask durable = waiter.Task;
         store.Submit(Pg, transaction, waiter, 0, shouldCache);

@@ -22,7 +22,11 @@ public sealed class WritePacerTests
     [Fact]
     public void Unused_credit_is_bounded()
     {
-        Enumerable.Range(0, 500).ToList().ForEach(_ => _pacer.Grant(1));
+        for (int i = 0; i < 500; i++)
+        {
+            _pacer.Grant(1);
+        }
+
         Assert.InRange(CountAdmitted(), 1, 20);
     }
 

@@ -226,7 +226,11 @@ public sealed class ZeroCopyTests
     {
         var buffers = new ReadBufferPool(maxBytes: 3 * MiB);
         (byte[] Array, int Start)[] rented = [.. Enumerable.Range(0, 8).Select(_ => buffers.Rent(MiB))];
-        Array.ForEach(rented, r => buffers.Return(r.Array));
+        foreach ((byte[] array, _) in rented)
+        {
+            buffers.Return(array);
+        }
+
         Assert.InRange(buffers.Bytes, 2 * MiB, 3 * MiB);
         Assert.Contains(buffers.Rent(MiB - 1).Array, rented.Select(static r => r.Array));
     }
@@ -236,9 +240,16 @@ public sealed class ZeroCopyTests
     {
         var buffers = new ReadBufferPool(maxBytes: 9 * MiB);
         (byte[] Array, int Start)[] large = [buffers.Rent(4 * MiB), buffers.Rent(4 * MiB)];
-        Array.ForEach(large, r => buffers.Return(r.Array));
+        foreach ((byte[] array, _) in large)
+        {
+            buffers.Return(array);
+        }
         (byte[] Array, int Start)[] small = [buffers.Rent(MiB), buffers.Rent(MiB)];
-        Array.ForEach(small, r => buffers.Return(r.Array));
+        foreach ((byte[] array, _) in small)
+        {
+            buffers.Return(array);
+        }
+
         Assert.Contains(buffers.Rent(MiB).Array, small.Select(static r => r.Array));
         Assert.InRange(buffers.Bytes, 0, 9 * MiB);
     }

@@ -48,7 +48,8 @@ public sealed class MirrorTests
             await ChangeAsync(world.Pool, 0, 2);
             await remote.Mirrors.PromoteAsync("v", force: true);
             await ChangeAsync(remote, 1, 3);
-            (byte[] lost, byte[] kept) = (await world.ReadAsync(), await ReadAsync(remote));
+            byte[] lost = await world.ReadAsync();
+            byte[] kept = await ReadAsync(remote);
 
             await FailsAsync(ErrorCode.VolumeSplitBrain, SynchronizeAsync(world, remote), "both primary");
             await world.Pool.Mirrors.DemoteAsync("v");
@@ -97,7 +98,8 @@ public sealed class MirrorTests
                 VolumePool[] pools = [world.Pool, await PairAsync(world)];
                 for (byte round = 2; round < 8; round++)
                 {
-                    (VolumePool primary, VolumePool other) = (pools[round % 2], pools[(round + 1) % 2]);
+                    VolumePool primary = pools[round % 2];
+                    VolumePool other = pools[(round + 1) % 2];
                     await using (Volume volume = await primary.OpenAsync("v"))
                     {
                         await volume.WriteAsync(0, Bytes(round, 4 * ObjectSize));
@@ -167,53 +169,56 @@ public sealed class MirrorTests
     [InlineData(false)]
     [InlineData(true)]
     public void A_run_that_stalls_at_any_command_does_not_harm_those_that_overtake_it(bool isFailback) =>
-        Simulate(async world =>
+        Simulate(world => StallAndOvertakeAsync(world, isFailback));
+
+    private static async Task StallAndOvertakeAsync(SimulatedVolumes world, bool isFailback)
+    {
+        VolumePool remote = await PairAsync(world);
+        (VolumePool primary, VolumePool standby) = isFailback ? (remote, world.Pool) : (world.Pool, remote);
+        if (isFailback)
         {
-            VolumePool remote = await PairAsync(world);
-            (VolumePool primary, VolumePool standby) = isFailback ? (remote, world.Pool) : (world.Pool, remote);
-            if (isFailback)
+            await world.Pool.Mirrors.DemoteAsync("v");
+            await SynchronizeAsync(world, remote);
+            await remote.Mirrors.PromoteAsync("v");
+        }
+
+        VolumeProcess slow = await world.AddHostAsync("slow");
+        VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
+        for (int stallAt = 0, commands = 1; stallAt < commands; stallAt++)
+        {
+            TaskCompletionSource resume = new();
+            commands = 0;
+            Exception? error = null;
+            bool isDone = false;
+            slow.Process.HoldResult = c =>
+                c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
+            await ChangeAsync(primary, 0, (byte)stallAt);
+
+            // If another run is in progress, the slow one sees a snapshot that the standby does not have yet.
+            Task other =
+                stallAt % 2 == 1
+                    ? Task.CompletedTask
+                    : Record.ExceptionAsync(() => SynchronizeAsync(world, remote)).AsTask();
+            await world.DelayAsync(0.05);
+            slow.Process.Start(async () =>
             {
-                await world.Pool.Mirrors.DemoteAsync("v");
-                await SynchronizeAsync(world, remote);
-                await remote.Mirrors.PromoteAsync("v");
-            }
+                error = await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr"));
+                isDone = true;
+            });
+            await world.DelayAsync(12);
+            await other;
+            await Record.ExceptionAsync(() => SynchronizeAsync(world, remote));
+            resume.SetResult();
+            await world.UntilAsync(() => isDone);
+            Assert.True(error is null or VolumeException, $"{error}");
+            Assert.Equal(VolumeOperation.None, (await standby.GetAsync("v")).Operation);
+            commands = Math.Max(commands, error is null ? 0 : stallAt + 2);
 
-            VolumeProcess slow = await world.AddHostAsync("slow");
-            VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
-            for (int stallAt = 0, commands = 1; stallAt < commands; stallAt++)
-            {
-                TaskCompletionSource resume = new();
-                (commands, Exception? error, bool isDone) = (0, null, false);
-                slow.Process.HoldResult = c =>
-                    c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
-                await ChangeAsync(primary, 0, (byte)stallAt);
-
-                // If another run is in progress, the slow one sees a snapshot that the standby does not have yet.
-                Task other =
-                    stallAt % 2 == 1
-                        ? Task.CompletedTask
-                        : Record.ExceptionAsync(() => SynchronizeAsync(world, remote)).AsTask();
-                await world.DelayAsync(0.05);
-                slow.Process.Start(async () =>
-                    (error, isDone) = (
-                        await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr")),
-                        true
-                    )
-                );
-                await world.DelayAsync(12);
-                await other;
-                await Record.ExceptionAsync(() => SynchronizeAsync(world, remote));
-                resume.SetResult();
-                await world.UntilAsync(() => isDone);
-                Assert.True(error is null or VolumeException, $"{error}");
-                Assert.Equal(VolumeOperation.None, (await standby.GetAsync("v")).Operation);
-                commands = Math.Max(commands, error is null ? 0 : stallAt + 2);
-
-                await SynchronizeAsync(world, remote);
-                AssertBytes(await ReadAsync(primary), await ReadAsync(standby));
-                Assert.Single(await primary.Snapshots.ListAsync("v"));
-            }
-        });
+            await SynchronizeAsync(world, remote);
+            AssertBytes(await ReadAsync(primary), await ReadAsync(standby));
+            Assert.Single(await primary.Snapshots.ListAsync("v"));
+        }
+    }
 
     [Theory]
     [InlineData(false, false)]
@@ -224,57 +229,76 @@ public sealed class MirrorTests
         bool hasStalled = true;
         for (int stallAt = 0; hasStalled; stallAt++)
         {
-            Simulate(async world =>
-            {
-                VolumePool remote = await PairAsync(world);
-                if (isReleased)
-                {
-                    await world.Pool.Mirrors.DemoteAsync("v");
-                    await (await MirrorCopy.GetAsync(world.Pool, "v", default)).SetRoleAsync(VolumeMirrorRole.Released);
-                }
-
-                VolumeProcess slow = await world.AddHostAsync("slow");
-                VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
-                (TaskCompletionSource resume, int commands, Exception? error, bool isDone) = (new(), 0, null, false);
-                slow.Process.HoldResult = c =>
-                    c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
-                slow.Process.Start(async () =>
-                    (error, isDone) = (
-                        await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr")),
-                        true
-                    )
-                );
-                await world.DelayAsync(2);
-                hasStalled = !isDone;
-                await (isWritten ? ChangeAsync(world.Pool, 0, 2) : Task.CompletedTask);
-                byte[]? content = isReleased ? null : await world.ReadAsync();
-
-                // The slow run may have a job in progress, which blocks these steps.
-                await Record.ExceptionAsync(async () =>
-                {
-                    await (isReleased ? SynchronizeAsync(world, remote) : Task.CompletedTask);
-                    await (isReleased ? remote : world.Pool).Mirrors.DemoteAsync("v");
-                    await SynchronizeAsync(world, remote);
-                    await (isReleased ? world.Pool.Mirrors.PromoteAsync("v") : Task.CompletedTask);
-                });
-                resume.SetResult();
-                await world.UntilAsync(() => isDone);
-
-                // The advice in these errors would set the good copy aside.
-                Assert.False(
-                    error is VolumeException { Reason: ErrorCode.VolumeSplitBrain or ErrorCode.DiffMismatch },
-                    $"{error}"
-                );
-                MirrorRole[] roles =
-                [
-                    (await world.Pool.GetAsync("v")).MirrorRole,
-                    (await remote.GetAsync("v")).MirrorRole,
-                ];
-                Assert.Single(roles, MirrorRole.Standby);
-                await SynchronizeAsync(world, remote);
-                AssertBytes(content ?? await world.ReadAsync(), await ReadAsync(remote));
-            });
+            Simulate(async world => hasStalled = await StallDuringHandoverAsync(world, stallAt, isReleased, isWritten));
         }
+    }
+
+    /// <returns>Whether the slow run was still in progress when the handover began.</returns>
+    private static async Task<bool> StallDuringHandoverAsync(
+        SimulatedVolumes world,
+        int stallAt,
+        bool isReleased,
+        bool isWritten
+    )
+    {
+        VolumePool remote = await PairAsync(world);
+        if (isReleased)
+        {
+            await world.Pool.Mirrors.DemoteAsync("v");
+            await (await MirrorCopy.GetAsync(world.Pool, "v", default)).SetRoleAsync(VolumeMirrorRole.Released);
+        }
+
+        VolumeProcess slow = await world.AddHostAsync("slow");
+        VolumePool slowRemote = await VolumePool.OpenAsync(slow.Process.Client, "remote");
+        TaskCompletionSource resume = new();
+        int commands = 0;
+        Exception? error = null;
+        bool isDone = false;
+        slow.Process.HoldResult = c =>
+            c.Volume?.Heartbeat is null && commands++ == stallAt ? resume.Task : Task.CompletedTask;
+        slow.Process.Start(async () =>
+        {
+            error = await Record.ExceptionAsync(() => slow.Pool.Mirrors.SynchronizeAsync("v", slowRemote, "dr"));
+            isDone = true;
+        });
+        await world.DelayAsync(2);
+        bool hasStalled = !isDone;
+        if (isWritten)
+        {
+            await ChangeAsync(world.Pool, 0, 2);
+        }
+
+        byte[]? content = isReleased ? null : await world.ReadAsync();
+
+        // The slow run may have a job in progress, which blocks these steps.
+        await Record.ExceptionAsync(async () =>
+        {
+            if (isReleased)
+            {
+                await SynchronizeAsync(world, remote);
+                await remote.Mirrors.DemoteAsync("v");
+                await SynchronizeAsync(world, remote);
+                await world.Pool.Mirrors.PromoteAsync("v");
+            }
+            else
+            {
+                await world.Pool.Mirrors.DemoteAsync("v");
+                await SynchronizeAsync(world, remote);
+            }
+        });
+        resume.SetResult();
+        await world.UntilAsync(() => isDone);
+
+        // The advice in these errors would set the good copy aside.
+        Assert.False(
+            error is VolumeException { Reason: ErrorCode.VolumeSplitBrain or ErrorCode.DiffMismatch },
+            $"{error}"
+        );
+        MirrorRole[] roles = [(await world.Pool.GetAsync("v")).MirrorRole, (await remote.GetAsync("v")).MirrorRole];
+        Assert.Single(roles, MirrorRole.Standby);
+        await SynchronizeAsync(world, remote);
+        AssertBytes(content ?? await world.ReadAsync(), await ReadAsync(remote));
+        return hasStalled;
     }
 
     /// <summary>

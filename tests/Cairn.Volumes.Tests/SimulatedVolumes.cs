@@ -167,8 +167,13 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
         }
     }
 
-    public void BlockOsds(ClientProcess process) =>
-        cluster.Osds.ToList().ForEach(osd => cluster.Network.Block(process.Address, osd.Address));
+    public void BlockOsds(ClientProcess process)
+    {
+        foreach (SimOsd osd in cluster.Osds)
+        {
+            cluster.Network.Block(process.Address, osd.Address);
+        }
+    }
 
     public void BlockMonitors(ClientProcess process)
     {

@@ -354,7 +354,8 @@ public sealed class SnapshotTests
         public async Task RunAsync(int steps)
         {
             _volume = await world.CreateAsync(ObjectSize * Objects);
-            (_now[_name], _snapshots[_name]) = (new byte[ObjectSize * Objects], []);
+            _now[_name] = new byte[ObjectSize * Objects];
+            _snapshots[_name] = [];
             for (int i = 0; i < steps; i++)
             {
                 await StepAsync();
@@ -384,7 +385,12 @@ public sealed class SnapshotTests
                     now.AsSpan(offset, length).Fill(value);
                     break;
                 case 4 or 5:
-                    (offset, length) = random.Next(2) == 0 ? (offset & -ObjectSize, ObjectSize) : (offset, length);
+                    if (random.Next(2) == 0)
+                    {
+                        offset &= -ObjectSize;
+                        length = ObjectSize;
+                    }
+
                     length = Math.Min(length, now.Length - offset);
                     Log($"zero {offset}+{length}");
                     await _volume!.WriteZeroesAsync(offset, length);
@@ -399,7 +405,8 @@ public sealed class SnapshotTests
                     string clone = $"c{_now.Count}";
                     Log($"clone {_name}@{origin.Label} {clone}");
                     await world.Pool.Clones.CreateAsync(_name, origin.Label, clone);
-                    (_now[clone], _snapshots[clone]) = ([.. origin.Then], []);
+                    _now[clone] = [.. origin.Then];
+                    _snapshots[clone] = [];
                     await SwitchAsync(clone);
                     break;
                 case 9 when PickSnapshot() is { } target:
@@ -499,7 +506,10 @@ public sealed class SnapshotTests
                 end = extent.Offset + extent.Length;
                 Memory<byte> part = rebuilt.AsMemory((int)extent.Offset, (int)extent.Length);
                 part.Span.Clear();
-                _ = extent.IsData ? await later.ReadAsync(extent.Offset, part) : 0;
+                if (extent.IsData)
+                {
+                    await later.ReadAsync(extent.Offset, part);
+                }
             }
 
             AssertSameBytes(expected, rebuilt, $"{later.Info} from {since.Label}");

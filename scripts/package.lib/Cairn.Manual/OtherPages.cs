@@ -10,11 +10,13 @@ internal static class OtherPages
         RoffWriter page = new("cairn.conf", 5, version, "configuration file for Cairn daemons and clients");
         page.WriteHeading("Description");
         page.WriteParagraph(
-            "The file has a [global] section, sections for each entity type ([mon], [osd], [client]), and sections for individual daemons "
-                + "([osd.3]). The most specific section that sets an option takes precedence. The file is overridden by environment variables "
-                + "(such as CAIRN_LOG_LEVEL), the command line, and the central configuration stored by the monitors; see 'cairn config' in "
-                + "cairn(1). In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, $host to the host name, "
-                + "and $cluster_dir to the directory that contains this file."
+            "The file has a [global] section, sections for each entity type ([mon], [osd], [client]), "
+                + "and sections for individual daemons ([osd.3]). "
+                + "The most specific section that sets an option takes precedence. "
+                + "The file is overridden by environment variables (such as CAIRN_LOG_LEVEL), the command line, "
+                + "and the central configuration stored by the monitors; see 'cairn config' in cairn(1). "
+                + "In values, $name expands to the daemon's name (osd.3), $id to the part after the dot, "
+                + "$host to the host name, and $cluster_dir to the directory that contains this file."
         );
         page.WriteHeading("Options");
         foreach (OptionDescription option in ConfigAdmin.Describe())

@@ -24,32 +24,36 @@ internal static class BucketLoader
         BucketStore store = await BucketStore.OpenAsync(client, new(), default);
         Bucket bucket = store.Open((await (await store.Catalog.GetViewAsync()).FindBucketAsync(name, default))!);
         IndexEntry entry = new() { Object = await bucket.FindAsync(key, null, default) };
-        (ReadOnlyMemory<byte> raw, ShardMap map) = (entry.ToByteArray(), bucket.Index.Map);
+        ReadOnlyMemory<byte> raw = entry.ToByteArray();
+        ShardMap map = bucket.Index.Map;
         Space space = entry.Object!.IsDeleteMarker ? Space.Marker : Space.Current;
 
         // Each writer has a range of its own, and soon a shard of its own.
-        await Task.WhenAll(
-            Enumerable
-                .Range(0, count)
-                .Chunk(Math.Max(count / 4, 1))
-                .Select(async range =>
+        await Task.WhenAll(Enumerable.Range(0, count).Chunk(Math.Max(count / 4, 1)).Select(FillRangeAsync));
+
+        async Task FillRangeAsync(int[] range)
+        {
+            foreach (string[] keys in range.Select(i => $"{key}/{i:d10}").Chunk(Batch))
+            {
+                string[] rest = keys;
+                while (rest.Length > 0)
                 {
-                    foreach (string[] keys in range.Select(i => $"{key}/{i:d10}").Chunk(Batch))
+                    IndexShard shard = await map.Editor.ReadActiveAsync(rest[0], default);
+                    string[] names = [.. rest.Where(shard.EndsAfter).Select(k => IndexNames.Format(space, k))];
+                    BucketUsage usage = names.Aggregate(default(BucketUsage), (sum, n) =>
+                        sum + BucketUsage.Of(n, raw.Length, entry)
+                    );
+                    ObjectOperation write = usage.AddTo(
+                        shard.Guard().SetOmap(names.Select(n => KeyValuePair.Create(n, raw)))
+                    );
+                    if (await map.TryAsync(shard.Id, write, default) is not null)
                     {
-                        for (string[] rest = keys; rest.Length > 0; await map.Editor.SplitAsync(keys[^1], default))
-                        {
-                            IndexShard shard = await map.Editor.ReadActiveAsync(rest[0], default);
-                            string[] names = [.. rest.Where(shard.EndsAfter).Select(k => IndexNames.Format(space, k))];
-                            BucketUsage usage = names.Aggregate(default(BucketUsage), (sum, n) =>
-                                sum + BucketUsage.Of(n, raw.Length, entry)
-                            );
-                            ObjectOperation write = usage.AddTo(
-                                shard.Guard().SetOmap(names.Select(n => KeyValuePair.Create(n, raw)))
-                            );
-                            rest = await map.TryAsync(shard.Id, write, default) is null ? rest : rest[names.Length..];
-                        }
+                        rest = rest[names.Length..];
                     }
-                })
-        );
+
+                    await map.Editor.SplitAsync(keys[^1], default);
+                }
+            }
+        }
     }
 }

@@ -31,12 +31,17 @@ internal static class Crc32CQuickBenchmark
             Compare("folding 256 bits", FoldingCrc32C.Update256, Pclmulqdq.V256.IsSupported);
             Compare("interleaving 3", InterleavedCrc32C.Update, InterleavedCrc32C.IsSupported);
 
-            void Compare(string name, Update update, bool isSupported) =>
-                output.WriteLine(
-                    isSupported && MeasureBest(data, update) is var best
-                        ? $"  {name, -18} {bytes / best / 1e9, 5:f1} GB/s, {serial / best:f1}x"
-                        : $"  {name, -18} not supported by this CPU"
-                );
+            void Compare(string name, Update update, bool isSupported)
+            {
+                if (!isSupported)
+                {
+                    output.WriteLine($"  {name, -18} not supported by this CPU");
+                    return;
+                }
+
+                double best = MeasureBest(data, update);
+                output.WriteLine($"  {name, -18} {bytes / best / 1e9, 5:f1} GB/s, {serial / best:f1}x");
+            }
         }
     }
 

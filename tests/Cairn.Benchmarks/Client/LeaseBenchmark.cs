@@ -41,42 +41,66 @@ internal static class LeaseBenchmark
                 .AsTask();
         }
 
-        (byte[] data, IObjectLock held) = (new byte[4096], null!);
-        (string Title, double? Goal, Func<Task> Run, List<double> Times)[] workloads =
+        byte[] data = new byte[4096];
+        IObjectLock held = null!;
+        Workload[] workloads =
         [
-            ("4 KiB write", null, () => pool.WriteFullAsync("plain", data), []),
-            ("lock", 1, async () => held = await pool.LockAsync("plain"), []),
-            ("release", null, () => held.ReleaseAsync(), []),
-            (
-                $"notify, {Watchers} watchers in {WatchingClients} clients",
-                10,
-                async () =>
-                    ArgumentOutOfRangeException.ThrowIfNotEqual(
-                        (await pool.NotifyAsync("watched", data.AsMemory(0, 64))).Replies.Count,
-                        Watchers
-                    ),
-                []
-            ),
+            new("4 KiB write", Goal: null, () => pool.WriteFullAsync("plain", data)),
+            new("lock", Goal: 1, async () => held = await pool.LockAsync("plain")),
+            new("release", Goal: null, () => held.ReleaseAsync()),
+            new($"notify, {Watchers} watchers in {WatchingClients} clients", Goal: 10, () => NotifyAsync(pool, data)),
         ];
-        for (int round = -Rounds; round < Rounds; round++) // The first half lets the JIT compiler finish.
+        await MeasureAsync(workloads);
+
+        foreach (CairnClient client in clients)
         {
-            foreach (var workload in workloads)
+            client.Dispose();
+        }
+
+        bool areGoalsMet = startSeconds < 3.3;
+        foreach (Workload workload in workloads)
+        {
+            double ratio = workload.Median / workloads[0].Median;
+            output.WriteLine(
+                $"{workload.Title, -40} {workload.Median, 7:0} µs {ratio, 6:0.00}x{workload.Goal:' (goal: '0')'}"
+            );
+            if (ratio > 1.1 * workload.Goal)
             {
-                started = Stopwatch.GetTimestamp();
-                await workload.Run();
-                workload.Times.AddRange(round < 0 ? [] : [Stopwatch.GetElapsedTime(started).TotalMicroseconds]);
+                areGoalsMet = false;
             }
         }
 
-        Array.ForEach(clients, static client => client.Dispose());
-        double[] medians = [.. workloads.Select(static w => w.Times.Order().ElementAt(Rounds / 2))];
-        foreach ((var workload, double median) in workloads.Zip(medians))
-        {
-            output.WriteLine(
-                $"{workload.Title, -40} {median, 7:0} µs {median / medians[0], 6:0.00}x{workload.Goal:' (goal: '0')'}"
-            );
-        }
+        return areGoalsMet;
+    }
 
-        return startSeconds < 3.3 && !workloads.Zip(medians).Any(w => w.Second / medians[0] > 1.1 * w.First.Goal);
+    private static async Task NotifyAsync(PoolContext pool, byte[] data)
+    {
+        NotifyResult result = await pool.NotifyAsync("watched", data.AsMemory(0, 64));
+        ArgumentOutOfRangeException.ThrowIfNotEqual(result.Replies.Count, Watchers);
+    }
+
+    private static async Task MeasureAsync(Workload[] workloads)
+    {
+        // The rounds with negative numbers are not recorded. They let the JIT compiler finish.
+        for (int round = -Rounds; round < Rounds; round++)
+        {
+            foreach (Workload workload in workloads)
+            {
+                long started = Stopwatch.GetTimestamp();
+                await workload.Run();
+                if (round >= 0)
+                {
+                    workload.Microseconds.Add(Stopwatch.GetElapsedTime(started).TotalMicroseconds);
+                }
+            }
+        }
+    }
+
+    /// <summary>An operation to time. Its goal, if it has one, is a multiple of the time of a small write.</summary>
+    private sealed record Workload(string Title, double? Goal, Func<Task> Run)
+    {
+        public List<double> Microseconds { get; } = [];
+
+        public double Median => Microseconds.Order().ElementAt(Rounds / 2);
     }
 }

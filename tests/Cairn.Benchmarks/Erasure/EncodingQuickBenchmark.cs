@@ -22,10 +22,12 @@ internal static class EncodingQuickBenchmark
                 .. Enumerable.Range(0, k).Select(i => new Random(i).GetItems<byte>([1, 7, 200], bytes)),
             ];
             Memory<byte>[] parity = [.. Enumerable.Range(0, m).Select(_ => new byte[bytes])];
-            (Stopwatch clock, long encoded) = (Stopwatch.StartNew(), 0);
-            for (; clock.ElapsedMilliseconds < 3000; encoded += k * bytes)
+            Stopwatch clock = Stopwatch.StartNew();
+            long encoded = 0;
+            while (clock.ElapsedMilliseconds < 3000)
             {
                 encoder.Apply(data, parity);
+                encoded += k * bytes;
             }
 
             output.WriteLine(

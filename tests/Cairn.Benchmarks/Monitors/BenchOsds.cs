@@ -163,7 +163,11 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
     {
         ClusterMapping? before = _mapping;
         _mapping = ClusterMapping.Compute(leader.Map, before);
-        Array.ForEach(_primaryPgs, static pgs => pgs.Clear());
+        foreach (List<PgId> pgs in _primaryPgs)
+        {
+            pgs.Clear();
+        }
+
         HashSet<int> peering = [];
         foreach (Pool pool in leader.Map.Pools.Values)
         {
@@ -182,19 +186,20 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
             }
         }
 
-        foreach (int osd in peering)
+        RequestUpThru(peering);
+    }
+
+    private void RequestUpThru(HashSet<int> osds)
+    {
+        foreach (int osd in osds)
         {
-            leader.Propose(
-                new Change
-                {
-                    OsdAlive = new OsdAlive
-                    {
-                        Osd = osd,
-                        UpFrom = GetUpFrom(osd),
-                        UpThru = leader.Map.Epoch.Value,
-                    },
-                }
-            );
+            OsdAlive alive = new()
+            {
+                Osd = osd,
+                UpFrom = GetUpFrom(osd),
+                UpThru = leader.Map.Epoch.Value,
+            };
+            leader.Propose(new Change { OsdAlive = alive });
         }
     }
 
@@ -228,17 +233,24 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
         Fill(_stat.Up, up);
         Fill(_stat.Acting, acting);
         Fill(_stat.CompleteReplicas, acting);
-        (_stat.Pool, _stat.Seed, _stat.UpPrimary, _stat.ActingPrimary) = (pg.Pool, pg.Seed, up[0], up[0]);
+        _stat.Pool = pg.Pool;
+        _stat.Seed = pg.Seed;
+        _stat.UpPrimary = up[0];
+        _stat.ActingPrimary = up[0];
         _stat.State = acting.Length switch
         {
             3 => "active+clean",
             2 => "active+undersized+degraded",
             _ => "undersized+degraded+peered",
         };
-        (_stat.ReportedEpoch, _stat.ReportedSequence) = (_mapping.Map.Epoch.Value, _steps);
-        (_stat.Objects, _stat.Bytes, _stat.ObjectCopies) = (Objects, Objects << 22, 3 * Objects);
+        _stat.ReportedEpoch = _mapping.Map.Epoch.Value;
+        _stat.ReportedSequence = _steps;
+        _stat.Objects = Objects;
+        _stat.Bytes = Objects << 22;
+        _stat.ObjectCopies = 3 * Objects;
         _stat.ObjectsDegraded = (ulong)(3 - acting.Length) * Objects;
-        (_stat.WriteOps, _stat.WriteBytes) = (_steps, _steps << 12);
+        _stat.WriteOps = _steps;
+        _stat.WriteBytes = _steps << 12;
         _stat.LastActiveUnixMs = leader.NowMs;
 
         // A PG is scrubbed once a day, not between every two reports.

@@ -18,8 +18,12 @@ internal sealed class LargeClusterBenchmark
     private readonly int _count;
     private bool _passed = true;
 
-    private LargeClusterBenchmark(int count, TextWriter output) =>
-        (_osds, _count, _output) = (new BenchOsds(_leader, count), count, output);
+    private LargeClusterBenchmark(int count, TextWriter output)
+    {
+        _osds = new BenchOsds(_leader, count);
+        _count = count;
+        _output = output;
+    }
 
     /// <returns>Whether the cluster behaved as expected, within one core and 1 GiB.</returns>
     public static bool Run(int osds, TextWriter output) => new LargeClusterBenchmark(osds, output).RunPhases();
@@ -34,10 +38,10 @@ internal sealed class LargeClusterBenchmark
         CreatePools();
         RunPhase("create pools", 20, 0, _osds.Boot, up: _count, isHealthy: true);
         RunPhase("peace", 30, 0, _osds.Boot, up: _count, isHealthy: true);
-        Enumerable.Range(0, rack).ToList().ForEach(_osds.Stop);
+        StopOsds(rack);
         RunPhase("rack fails", 35, 0, _osds.Boot, up: _count - rack);
         RunPhase("rack returns", 20, rack, _osds.Boot, up: _count, isHealthy: true);
-        Enumerable.Range(0, _count).ToList().ForEach(_osds.Stop);
+        StopOsds(_count);
         RunPhase("all OSDs lose power", 25, 0, _osds.Boot, up: 0);
         RunPhase("boot storm", 30, _count, _osds.Boot, up: _count, isHealthy: true);
         RunPhase("remove a rack", 15, rack, _osds.Remove, up: _count - rack, isHealthy: true);
@@ -50,6 +54,14 @@ internal sealed class LargeClusterBenchmark
         _output.WriteLine($"{GC.GetTotalMemory(forceFullCollection: true) >> 20} MiB are in use at the end");
         _output.WriteLine(_passed ? "under 1 core and 1 GiB" : "FAILED: see the marked lines");
         return _passed;
+    }
+
+    private void StopOsds(int count)
+    {
+        for (int osd = 0; osd < count; osd++)
+        {
+            _osds.Stop(osd);
+        }
     }
 
     /// <summary>
@@ -96,17 +108,31 @@ internal sealed class LargeClusterBenchmark
         int[] bytes = [.. _leader.IncrementalBytes.Skip(epochsBefore)];
         double cores = _leader.Costs.Total.TotalSeconds / seconds;
         long memory = Process.GetCurrentProcess().PeakWorkingSet64;
-        string? problem =
-            _leader.Map.Osds.Count(static o => o is { Up: true }) is var are && are != up
-                ? $"{are} OSDs are up, expected {up}"
-            : isHealthy && _leader.EvaluateHealth().Checks is [var check, ..] ? check.Summary
-            : cores >= CoresMax || memory >= MemoryMax ? "over budget"
-            : null;
+        string? problem = FindProblem(up, isHealthy, isOverBudget: cores >= CoresMax || memory >= MemoryMax);
         _passed &= problem is null;
         _output.WriteLine(
-            $"{name, -20} {seconds, 7} {bytes.Length, 6} {bytes.DefaultIfEmpty().Average(), 11:0} {bytes.DefaultIfEmpty().Max(), 8} "
-                + $"{_leader.Map.Encode().Length, 9} {cores, 5:0.00} {memory >> 20, 5}  {_leader.Costs.SummarizeAndReset()}"
+            $"{name, -20} {seconds, 7} {bytes.Length, 6} "
+                + $"{bytes.DefaultIfEmpty().Average(), 11:0} {bytes.DefaultIfEmpty().Max(), 8} "
+                + $"{_leader.Map.Encode().Length, 9} {cores, 5:0.00} {memory >> 20, 5}  "
+                + _leader.Costs.SummarizeAndReset()
                 + (problem is null ? "" : $" <- {problem}")
         );
+    }
+
+    /// <returns>What is wrong at the end of a phase, or null if nothing is.</returns>
+    private string? FindProblem(int expectedUp, bool mustBeHealthy, bool isOverBudget)
+    {
+        int up = _leader.Map.Osds.Count(static o => o is { Up: true });
+        if (up != expectedUp)
+        {
+            return $"{up} OSDs are up, expected {expectedUp}";
+        }
+
+        if (mustBeHealthy && _leader.EvaluateHealth().Checks is [var check, ..])
+        {
+            return check.Summary;
+        }
+
+        return isOverBudget ? "over budget" : null;
     }
 }

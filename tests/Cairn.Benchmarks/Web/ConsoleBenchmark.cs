@@ -128,13 +128,12 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
             times.Sort();
             slowest = Math.Max(slowest, times[1]);
             output.WriteLine($"/{path, -20} ready in {times[1], 5:0} ms (median of 3; slowest {times[2]:0} ms)");
-            await (
-                Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS") is not { } directory
-                    ? Task.CompletedTask
-                    : page.ScreenshotAsync(
-                        new() { Path = $"{directory}/large-{path.Replace('/', '-')}.png", FullPage = true }
-                    )
-            );
+            string? directory = Environment.GetEnvironmentVariable("CAIRN_SCREENSHOTS");
+            if (directory is not null)
+            {
+                string file = $"{directory}/large-{path.Replace('/', '-')}.png";
+                await page.ScreenshotAsync(new() { Path = file, FullPage = true });
+            }
         }
 
         output.WriteLine($"slowest page: {slowest:0} ms (goal: 1000)");

@@ -37,7 +37,8 @@ internal sealed class SimulatedOsds(CairnConfig config, int first, int count)
                     OsdCreate = new() { Id = osd, Uuid = uuid },
                 }
             );
-            (string address, int index) = ($"127.255.0.1:{10_000 + osd}", osd - first);
+            string address = $"127.255.0.1:{10_000 + osd}";
+            int index = osd - first;
             OsdBootRequest boot = new()
             {
                 Osd = osd,

@@ -27,10 +27,8 @@ public sealed class ExportFileStreamTests : IDisposable
     public void A_complete_export_replaces_the_target_of_a_link_and_keeps_it_private()
     {
         const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        (string path, string link) = (
-            _directory.Write("backup", "last night"),
-            Path.Combine(_directory.Path, "latest")
-        );
+        string path = _directory.Write("backup", "last night");
+        string link = Path.Combine(_directory.Path, "latest");
         File.SetUnixFileMode(path, Private);
         File.CreateSymbolicLink(link, "backup");
         using (ExportFileStream output = ExportFileStream.Open(link, size: 0))

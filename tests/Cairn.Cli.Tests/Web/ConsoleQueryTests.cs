@@ -17,10 +17,12 @@ public sealed class ConsoleQueryTests
     [InlineData(20)]
     public async Task The_cluster_is_asked_once_in_two_seconds_however_many_tabs_are_open(int tabs)
     {
-        (QueryCache cache, int fetches) = (new(_time), 0);
-        for (int request = 0; request < 60 * tabs; request++, _time.Advance(TimeSpan.FromSeconds(1) / tabs))
+        QueryCache cache = new(_time);
+        int fetches = 0;
+        for (int request = 0; request < 60 * tabs; request++)
         {
             await cache.GetAsync(new("overview"), _ => Task.FromResult(new ResponseBody([(byte)++fetches])));
+            _time.Advance(TimeSpan.FromSeconds(1) / tabs);
         }
 
         Assert.Equal(30, fetches);

@@ -126,11 +126,7 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
         OsdMap map = Map!;
         ClientGeneration = connection.Credential.Generation;
         bool isOurs = map.MapPg(op.Pg).ActingPrimary == _id;
-        FakeOsdAction action =
-            op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)) ? FakeOsdAction.BackOff
-            : op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)) ? FakeOsdAction.BackOffFromObject
-            : isOurs ? ChooseAction(op)
-            : FakeOsdAction.Ignore;
+        FakeOsdAction action = Decide(op, isOurs);
 
         // Signal only after deciding, because a waiting test may then change the decision function.
         Interlocked.Increment(ref _received);
@@ -142,73 +138,80 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
             return;
         }
 
-        if (action is FakeOsdAction.BackOff or FakeOsdAction.BackOffFromObject)
-        {
-            bool isOfObject = action == FakeOsdAction.BackOffFromObject;
-            var refused = (op.Pg, isOfObject ? op.Object : null);
-            if (op.Backoff >= _backoffs.GetValueOrDefault(refused))
-            {
-                _backoffs[refused] = ++_latestBackoffId;
-            }
-
-            connection.Send(new OpRejectedFrame(op.Id, op.MapEpoch, map.Epoch, _backoffs[refused], isOfObject));
-        }
-
-        if (
-            action
-            is FakeOsdAction.Reply
-                or FakeOsdAction.ApplyAndDisconnect
-                or FakeOsdAction.ApplyWithoutReply
-                or FakeOsdAction.ApplyWithUnknownOutcome
-                or FakeOsdAction.ApplyAndReject
-        )
-        {
-            OsdOpReply reply = _objects.Apply(op, map);
-            if (action is not FakeOsdAction.ApplyAndDisconnect and not FakeOsdAction.ApplyWithoutReply)
-            {
-                connection.Send(
-                    new OsdOpReplyFrame(
-                        action switch
-                        {
-                            FakeOsdAction.ApplyWithUnknownOutcome => new OsdOpReply(
-                                op.Id,
-                                OpStatus.OutcomeUnknown,
-                                default,
-                                []
-                            ),
-                            FakeOsdAction.ApplyAndReject => new OsdOpReply(op.Id, OpStatus.CompareFailed, default, []),
-                            _ => reply,
-                        }
-                    )
-                );
-            }
-        }
-
-        if (action == FakeOsdAction.RejectAsTooLarge)
-        {
-            connection.Send(new OsdOpReplyFrame(new OsdOpReply(op.Id, OpStatus.TooLarge, default, [])));
-        }
-
-        if (action == FakeOsdAction.AckWithoutApplying)
-        {
-            connection.Send(
-                new OsdOpReplyFrame(
-                    new OsdOpReply(
-                        op.Id,
-                        OpStatus.Ok,
-                        new Eversion(map.Epoch, 1),
-                        [.. op.Steps.Select(static _ => StepResult.Done)]
-                    )
-                )
-            );
-        }
-
+        Perform(action, connection, op, map);
         payload.Dispose();
         if (action is FakeOsdAction.Disconnect or FakeOsdAction.ApplyAndDisconnect)
         {
             connection.Close();
         }
     }
+
+    private FakeOsdAction Decide(OsdOp op, bool isOurs)
+    {
+        if (op.Backoff < _backoffs.GetValueOrDefault((op.Pg, null)))
+        {
+            return FakeOsdAction.BackOff;
+        }
+
+        if (op.Backoff < _backoffs.GetValueOrDefault((op.Pg, op.Object)))
+        {
+            return FakeOsdAction.BackOffFromObject;
+        }
+
+        return isOurs ? ChooseAction(op) : FakeOsdAction.Ignore;
+    }
+
+    /// <summary>Applies the request and replies to it, as far as the action calls for either.</summary>
+    private void Perform(FakeOsdAction action, DataConnection connection, OsdOp op, OsdMap map)
+    {
+        switch (action)
+        {
+            case FakeOsdAction.BackOff or FakeOsdAction.BackOffFromObject:
+                SendBackoff(connection, op, map, isOfObject: action == FakeOsdAction.BackOffFromObject);
+                break;
+            case FakeOsdAction.Reply:
+                OsdOpReply reply = _objects.Apply(op, map);
+                connection.Send(new OsdOpReplyFrame(reply));
+                break;
+            case FakeOsdAction.ApplyAndDisconnect or FakeOsdAction.ApplyWithoutReply:
+                _objects.Apply(op, map);
+                break;
+            case FakeOsdAction.ApplyWithUnknownOutcome:
+                _objects.Apply(op, map);
+                SendFailure(connection, op, OpStatus.OutcomeUnknown);
+                break;
+            case FakeOsdAction.ApplyAndReject:
+                _objects.Apply(op, map);
+                SendFailure(connection, op, OpStatus.CompareFailed);
+                break;
+            case FakeOsdAction.RejectAsTooLarge:
+                SendFailure(connection, op, OpStatus.TooLarge);
+                break;
+            case FakeOsdAction.AckWithoutApplying:
+                OsdOpReply ack = new(
+                    op.Id,
+                    OpStatus.Ok,
+                    new Eversion(map.Epoch, 1),
+                    [.. op.Steps.Select(static _ => StepResult.Done)]
+                );
+                connection.Send(new OsdOpReplyFrame(ack));
+                break;
+        }
+    }
+
+    private void SendBackoff(DataConnection connection, OsdOp op, OsdMap map, bool isOfObject)
+    {
+        var refused = (op.Pg, isOfObject ? op.Object : null);
+        if (op.Backoff >= _backoffs.GetValueOrDefault(refused))
+        {
+            _backoffs[refused] = ++_latestBackoffId;
+        }
+
+        connection.Send(new OpRejectedFrame(op.Id, op.MapEpoch, map.Epoch, _backoffs[refused], isOfObject));
+    }
+
+    private static void SendFailure(DataConnection connection, OsdOp op, OpStatus status) =>
+        connection.Send(new OsdOpReplyFrame(new OsdOpReply(op.Id, status, default, [])));
 
     public void OnClosed(DataConnection connection, Exception? reason) { }
 

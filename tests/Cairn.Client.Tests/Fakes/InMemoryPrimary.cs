@@ -52,13 +52,25 @@ internal sealed class InMemoryPrimary
                 return earlier;
             }
 
-            OpOutcome outcome =
-                OpValidator.Validate(op, Limits) is { } error ? OpOutcome.CreateRejected(error.Status, error.Message)
-                : op.Object is { } id ? Execute(id, op.Steps, map)
-                : ExecutePgStep(op.Pg, op.Steps[0], map);
+            OpOutcome outcome = ValidateAndExecute(op, map);
             OsdOpReply reply = new(op.Id, outcome.Status, outcome.Version, outcome.Results, outcome.Message);
-            return op.IsWrite ? _applied[op.Id] = reply : reply;
+            if (op.IsWrite)
+            {
+                _applied[op.Id] = reply;
+            }
+
+            return reply;
         }
+    }
+
+    private OpOutcome ValidateAndExecute(OsdOp op, OsdMap map)
+    {
+        if (OpValidator.Validate(op, Limits) is { } error)
+        {
+            return OpOutcome.CreateRejected(error.Status, error.Message);
+        }
+
+        return op.Object is { } id ? Execute(id, op.Steps, map) : ExecutePgStep(op.Pg, op.Steps[0], map);
     }
 
     /// <summary>

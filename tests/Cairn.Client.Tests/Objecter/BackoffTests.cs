@@ -94,9 +94,12 @@ public sealed class BackoffTests
         cluster.Osds[0].ChooseAction = _ =>
         {
             int drawn = random.Next(20);
-            return drawn < refusedPgs ? FakeOsdAction.BackOff
-                : drawn < refusedPgs + refusedObjects ? FakeOsdAction.BackOffFromObject
-                : FakeOsdAction.Reply;
+            if (drawn < refusedPgs)
+            {
+                return FakeOsdAction.BackOff;
+            }
+
+            return drawn < refusedPgs + refusedObjects ? FakeOsdAction.BackOffFromObject : FakeOsdAction.Reply;
         };
         Task[] appends =
         [

@@ -48,26 +48,28 @@ public sealed class InFlightOpTableTests
         List<PendingOp> Enter()
         {
             List<PendingOp> entered = [];
-            PendingOp read;
-            while (
-                entered.Count < Max
-                && ledger.TryAdmit(
-                    read = new(1, new ObjectId(1, "", "o"), null, [new ReadOp(0, length)], static _ => "")
-                )
-            )
+            while (entered.Count < Max)
             {
+                PendingOp read = new(1, new ObjectId(1, "", "o"), null, [new ReadOp(0, length)], static _ => "");
+                if (!ledger.TryAdmit(read))
+                {
+                    break;
+                }
+
                 entered.Add(read);
             }
 
             return entered;
         }
 
-        void Finish(List<PendingOp> reads, long answered) =>
-            reads.ForEach(read =>
+        void Finish(List<PendingOp> reads, long answered)
+        {
+            foreach (PendingOp read in reads)
             {
                 ledger.Remove(read);
                 ledger.RecordReplySize(read, answered);
-            });
+            }
+        }
     }
 
     private static PendingOp Write(int bytes) =>

@@ -47,7 +47,8 @@ public sealed class KeyReloadTests
                 },
             }
         );
-        (world.Monitor.Map, world.Monitor.EnforcesRevocations) = (revoked, true);
+        world.Monitor.Map = revoked;
+        world.Monitor.EnforcesRevocations = true;
         world.Monitor.Send(revoked);
         world.Monitor.BreakSubscription();
         await Assert.ThrowsAsync<CairnException>(() => otherWrite.WaitAsync(Hang.Limit));

@@ -68,8 +68,18 @@ public sealed class PublicSurfaceTests
         ];
     }
 
-    private static IEnumerable<Type> GetComponentTypes(Type type) =>
-        type.HasElementType ? GetComponentTypes(type.GetElementType()!)
-        : type.IsGenericType ? [type, .. type.GetGenericArguments().SelectMany(GetComponentTypes)]
-        : [type];
+    private static IEnumerable<Type> GetComponentTypes(Type type)
+    {
+        if (type.HasElementType)
+        {
+            return GetComponentTypes(type.GetElementType()!);
+        }
+
+        if (type.IsGenericType)
+        {
+            return [type, .. type.GetGenericArguments().SelectMany(GetComponentTypes)];
+        }
+
+        return [type];
+    }
 }

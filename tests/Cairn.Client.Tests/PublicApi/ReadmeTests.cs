@@ -53,16 +53,10 @@ public sealed partial class ReadmeTests
         string usings = string.Concat(
             ((string[])["System", "System.IO", "System.Threading.Tasks"]).Select(static n => $"global using {n};\n")
         );
-        // Use the references that an application has: the framework, the library and its logging abstractions.
+
         IEnumerable<string> references = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
             .Split(':')
-            .Where(static p =>
-                Path.GetFileName(p) is var name
-                && (
-                    name.StartsWith("System.", StringComparison.Ordinal)
-                    || name is "Cairn.Client.dll" or "Microsoft.Extensions.Logging.Abstractions.dll"
-                )
-            );
+            .Where(IsReferencedByApplications);
         CSharpCompilation compilation = CSharpCompilation.Create(
             "Readme",
             [CSharpSyntaxTree.ParseText(usings), CSharpSyntaxTree.ParseText(program)],
@@ -72,6 +66,14 @@ public sealed partial class ReadmeTests
         using MemoryStream image = new();
         Assert.Empty(compilation.Emit(image).Diagnostics.Where(static d => d.Severity >= DiagnosticSeverity.Warning));
         return Assembly.Load(image.ToArray());
+    }
+
+    /// <summary>An application references the framework, the library and its logging abstractions.</summary>
+    private static bool IsReferencedByApplications(string path)
+    {
+        string name = Path.GetFileName(path);
+        return name.StartsWith("System.", StringComparison.Ordinal)
+            || name is "Cairn.Client.dll" or "Microsoft.Extensions.Logging.Abstractions.dll";
     }
 
     private static string FindRepositoryRoot()

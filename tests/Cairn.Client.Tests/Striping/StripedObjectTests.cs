@@ -173,7 +173,8 @@ public class StripedObjectTests
     public async Task Appends_that_are_not_awaited_are_applied_in_order()
     {
         await using FakeCluster cluster = new();
-        (StripedObject striped, byte[] expected) = (new(cluster.Pool, "file"), Bytes(40, 1));
+        StripedObject striped = new(cluster.Pool, "file");
+        byte[] expected = Bytes(40, 1);
         await Task.WhenAll(expected.Select(b => striped.AppendAsync(new[] { b })));
         Assert.Equal(expected, await cluster.Pool.ReadAsync("file"));
     }
@@ -239,9 +240,15 @@ public class StripedObjectTests
         foreach (FakeOsd osd in cluster.Osds)
         {
             osd.ChooseAction = op =>
-                op.Steps[0] is not WriteFullOp ? FakeOsdAction.Reply
-                : Interlocked.Increment(ref pieces) == 1 ? FakeOsdAction.Ignore
-                : FakeOsdAction.ApplyAndReject;
+            {
+                if (op.Steps[0] is not WriteFullOp)
+                {
+                    return FakeOsdAction.Reply;
+                }
+
+                int piece = Interlocked.Increment(ref pieces);
+                return piece == 1 ? FakeOsdAction.Ignore : FakeOsdAction.ApplyAndReject;
+            };
         }
 
         Task<long> write = new StripedObject(cluster.Pool, "file").UploadAsync(

@@ -50,11 +50,19 @@ public sealed class CsiCluster : IAsyncLifetime
             Name = name,
             CapacityRange = new() { RequiredBytes = size },
             VolumeCapabilities = { capability ?? Mount() },
-            VolumeContentSource =
-                source is null ? null
-                : source.Count('/') == 2 ? new() { Volume = new() { VolumeId = source } }
-                : new() { Snapshot = new() { SnapshotId = source } },
+            VolumeContentSource = source is null ? null : CreateContentSource(source),
         };
+
+    private static VolumeContentSource CreateContentSource(string source)
+    {
+        bool isVolume = source.Count('/') == 2;
+        if (isVolume)
+        {
+            return new() { Volume = new() { VolumeId = source } };
+        }
+
+        return new() { Snapshot = new() { SnapshotId = source } };
+    }
 
     public async ValueTask InitializeAsync()
     {

@@ -15,12 +15,12 @@ public sealed class CsiNode : IAsyncDisposable
     private readonly string _directory;
     private Process? _nbd;
 
-    private CsiNode(CsiCluster cluster, string id) =>
-        (_cluster, Id, _directory) = (
-            cluster,
-            id,
-            Directory.CreateDirectory(Path.Combine(cluster.Cluster.DataDirectory, id)).FullName
-        );
+    private CsiNode(CsiCluster cluster, string id)
+    {
+        _cluster = cluster;
+        Id = id;
+        _directory = Directory.CreateDirectory(Path.Combine(cluster.Cluster.DataDirectory, id)).FullName;
+    }
 
     public string Id { get; }
 
@@ -140,8 +140,16 @@ public sealed class CsiNode : IAsyncDisposable
     {
         // The mount namespace must outlive nbdfuse, which would otherwise unmount the file systems on its own files,
         // and deadlock. unshare exits only after all processes of its PID namespace.
-        await (_nbd is { HasExited: false } ? SignalAsync("KILL") : Task.CompletedTask);
-        await (_nbd?.WaitForExitAsync() ?? Task.CompletedTask);
+        if (_nbd is { HasExited: false })
+        {
+            await SignalAsync("KILL");
+        }
+
+        if (_nbd is not null)
+        {
+            await _nbd.WaitForExitAsync();
+        }
+
         await Plugin.DisposeAsync();
         _nbd?.Dispose();
         _nbd = null;

@@ -63,7 +63,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     public async Task The_plugin_can_be_killed_after_any_step_and_pods_do_not_notice()
     {
         await using CsiNode node = await CsiNode.StartAsync(csi);
-        (string busy, string volume) = (await csi.CreateAsync("busy"), await csi.CreateAsync("steps"));
+        string busy = await csi.CreateAsync("busy");
+        string volume = await csi.CreateAsync("steps");
         string path = await node.UseAsync(busy);
         Task<string> fio = node.RunAsync(
             $"cd {path}; until [ -e /run/stop ]; do "
@@ -139,18 +140,18 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     {
         await using CsiNode reader = await CsiNode.StartAsync(csi),
             writer = await CsiNode.StartAsync(csi);
-        (string volume, VolumeCapability readOnly) = (
-            await csi.CreateAsync($"stale{stagesAgain}"),
-            Mount(mode: Mode.MultiNodeReaderOnly)
-        );
+        string volume = await csi.CreateAsync($"stale{stagesAgain}");
+        VolumeCapability readOnly = Mount(mode: Mode.MultiNodeReaderOnly);
         foreach (string text in (string[])["old", "new"])
         {
             await writer.RunAsync($"echo {text} >{await writer.UseAsync(volume)}/file");
             await writer.ReleaseAsync(volume);
             await csi.PublishAsync(volume, reader.Id, readOnly);
-            await (
-                stagesAgain || text == "old" ? reader.StageAsync(volume, readOnly).ResponseAsync : Task.CompletedTask
-            );
+            if (stagesAgain || text == "old")
+            {
+                await reader.StageAsync(volume, readOnly).ResponseAsync;
+            }
+
             await reader.PublishAsync(volume, readOnly);
             Assert.Equal(text, await reader.RunAsync($"cat {reader.GetTargetPath(volume)}/file"));
             await reader.SignalAsync("STOP");
@@ -179,10 +180,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     public async Task Staging_that_fails_leaves_no_device_because_the_kubelet_will_not_unstage_it()
     {
         await using CsiNode node = await CsiNode.StartAsync(csi);
-        (string volume, VolumeCapability readOnly) = (
-            await csi.CreateAsync("blank"),
-            Mount(mode: Mode.MultiNodeReaderOnly)
-        );
+        string volume = await csi.CreateAsync("blank");
+        VolumeCapability readOnly = Mount(mode: Mode.MultiNodeReaderOnly);
         await csi.PublishAsync(volume, node.Id, readOnly);
         await AssertFailsAsync(StatusCode.FailedPrecondition, node.StageAsync(volume, readOnly));
         Assert.Equal("", await node.RunAsync("find /dev -path '/dev/cairn/*' -type l"));
@@ -252,8 +251,10 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
     public async Task A_subPath_with_the_name_of_a_device_does_not_block_its_unstaging()
     {
         await using CsiNode node = await CsiNode.StartAsync(csi);
-        (string tenant, string victim) = (await csi.CreateAsync("tenant"), await csi.CreateAsync("victim"));
-        (string path, string other) = (await node.UseAsync(tenant), await node.UseAsync(victim));
+        string tenant = await csi.CreateAsync("tenant");
+        string victim = await csi.CreateAsync("victim");
+        string path = await node.UseAsync(tenant);
+        string other = await node.UseAsync(victim);
         await node.RunAsync(
             $"cd {path}; name=$(basename $(findmnt -no SOURCE {other})); mkdir $name; mount --bind $name $name"
         );
@@ -297,7 +298,8 @@ public sealed class CsiNodeTests(CsiCluster csi) : IClassFixture<CsiCluster>
         string source = await csi.CreateAsync("raw");
         await first.RunAsync($"printf a | dd of={await first.UseAsync(source, Block())} conv=fsync");
         string volume = await csi.CreateAsync("shared", source: source);
-        (string here, string there) = (await first.UseAsync(volume, shared), await second.UseAsync(volume, shared));
+        string here = await first.UseAsync(volume, shared);
+        string there = await second.UseAsync(volume, shared);
         await first.RunAsync($"printf b | dd of={here} bs=4k seek=1 conv=sync oflag=direct");
         await second.RunAsync($"printf c | dd of={there} bs=4k seek=2 conv=sync oflag=direct");
         Assert.Equal("abc", await first.RunAsync($"dd if={here} bs=4k count=3 iflag=direct | tr -d '\\0'"));

@@ -43,10 +43,15 @@ public sealed class CsiProcess(string socket, string[] wrapper, params string[] 
 
     public async ValueTask DisposeAsync()
     {
-        _process?.Kill();
-        await (_process?.WaitForExitAsync() ?? Task.CompletedTask);
-        _process?.Dispose();
+        if (_process is not null)
+        {
+            _process.Kill();
+            await _process.WaitForExitAsync();
+            _process.Dispose();
+        }
+
         _channel?.Dispose();
-        (_process, _channel) = (null, null);
+        _process = null;
+        _channel = null;
     }
 }

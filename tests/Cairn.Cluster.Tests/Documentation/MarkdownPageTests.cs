@@ -58,13 +58,7 @@ public sealed class MarkdownPageTests
         try
         {
             string script = Path.Combine(work.FullName, "script");
-            string results =
-                pages.Length == 1 ? ReadmeResults
-                : pages.Contains("docs/keys.md") ? KeysResults
-                : pages.Contains("docs/backups.md") ? BackupResults
-                : pages.Contains("docs/virtual-machines.md")
-                    ? "openssl verify -CAfile db-tls/ca-cert.pem db-tls/client-cert.pem"
-                : OperationsResults;
+            string results = GetResultChecks(pages);
             await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
             ProcessResult run = await CairnExecutable.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
@@ -81,6 +75,32 @@ public sealed class MarkdownPageTests
         {
             work.Delete(recursive: true);
         }
+    }
+
+    /// <returns>The shell commands that check what the commands of these pages have done.</returns>
+    private static string GetResultChecks(string[] pages)
+    {
+        if (pages.Length == 1)
+        {
+            return ReadmeResults;
+        }
+
+        if (pages.Contains("docs/keys.md"))
+        {
+            return KeysResults;
+        }
+
+        if (pages.Contains("docs/backups.md"))
+        {
+            return BackupResults;
+        }
+
+        if (pages.Contains("docs/virtual-machines.md"))
+        {
+            return "openssl verify -CAfile db-tls/ca-cert.pem db-tls/client-cert.pem";
+        }
+
+        return OperationsResults;
     }
 }
 

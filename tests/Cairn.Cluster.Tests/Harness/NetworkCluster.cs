@@ -60,9 +60,17 @@ public sealed class NetworkCluster : IAsyncDisposable
         ProcessResult bridge = Run("ip", "link", "add", probe, "type", "bridge");
         Run("ip", "link", "del", probe);
         Run("ip", "netns", "del", probe);
-        return inside.ExitCode != 0 ? $"cannot run processes in network namespaces: {inside.Error.Trim()}"
-            : bridge.ExitCode != 0 ? $"cannot create bridges: {bridge.Error.Trim()}"
-            : null;
+        if (inside.ExitCode != 0)
+        {
+            return $"cannot run processes in network namespaces: {inside.Error.Trim()}";
+        }
+
+        if (bridge.ExitCode != 0)
+        {
+            return $"cannot create bridges: {bridge.Error.Trim()}";
+        }
+
+        return null;
     }
 
     public static async Task<NetworkCluster> StartAsync(int hosts, params string[] settings)

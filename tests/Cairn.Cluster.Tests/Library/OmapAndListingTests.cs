@@ -9,7 +9,8 @@ public sealed class OmapAndListingTests(SharedCluster shared)
     public async Task Queries_and_range_removals_on_binary_keys_match_a_sorted_list()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "omap-queries");
-        (Random random, SortedSet<string> model) = (new(49), new(StringComparer.Ordinal));
+        Random random = new(49);
+        SortedSet<string> model = new(StringComparer.Ordinal);
         string PickHex(int max) =>
             Convert.ToHexString(
                 random.GetItems<byte>([0x00, 0x61, 0x7f, 0x80, 0xa9, 0xc3, 0xed, 0xf0, 0xff], random.Next(1, max + 1))
@@ -23,20 +24,20 @@ public sealed class OmapAndListingTests(SharedCluster shared)
                 added.Select(static k => KeyValuePair.Create(ToKey(k), (ReadOnlyMemory<byte>)new byte[1]))
             );
             model.UnionWith(added);
-            if (
-                new[] { PickHex(2), PickHex(2) }.Order(StringComparer.Ordinal).ToArray() is [var from, var to]
-                && round % 5 == 4
-            )
+
+            string[] bounds = [PickHex(2), PickHex(2)];
+            Array.Sort(bounds, StringComparer.Ordinal);
+            if (round % 5 == 4)
             {
+                string from = bounds[0];
+                string to = bounds[1];
                 await s.Pool.RemoveOmapRangeAsync("o", ToKey(from), ToKey(to));
                 model.RemoveWhere(k => string.CompareOrdinal(k, from) >= 0 && string.CompareOrdinal(k, to) < 0);
             }
 
-            (string prefix, bool reverse, bool keysOnly) = (
-                round % 3 == 0 ? "" : PickHex(2),
-                round % 2 == 0,
-                round % 4 < 2
-            );
+            string prefix = round % 3 == 0 ? "" : PickHex(2);
+            bool reverse = round % 2 == 0;
+            bool keysOnly = round % 4 < 2;
             string? after = random.Next(2) == 0 ? null : prefix + PickHex(2);
             OmapQuery query = new()
             {
@@ -47,13 +48,11 @@ public sealed class OmapAndListingTests(SharedCluster shared)
             };
             var found = await s.Pool.EnumerateOmapAsync("o", query).ToListAsync();
             Assert.Equal(
-                (reverse ? model.Reverse() : model).Where(k =>
-                    k.StartsWith(prefix, StringComparison.Ordinal)
-                    && (after is null || string.CompareOrdinal(k, after) * (reverse ? -1 : 1) > 0)
-                ),
+                QueryModel(model, prefix, after, reverse),
                 found.Select(static e => Convert.ToHexString(OmapKey.ToBytes(e.Key)))
             );
-            Assert.All(found, e => Assert.Equal(keysOnly ? 0 : 1, e.Value.Length));
+            int valueLength = keysOnly ? 0 : 1;
+            Assert.All(found, e => Assert.Equal(valueLength, e.Value.Length));
         }
     }
 
@@ -91,23 +90,37 @@ public sealed class OmapAndListingTests(SharedCluster shared)
         List<string> listed = [];
         foreach (int pgs in (int[])[5, 11, 16, 0])
         {
+            PoolContext pool = pgs % 2 == 0 ? s.Pool : s.Other;
+            int limit = pgs > 0 ? 70 : 1000;
             for (int i = 0; i < cursors.Length; i++)
             {
                 ListCursor cursor = ListCursor.Parse(cursors[i]);
-                await foreach (
-                    ListedObject found in (pgs % 2 == 0 ? s.Pool : s.Other)
-                        .ListObjectsAsync(cursor)
-                        .Take(pgs > 0 ? 70 : 1000)
-                )
+                await foreach (ListedObject found in pool.ListObjectsAsync(cursor).Take(limit))
                 {
                     listed.Add(found.Name);
                     cursors[i] = cursor.After(found).ToString();
                 }
             }
 
-            await (pgs > 0 ? cluster.CairnAsync("pool", "set", "data", "pg_num", $"{pgs}") : Task.CompletedTask);
+            if (pgs > 0)
+            {
+                await cluster.CairnAsync("pool", "set", "data", "pg_num", $"{pgs}");
+            }
         }
 
         Assert.Equal(names, listed.Order());
+    }
+
+    private static IEnumerable<string> QueryModel(SortedSet<string> model, string prefix, string? after, bool reverse)
+    {
+        IEnumerable<string> ordered = reverse ? model.Reverse() : model;
+        IEnumerable<string> matching = ordered.Where(k => k.StartsWith(prefix, StringComparison.Ordinal));
+        if (after is null)
+        {
+            return matching;
+        }
+
+        int direction = reverse ? -1 : 1;
+        return matching.Where(k => string.CompareOrdinal(k, after) * direction > 0);
     }
 }

@@ -18,7 +18,8 @@ internal sealed record PoolSession(
     public static async Task<PoolSession> CreateAsync(TestCluster cluster, string name, params string[] options)
     {
         await cluster.CairnAsync(["pool", "create", name, "--pg-num", "4", .. options]);
-        (CairnClient client, CairnClient other) = (await cluster.ConnectAsync(), await cluster.ConnectAsync());
+        CairnClient client = await cluster.ConnectAsync();
+        CairnClient other = await cluster.ConnectAsync();
         return new(cluster, client, await client.OpenPoolAsync(name), other, await other.OpenPoolAsync(name));
     }
 

@@ -16,11 +16,9 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task Writes_appends_and_truncations_match_a_memory_stream(string name, params string[] options)
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), name, options);
-        (IStripedObject file, MemoryStream model, Random random) = (
-            s.Pool.GetStripedObject("f"),
-            new(),
-            new(name.Length)
-        );
+        IStripedObject file = s.Pool.GetStripedObject("f");
+        MemoryStream model = new();
+        Random random = new(name.Length);
         int PickOffset() =>
             Math.Max(0, (random.Next(4) * Unit) + random.Next(-1, 2) * random.Next(random.Next(2) * 5000 + 2));
         byte[] source = new byte[2 * Unit];
@@ -29,7 +27,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
         model.Write(source);
         for (int round = 0; round < 40; round++)
         {
-            (int kind, int offset) = (round == 0 ? 1 : random.Next(3), PickOffset());
+            int kind = round == 0 ? 1 : random.Next(3);
+            int offset = PickOffset();
             ReadOnlyMemory<byte> data = source.AsMemory(
                 random.Next(Unit / 2),
                 1 + random.Next(random.Next(3) == 0 ? Unit * 3 / 2 : 6000)
@@ -84,7 +83,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task A_missing_stripe_unit_is_an_error_and_data_beyond_the_end_never_reappears()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "tails");
-        (IStripedObject file, PoolContext stripes) = (s.Pool.GetStripedObject("f"), s.Pool.WithNamespace(".stripes"));
+        IStripedObject file = s.Pool.GetStripedObject("f");
+        PoolContext stripes = s.Pool.WithNamespace(".stripes");
         await file.WriteAsync(Unit, new byte[1]);
         string unit = (await stripes.ListObjectsAsync().SingleAsync()).Name;
         await stripes.AppendAsync(unit, "stale"u8.ToArray());
@@ -106,7 +106,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task No_edit_pads_a_short_stripe_unit_with_zeros(int index)
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), $"short-{index}");
-        (IStripedObject file, PoolContext stripes) = (s.Pool.GetStripedObject("f"), s.Pool.WithNamespace(".stripes"));
+        IStripedObject file = s.Pool.GetStripedObject("f");
+        PoolContext stripes = s.Pool.WithNamespace(".stripes");
         await file.UploadAsync(new MemoryStream(new byte[(2 * Unit) + 1000]));
         string unit = index == 0 ? "f" : (await stripes.ListObjectsAsync().FirstAsync()).Name[..^1] + index;
         StripeLayout? layout = index == 0 ? await StripeLayout.FindAsync(s.Pool, "f", default) : null;
@@ -136,11 +137,10 @@ public sealed class StripedWriteTests(SharedCluster shared)
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 3);
         await cluster.CairnAsync("config", "set", "mon", "mon_stripe_cleanup_interval", "1s");
         await using PoolSession s = await PoolSession.CreateAsync(cluster, "data");
-        (PoolContext stripes, PoolContext intents) = (
-            s.Pool.WithNamespace(".stripes"),
-            s.Pool.WithNamespace(".~intent")
-        );
-        (Pipe live, Pipe dead) = (new(), new());
+        PoolContext stripes = s.Pool.WithNamespace(".stripes");
+        PoolContext intents = s.Pool.WithNamespace(".~intent");
+        Pipe live = new();
+        Pipe dead = new();
         Task upload = s.Pool.GetStripedObject("live").UploadAsync(live.Reader.AsStream());
         _ = s.Other.GetStripedObject("dead").UploadAsync(dead.Reader.AsStream());
         await live.Writer.WriteAsync(new byte[2 * Unit]);
@@ -172,7 +172,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task A_writer_that_has_lost_its_lock_cannot_commit()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "zombie");
-        (PoolContext intents, Pipe source) = (s.Pool.WithNamespace(".~intent"), new());
+        PoolContext intents = s.Pool.WithNamespace(".~intent");
+        Pipe source = new();
         Task upload = s.Other.GetStripedObject("f").UploadAsync(source.Reader.AsStream());
         await source.Writer.WriteAsync(new byte[2 * Unit]);
         await Hang.UntilAsync(async () => await s.Pool.WithNamespace(".stripes").ListObjectsAsync().AnyAsync());
@@ -187,10 +188,8 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task A_writer_that_has_found_its_lock_lost_creates_no_more_stripe_units()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "lost-growth");
-        (PoolContext stripes, PoolContext intents) = (
-            s.Pool.WithNamespace(".stripes"),
-            s.Pool.WithNamespace(".~intent")
-        );
+        PoolContext stripes = s.Pool.WithNamespace(".stripes");
+        PoolContext intents = s.Pool.WithNamespace(".~intent");
         await s.Pool.GetStripedObject("f").WriteAsync(Unit, new byte[1]);
         string unit = (await stripes.ListObjectsAsync().SingleAsync()).Name;
         StripeIntent intent = await StripeIntent.BeginAsync(s.Other, "f", Convert.ToUInt64(unit[2..18], 16), default);
@@ -207,9 +206,13 @@ public sealed class StripedWriteTests(SharedCluster shared)
     public async Task Planted_stripe_units_do_not_make_a_cleanup_visit_every_index()
     {
         await using PoolSession s = await PoolSession.CreateAsync(await shared.GetAsync(), "planted");
-        for (long index = 1, skip = 17; index < int.MaxValue / 2; (index, skip) = (index + skip + 1, (2 * skip) + 17))
+        long index = 1;
+        long skip = 17;
+        while (index < int.MaxValue / 2)
         {
             await s.Pool.WithNamespace(".stripes").CreateAsync($"f.{7:x16}.{index:x8}", exclusive: true);
+            index += skip + 1;
+            skip = (2 * skip) + 17;
         }
 
         await s.Pool.WithNamespace(".~intent").CreateAsync($"f.{7:x16}", exclusive: true);

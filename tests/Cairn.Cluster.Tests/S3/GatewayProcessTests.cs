@@ -15,6 +15,9 @@ namespace Cairn.Cluster.Tests.S3;
 [Collection(nameof(GatewayFixture))]
 public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
 {
+    /// <summary>The logical clock that orders the starts and ends of requests.</summary>
+    private long _ticks;
+
     private string Name { get; } = $"b-{Guid.NewGuid():N}";
 
     private AmazonS3Client[] Clients { get; } =
@@ -24,7 +27,11 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
 
     public ValueTask DisposeAsync()
     {
-        Array.ForEach(Clients, static client => client.Dispose());
+        foreach (AmazonS3Client client in Clients)
+        {
+            client.Dispose();
+        }
+
         return ValueTask.CompletedTask;
     }
 
@@ -93,7 +100,6 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
     public async Task A_key_is_linearizable_while_gateways_and_OSDs_are_killed()
     {
         ConcurrentBag<(int Key, KeyRequest Request)> history = [];
-        long ticks = 0;
         using CancellationTokenSource stop = new();
         Task[] workers = [.. Enumerable.Range(0, 4).Select(worker => Task.Run(() => WorkAsync(worker)))];
         foreach (int victim in (int[])[0, 1])
@@ -126,43 +132,55 @@ public sealed class GatewayProcessTests(GatewayFixture s3) : IAsyncLifetime
             // Keys change over time, which keeps each history short enough to check.
             for (int step = 1; !stop.IsCancellationRequested; step++)
             {
-                (int key, int value, long started) = (
-                    history.Count / 100,
-                    (step * 4) + worker,
-                    Interlocked.Increment(ref ticks)
-                );
-                KeyRequest? request = step % 3 == 0 ? null : new(KeyAction.Write, value, started);
-                try
-                {
-                    await (
-                        request is null
-                            ? Task.CompletedTask
-                            : PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), worker % 2)
-                    );
-                    request ??= new(KeyAction.Read, await ReadValueAsync(Clients[worker % 2], $"{key}"), started);
-                    request.Ended = Interlocked.Increment(ref ticks);
-                }
-                catch (HttpRequestException e)
-                    when (e.HttpRequestError == HttpRequestError.ConnectionError && e.InnerException is SocketException)
-                {
-                    await Hang.UntilAsync(async () => await IsServingAsync(worker % 2) || stop.IsCancellationRequested);
-                }
-                catch (Exception e)
-                    when (e
-                            is HttpRequestException
-                                or IOException
-                                or AmazonS3Exception { StatusCode: HttpStatusCode.ServiceUnavailable }
-                    )
-                {
-                    // The outcome is unknown.
-                }
-
+                int key = history.Count / 100;
+                KeyRequest? request = await SendRequestAsync(worker, step, key, stop.Token);
                 if (request is not null)
                 {
                     history.Add((key, request));
                 }
             }
         }
+    }
+
+    /// <summary>Reads the key in every third step, and writes it in the others.</summary>
+    /// <returns>The entry for the history, or null for a read that has failed.</returns>
+    private async Task<KeyRequest?> SendRequestAsync(int worker, int step, int key, CancellationToken stop)
+    {
+        int gateway = worker % 2;
+        int value = (step * 4) + worker;
+        long started = Interlocked.Increment(ref _ticks);
+        KeyRequest? request = null;
+        try
+        {
+            if (step % 3 == 0)
+            {
+                int found = await ReadValueAsync(Clients[gateway], $"{key}");
+                request = new(KeyAction.Read, found, started);
+            }
+            else
+            {
+                request = new(KeyAction.Write, value, started);
+                await PutAsync($"{key}", $"{value}".PadRight(value % 8 * 1000), gateway);
+            }
+
+            request.Ended = Interlocked.Increment(ref _ticks);
+        }
+        catch (HttpRequestException e)
+            when (e.HttpRequestError == HttpRequestError.ConnectionError && e.InnerException is SocketException)
+        {
+            await Hang.UntilAsync(async () => await IsServingAsync(gateway) || stop.IsCancellationRequested);
+        }
+        catch (Exception e)
+            when (e
+                    is HttpRequestException
+                        or IOException
+                        or AmazonS3Exception { StatusCode: HttpStatusCode.ServiceUnavailable }
+            )
+        {
+            // The outcome is unknown.
+        }
+
+        return request;
     }
 
     private async Task<bool> IsServingAsync(int gateway) =>

@@ -131,11 +131,9 @@ public sealed class EncryptionTests(EncryptionTests.Fixture volumes) : IClassFix
 
     private async Task<bool> IsMarkerCapturedAsync(PoolContext pool)
     {
-        (string marker, string end, string file) = (
-            $"{Guid.NewGuid()}",
-            $"{Guid.NewGuid()}",
-            Path.Combine(Cluster.DataDirectory, "pcap")
-        );
+        string marker = $"{Guid.NewGuid()}";
+        string end = $"{Guid.NewGuid()}";
+        string file = Path.Combine(Cluster.DataDirectory, "pcap");
         using Process tcpdump = VolumeCluster.Start(
             "tcpdump",
             "-ilo",

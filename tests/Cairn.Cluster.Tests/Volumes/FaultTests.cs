@@ -95,7 +95,11 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
 
         // Once the lock is free, a restarted virtual machine may write here. If this server has acquired it again, it
         // keeps it for as long as any of its clients has the volume open, including the stale one.
-        await (volume == "returned" ? Task.CompletedTask : volumes.WaitUntilReleasedAsync(volume));
+        if (volume != "returned")
+        {
+            await volumes.WaitUntilReleasedAsync(volume);
+        }
+
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 

@@ -10,7 +10,11 @@ public sealed class VirtualDisk : IAsyncDisposable
 {
     private readonly Process _qemu;
 
-    private VirtualDisk(Process qemu, string uri) => (_qemu, Uri) = (qemu, uri);
+    private VirtualDisk(Process qemu, string uri)
+    {
+        _qemu = qemu;
+        Uri = uri;
+    }
 
     /// <summary>The URI through which the test acts as the virtual machine.</summary>
     public string Uri { get; }

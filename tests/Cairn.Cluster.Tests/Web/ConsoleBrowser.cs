@@ -121,11 +121,12 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
     public async Task InspectAsync(string name)
     {
         (ColorScheme, int)[] views = [(ColorScheme.Dark, 390), (ColorScheme.Light, 1280)];
-        foreach (
-            (ColorScheme theme, int width) in Screenshots is null
-                ? views
-                : [(ColorScheme.Light, 390), (ColorScheme.Dark, 1280), .. views]
-        )
+        if (Screenshots is not null)
+        {
+            views = [(ColorScheme.Light, 390), (ColorScheme.Dark, 1280), .. views];
+        }
+
+        foreach ((ColorScheme theme, int width) in views)
         {
             await page.EmulateMediaAsync(new() { ColorScheme = theme });
             await page.SetViewportSizeAsync(width, 800);
@@ -143,13 +144,11 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
                 await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"),
                 $"{name} is too wide"
             );
-            await (
-                Screenshots is null
-                    ? Task.CompletedTask
-                    : page.ScreenshotAsync(
-                        new() { Path = $"{Screenshots}/{name.Replace('/', '-')}-{theme}-{width}.png", FullPage = true }
-                    )
-            );
+            if (Screenshots is not null)
+            {
+                string file = $"{Screenshots}/{name.Replace('/', '-')}-{theme}-{width}.png";
+                await page.ScreenshotAsync(new() { Path = file, FullPage = true });
+            }
         }
     }
 

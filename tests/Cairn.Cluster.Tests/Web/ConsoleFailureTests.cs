@@ -22,7 +22,11 @@ public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<
         )
         {
             await browser.GoAsync(page);
-            await (page == "pgs" ? browser.SeeAsync("Only 2 of 3 replicas are running") : Task.CompletedTask);
+            if (page == "pgs")
+            {
+                await browser.SeeAsync("Only 2 of 3 replicas are running");
+            }
+
             await browser.InspectAsync($"broken-{page}");
         }
 

@@ -52,11 +52,11 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         foreach (string page in Pages)
         {
             await browser.GoAsync(page);
-            await (
-                page is "volumes/vms%2Fdb" or "backups" or "s3" or "s3/photos" or "log"
-                    ? browser.SeeAsync("<img src=x onerror=alert(1)>")
-                    : Task.CompletedTask
-            );
+            if (page is "volumes/vms%2Fdb" or "backups" or "s3" or "s3/photos" or "log")
+            {
+                await browser.SeeAsync("<img src=x onerror=alert(1)>");
+            }
+
             Assert.Equal(0, await browser.Page.Locator("main :is(img, script)").CountAsync());
             await browser.InspectAsync($"healthy-{page}");
         }
@@ -302,7 +302,8 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
             EntityType.Monitor
         );
         MonitorService.MonitorServiceClient monitor = new(channel);
-        (ByteString uuid, string address) = (ByteString.CopyFrom(Guid.NewGuid().ToByteArray()), $"192.0.2.{osd}:6800");
+        ByteString uuid = ByteString.CopyFrom(Guid.NewGuid().ToByteArray());
+        string address = $"192.0.2.{osd}:6800";
         await monitor.SubmitCommandAsync(
             new Command
             {

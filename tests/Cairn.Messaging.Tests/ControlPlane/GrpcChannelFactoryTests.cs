@@ -55,7 +55,10 @@ public sealed class GrpcChannelFactoryTests : IDisposable
         }
 
         Assert.Equal(channels.Length, restarted.Commands.Count);
-        Array.ForEach(channels, static channel => channel.Dispose());
+        foreach (GrpcChannel channel in channels)
+        {
+            channel.Dispose();
+        }
     }
 
     [Fact]

@@ -159,7 +159,9 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         session.Subscribe(null, this);
         await ExpectAsync(6u);
 
-        (monitor.Map, monitor.HistoryLoss, monitor.Confirmed) = (other, "", (other, false));
+        monitor.Map = other;
+        monitor.HistoryLoss = "";
+        monitor.Confirmed = (other, false);
         monitor.BreakSubscription();
         uint[] expected = [0, 6, 6, 6];
         foreach (uint have in expected)
@@ -182,7 +184,8 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         await ExpectAsync(6u);
         await monitor.Subscriptions.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout);
 
-        (monitor.HistoryLoss, monitor.Confirmed) = ("", (Map(8), true));
+        monitor.HistoryLoss = "";
+        monitor.Confirmed = (Map(8), true);
         foreach (OsdMap offered in (OsdMap[])[Map(7), Map(7)])
         {
             monitor.Send(offered);

@@ -134,7 +134,10 @@ public class ConnectionLimitTests : IDisposable
 
         // Both ends are in this process. Each has a 16 KiB receive buffer and its connection state.
         Assert.InRange((GC.GetTotalMemory(forceFullCollection: true) - before) / Count, 0, 64 << 10);
-        all.ForEach(static c => c.Connection.Close());
+        foreach ((DataConnection connection, _) in all)
+        {
+            connection.Close();
+        }
     }
 
     [Fact]

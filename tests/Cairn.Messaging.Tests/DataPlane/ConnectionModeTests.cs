@@ -46,7 +46,10 @@ public sealed class ConnectionModeTests : IDisposable
 
         map = map.WithEncryption(static e => e.Mode = Maps.Wire.ConnectionMode.Secure);
         listener.CloseUnauthorizedConnections();
-        Enumerable.Range(0, checks).ToList().ForEach(_ => listener.CloseStalledConnections());
+        for (int i = 0; i < checks; i++)
+        {
+            listener.CloseStalledConnections();
+        }
 
         ErrorAssert.Mentions((await server.Closed.WaitAsync(Hang.Limit))?.Message, "secure");
     }

@@ -19,7 +19,11 @@ public sealed class EscapingTextWriterTests
         writer.Write(Hostile.ToCharArray());
         writer.Write(new StringBuilder(Hostile));
         writer.Write("{0}", Hostile);
-        Array.ForEach(Hostile.ToCharArray(), writer.Write);
+        foreach (char character in Hostile)
+        {
+            writer.Write(character);
+        }
+
         await writer.WriteAsync(Hostile);
         await writer.WriteAsync(Hostile.AsMemory());
         writer.WriteLine(Hostile + "\t");

@@ -67,7 +67,11 @@ public sealed class OperationTests
             }
         );
         cluster.Settle();
-        Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
+        foreach (int osd in (int[])[3, 4, 5])
+        {
+            cluster.World.MarkDown(osd);
+        }
+
         ResultAssert.Is(
             ErrorCode.PlacementImpossible,
             cluster.Submit(new Command { OperationCancel = new() { Id = 1 } })[0],
@@ -87,7 +91,11 @@ public sealed class OperationTests
     public void A_drain_does_not_move_PGs_to_OSDs_that_are_all_down()
     {
         OperationWorld cluster = new(6);
-        Array.ForEach([3, 4, 5], osd => cluster.World.MarkDown(osd));
+        foreach (int osd in (int[])[3, 4, 5])
+        {
+            cluster.World.MarkDown(osd);
+        }
+
         Command drain = new()
         {
             OperationStart = new() { Kind = Drain, Osds = { 0, 1, 2 } },
@@ -572,7 +580,11 @@ public sealed class OperationTests
                     }
                 ),
         };
-        _ = isDown ? cluster.World.MarkDown(0) : null;
+        if (isDown)
+        {
+            cluster.World.MarkDown(0);
+        }
+
         cluster.Submit(Start(Replace, 0, now: true));
         cluster.Settle();
         Assert.Equal(isDestroyed, cluster.World.Osd(0).Destroyed);

@@ -110,19 +110,20 @@ internal sealed class OperationWorld
     }
 
     public ClusterObservation Observe() =>
-        new(
-            [
-                .. from pg in _holders.Keys
-                let mapping = World.Map.MapPg(pg)
-                let complete = mapping.Acting.Intersect(_holders[pg]).Select(static o => o.Value).ToArray()
-                let state = complete.Length == 3 ? "active+clean"
-                : Unavailable.Contains(pg) ? "peered"
-                : "active+degraded"
-                select new PgView(pg, CreateStat(pg, complete), state, PgStateNames.Parse(state), mapping),
-            ],
-            [.. Enumerable.Range(0, World.Map.Osds.Length).Select(Report)],
-            []
-        );
+        new([.. _holders.Keys.Select(CreateView)], [.. Enumerable.Range(0, World.Map.Osds.Length).Select(Report)], []);
+
+    private PgView CreateView(PgId pg)
+    {
+        PgMapping mapping = World.Map.MapPg(pg);
+        int[] complete = [.. mapping.Acting.Intersect(_holders[pg]).Select(static o => o.Value)];
+        string state = "active+clean";
+        if (complete.Length != 3)
+        {
+            state = Unavailable.Contains(pg) ? "peered" : "active+degraded";
+        }
+
+        return new PgView(pg, CreateStat(pg, complete), state, PgStateNames.Parse(state), mapping);
+    }
 
     private PgStat CreateStat(PgId pg, int[] complete)
     {

@@ -18,7 +18,8 @@ public sealed class PreviewTests
     {
         OperationWorld cluster = new(osds) { EditStat = static pg => pg.Bytes = 10 };
         cluster.Settle();
-        (OsdMap before, Command command) = (cluster.World.Map, OperationWorld.Start(kind, 1));
+        OsdMap before = cluster.World.Map;
+        Command command = OperationWorld.Start(kind, 1);
         CommandPreview preview = CommandPreviewer.Preview(cluster.World.State, command, cluster.Observe());
 
         ChangeResult result = cluster.Submit(command)[0];

@@ -36,7 +36,8 @@ public sealed class CatalogBackupTests
     {
         Random random = new(seed);
         RandomVolumeCommands commands = new(_world, random);
-        (PoolCatalog saved, Dictionary<string, byte[]> stored) = (_world.Catalog.Pools[Vms], []);
+        PoolCatalog saved = _world.Catalog.Pools[Vms];
+        Dictionary<string, byte[]> stored = [];
         for (int i = 0; i < 1000; i++)
         {
             commands.Step();
@@ -44,7 +45,8 @@ public sealed class CatalogBackupTests
             if (random.Next(4) == 0)
             {
                 Assert.Equal(current.GetDirectoryChanges(stored), current.GetDirectoryChanges(saved));
-                (saved, stored) = (current, _world.Save(Vms));
+                saved = current;
+                stored = _world.Save(Vms);
                 Assert.Equal(
                     current.Volumes.Values.Select(static v => (v.Record, string.Join(' ', v.Snapshots.Values))),
                     VolumeDirectory
@@ -115,7 +117,8 @@ public sealed class CatalogBackupTests
     {
         Ok(_world.Create("v"));
         Ok(_world.Schedule("v", "10s=1"));
-        (VolumeKey key, ulong opened) = (_world["v"].Key, Ok(_world.Open("v")).OpenedVersion);
+        VolumeKey key = _world["v"].Key;
+        ulong opened = Ok(_world.Open("v")).OpenedVersion;
         Recover(MonitorState.Empty);
 
         Assert.Empty(

@@ -228,7 +228,8 @@ internal sealed class CatalogWorld(World world)
     /// <summary>Sends the commands of a move, until one is refused or the client dies after this many steps.</summary>
     public ChangeResult Move(string path, string to, Caller? by = null, int steps = 4)
     {
-        (by, VolumeTarget source) = (by ?? Caller.Admin, GetTarget(path));
+        by ??= Caller.Admin;
+        VolumeTarget source = GetTarget(path);
         ChangeResult result = Run(
             to,
             new()
@@ -247,29 +248,33 @@ internal sealed class CatalogWorld(World world)
         VolumeTarget copy = new() { Pool = GetTarget(to).Pool, Id = result.Volume!.Id };
         Acquire(new(copy.Pool, copy.Id), by, result.Volume.OpenedVersion);
         VolumeMoveCommit commit = new() { LockEpoch = world.Map.Epoch.Value };
-        Array.ForEach(GetSnapshotIds(this[path]), id => Run(
-                new()
-                {
-                    Volumes = { copy },
-                    MoveStep = new() { Snapshot = id },
-                },
-                by
-            ));
-        result =
-            steps == 2
-                ? result
-                : Run(
-                    path,
-                    new()
-                    {
-                        Volumes = { GetTarget(to) },
-                        MovePace = new() { Paused = true },
-                    },
-                    by
-                );
-        return result.Status != CommandStatus.Ok || steps < 4
-            ? result
-            : Run(new() { Volumes = { copy, source }, MoveCommit = commit }, by);
+        foreach (ulong id in GetSnapshotIds(this[path]))
+        {
+            VolumeCommand step = new()
+            {
+                Volumes = { copy },
+                MoveStep = new() { Snapshot = id },
+            };
+            Run(step, by);
+        }
+
+        if (steps == 2)
+        {
+            return result;
+        }
+
+        VolumeCommand pause = new()
+        {
+            Volumes = { GetTarget(to) },
+            MovePace = new() { Paused = true },
+        };
+        result = Run(path, pause, by);
+        if (result.Status != CommandStatus.Ok || steps < 4)
+        {
+            return result;
+        }
+
+        return Run(new() { Volumes = { copy, source }, MoveCommit = commit }, by);
     }
 
     public ChangeResult RemovePool(string name, bool force = false) =>

@@ -204,7 +204,8 @@ public sealed class HostileVolumeClientTests
     [Fact]
     public void A_release_with_an_oversized_or_unprintable_name_is_refused()
     {
-        (string ns, string huge) = (_world["v"].Key.Namespace.Name, new string('x', 100_000));
+        string ns = _world["v"].Key.Namespace.Name;
+        string huge = new string('x', 100_000);
         Assert.All<(string Namespace, string Entity)>([(ns, huge), (ns, "a\nb"), (ns + huge, "client.a")], names =>
             ResultAssert.Is(
                 ErrorCode.InvalidArgument,

@@ -169,7 +169,8 @@ public sealed class OpenVolumeRevocationTests
     {
         CatalogWorld world = new();
         Caller host = world.AddClient("host1", "profile volumes pool=vms");
-        (ByteString old, ByteString next) = (ByteString.CopyFrom(1), ByteString.CopyFrom(2));
+        ByteString old = ByteString.CopyFrom(1);
+        ByteString next = ByteString.CopyFrom(2);
         CertificateRecord IssuedBy(ulong ca) =>
             new()
             {

@@ -10,7 +10,8 @@ public sealed class VolumeLoadTests
     [Fact]
     public void The_load_of_all_handles_adds_up_under_the_present_name_and_ends_with_the_volume()
     {
-        (Caller a, Caller b) = (new(2, "a"), new(3, "b"));
+        Caller a = new(2, "a");
+        Caller b = new(3, "b");
         _world.Create("v");
         _world.Open("v", a);
         _world.Open("v", b, writable: false);

@@ -45,7 +45,11 @@ public sealed class VolumeMoveTests
     [Fact]
     public void A_handle_from_a_pool_with_higher_versions_is_still_invalidated_after_a_move()
     {
-        Enumerable.Range(0, 20).ToList().ForEach(_ => Ok(_world.Update("a", new VolumeUpdate { StrictLock = false })));
+        for (int i = 0; i < 20; i++)
+        {
+            Ok(_world.Update("a", new VolumeUpdate { StrictLock = false }));
+        }
+
         ulong opened = Ok(_world.Open("a")).OpenedVersion;
         Ok(_world.Move("a", "gold/a"));
         Assert.Null(_world["gold/a"].Record.GetInvalidationReason(opened, "", ""));

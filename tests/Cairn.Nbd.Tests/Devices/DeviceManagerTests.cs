@@ -318,7 +318,8 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_guest_does_not_get_another_volume_that_has_taken_its_disks_name()
     {
-        (DeviceManager devices, Guest guest) = (Start(_cluster!), new("a", ExpectedId: "ffff"));
+        DeviceManager devices = Start(_cluster!);
+        Guest guest = new("a", ExpectedId: "ffff");
         ErrorAssert.Is(
             ErrorCode.VolumeNotFound,
             await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true))
@@ -352,7 +353,8 @@ public sealed class DeviceManagerTests : IAsyncLifetime
             await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a"))),
             "hv2"
         );
-        (_cluster.OtherWriters, _cluster.LockConflict) = ([], "is locked by a host that has crashed");
+        _cluster.OtherWriters = [];
+        _cluster.LockConflict = "is locked by a host that has crashed";
         Assert.Equal("", (await AttachAsync(devices, new Guest("a"))).Problem);
     }
 

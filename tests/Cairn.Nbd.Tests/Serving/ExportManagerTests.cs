@@ -59,7 +59,8 @@ public sealed class ExportManagerTests : IAsyncLifetime
         string second
     )
     {
-        (Export reader, Export writer) = (await OpenAsync(first), await OpenAsync(second));
+        Export reader = await OpenAsync(first);
+        Export writer = await OpenAsync(second);
         Assert.Equal((first != "data/v", second != "data/v"), (reader.Volume.IsShared, writer.Volume.IsShared));
         WriterAdmissionPolicy policy = _exports.WriterAdmissionPolicy;
         Task AdmitAsync(Export export) =>
@@ -77,7 +78,8 @@ public sealed class ExportManagerTests : IAsyncLifetime
     [Fact]
     public async Task An_absent_writer_can_still_resume_after_a_reader_has_closed_the_volume()
     {
-        (Export writer, Export reader) = (await OpenAsync("data/v"), await OpenAsync("data/v"));
+        Export writer = await OpenAsync("data/v");
+        Export reader = await OpenAsync("data/v");
         await RecordWriterAsync(writer, "data/v");
         await _exports.CloseAsync(writer, mayReconnect: true);
         await _exports.CloseAsync(reader);
@@ -253,8 +255,15 @@ public sealed class ExportManagerTests : IAsyncLifetime
                 _ => (Task)Pool.Snapshots.RemoveAsync("c", ["s"], force: true),
             }
         );
-        await (change is "renamed" or "removed" ? Pool.CreateAsync("c", Size) : Task.CompletedTask);
-        await (change is "snapshot replaced" ? Pool.Snapshots.CreateAsync("c", "s") : Task.CompletedTask);
+        if (change is "renamed" or "removed")
+        {
+            await Pool.CreateAsync("c", Size);
+        }
+
+        if (change is "snapshot replaced")
+        {
+            await Pool.Snapshots.CreateAsync("c", "s");
+        }
 
         VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => ReconnectAsync(binding));
         ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");

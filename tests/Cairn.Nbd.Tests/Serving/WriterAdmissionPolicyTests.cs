@@ -49,11 +49,19 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
         await using Volume volume = await world.CreateAsync(1 << 20);
         await world.TakeOverAsync(wasTakenOver ? "here" : "elsewhere");
         Volume other = await world.TakeOverAsync("there");
-        await (isLocked ? ValueTask.CompletedTask : other.DisposeAsync());
+        if (!isLocked)
+        {
+            await other.DisposeAsync();
+        }
+
         WriterAdmissionPolicy writerAdmissionPolicy = new("here", new LocalWriterRegistry());
-        VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => client < 0 ? Old
-            : client > 0 ? New
-            : null);
+        TimeSpan? started = client switch
+        {
+            < 0 => Old,
+            > 0 => New,
+            _ => null,
+        };
+        VolumeClient volumeClient = writerAdmissionPolicy.Register(volume, () => started);
         Assert.Equal(
             mayWrite,
             await Record.ExceptionAsync(() => writerAdmissionPolicy.AdmitAsync(volumeClient).WaitAsync(Limit))
@@ -231,7 +239,8 @@ public sealed class WriterAdmissionPolicyTests : IDisposable
             new ProcessIdentity(Environment.ProcessId, TimeSpan.Zero),
             "data/v"
         );
-        (exited.Record, exited.IsProxy) = ((new Server(_directory).Registry, binding), true);
+        exited.Record = (new Server(_directory).Registry, binding);
+        exited.IsProxy = true;
         await policy.AdmitAsync(exited).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit);
         await policy.AdmitAsync(policy.Register(volume, static () => New)).WaitAsync(Limit); // Its second connection.

@@ -55,7 +55,11 @@ public sealed class StoreTransactionCodecTests
         .Select(ops =>
         {
             var transaction = new StoreTransaction();
-            ops.ForEach(op => transaction.Add(op));
+            foreach (StoreOp op in ops)
+            {
+                transaction.Add(op);
+            }
+
             return transaction;
         });
 

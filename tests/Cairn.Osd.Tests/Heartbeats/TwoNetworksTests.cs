@@ -90,8 +90,12 @@ public sealed class TwoNetworksTests
     {
         for (int second = 0; second < seconds; second++)
         {
-            _table.RecordPing(_nowMs += 1000);
-            Array.ForEach(answering, network => _table.RecordReply(Peer, _nowMs, network));
+            _nowMs += 1000;
+            _table.RecordPing(_nowMs);
+            foreach (PeerNetwork network in answering)
+            {
+                _table.RecordReply(Peer, _nowMs, network);
+            }
         }
     }
 }

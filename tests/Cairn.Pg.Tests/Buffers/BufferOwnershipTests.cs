@@ -60,7 +60,11 @@ public sealed class BufferOwnershipTests
             new SetLog(default, bytes),
         ];
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         RepOp write = new(null!, default, transaction, false, default, 0, 0) { Pg = default, Epoch = default };
         Push push = new(id, default, 0, 1, TransferCursor.Start, null, [new(0, bytes)], null, null)
         {

@@ -412,7 +412,11 @@ public sealed class DeltaRecoveryTests
     {
         var cluster = new TestCluster(3, 1, new PgOptions(), [0, 1, 2]);
         cluster.Run();
-        Enumerable.Range(0, OmapKeys / 500).ToList().ForEach(i => cluster.Execute("a", CreateOmapSet(500 * i, 500)));
+        for (int i = 0; i < OmapKeys / 500; i++)
+        {
+            cluster.Execute("a", CreateOmapSet(500 * i, 500));
+        }
+
         cluster.Down(downOsd, [.. Enumerable.Range(0, 3).Where(o => o != downOsd)]);
         cluster.Run();
         for (int i = 0; i < writes; i++)

@@ -155,7 +155,11 @@ public sealed class ErasureTests
         _cluster.Write("a", "newer");
         _cluster.Write("b", Text);
         _cluster.RunFor(10_000);
-        RestartAll(() => Array.ForEach([first, second], osd => _cluster.Osds[osd].Store.LoseWritesSince(before[osd])));
+        RestartAll(() =>
+        {
+            _cluster.Osds[first].Store.LoseWritesSince(before[first]);
+            _cluster.Osds[second].Store.LoseWritesSince(before[second]);
+        });
 
         Assert.Equal(("newer", Text), (_cluster.Read("a"), _cluster.Read("b")));
         Scrub(repair: false);
@@ -185,7 +189,11 @@ public sealed class ErasureTests
         cluster.RunFor(10_000);
         cluster.Down([1, 2], [0, None, None, 3, 4]);
         cluster.RunFor(30_000);
-        Array.ForEach([.. Enumerable.Range(0, 20)], i => cluster.Write("b", $"{i}"));
+        for (int i = 0; i < 20; i++)
+        {
+            cluster.Write("b", $"{i}");
+        }
+
         cluster.MessageFilter = (_, _, message) => !restarts || message is not ShardRead;
         cluster.Up(1, 0, 1, None, 3, 4);
         cluster.Up(2, 0, 1, 2, 3, 4);
@@ -274,7 +282,9 @@ public sealed class ErasureTests
     {
         string text = string.Concat(Enumerable.Repeat(Text, 2000));
         _cluster.Write("a", text);
-        (_cluster.Osds[1].BadOffset, _cluster.Osds[2].BadOffset, _cluster.Osds[3].BadOffset) = (0, second, third);
+        _cluster.Osds[1].BadOffset = 0;
+        _cluster.Osds[2].BadOffset = second;
+        _cluster.Osds[3].BadOffset = third;
 
         for (int round = 0; round < 3; round++)
         {
@@ -348,7 +358,11 @@ public sealed class ErasureTests
         int[] up = [0, 1, 2, 3];
         _cluster.Down(up, [.. up.Select(static _ => int.MaxValue)]);
         whileDown();
-        Array.ForEach(up, osd => _cluster.Up(osd, [.. up.Select(o => o <= osd ? o : int.MaxValue)]));
+        foreach (int osd in up)
+        {
+            _cluster.Up(osd, [.. up.Select(o => o <= osd ? o : int.MaxValue)]);
+        }
+
         _cluster.RunFor(30_000);
     }
 

@@ -189,7 +189,8 @@ public sealed class MainPathTests
             },
             [0, 1, 2]
         );
-        (cluster.Osds[0].ClockSkewMs, cluster.Osds[1].ClockSkewMs) = (deadAheadMs, nextAheadMs);
+        cluster.Osds[0].ClockSkewMs = deadAheadMs;
+        cluster.Osds[1].ClockSkewMs = nextAheadMs;
         cluster.Run();
         ulong lost = cluster.Submit("a", new AppendOp("x"u8.ToArray()));
         for (int i = 0; i < 40; i++)

@@ -15,17 +15,22 @@ public sealed class ObjectCountTests
         const int Objects = 6000;
         var cluster = new TestCluster(3, 0, 1, 2);
         cluster.Run();
-        Enumerable.Range(0, Objects).ToList().ForEach(i => cluster.Write($"o{i}", "x"));
+        for (int i = 0; i < Objects; i++)
+        {
+            cluster.Write($"o{i}", "x");
+        }
+
         int writes = 0;
         cluster.Osds[0].AfterInput = () =>
         {
             if (cluster.Osds[0][cluster.Pg].Core.Recount is { IsDone: false } && writes == 0)
             {
                 writes = 200;
-                Enumerable
-                    .Range(0, writes)
-                    .ToList()
-                    .ForEach(i => cluster.Defer(() => cluster.Submit($"o{i}", new AppendOp(new byte[1]))));
+                for (int i = 0; i < writes; i++)
+                {
+                    string name = $"o{i}";
+                    cluster.Defer(() => cluster.Submit(name, new AppendOp(new byte[1])));
+                }
             }
         };
 

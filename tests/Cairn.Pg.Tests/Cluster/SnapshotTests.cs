@@ -43,9 +43,17 @@ public sealed class SnapshotTests
     public void Removing_a_snapshot_examines_only_its_own_clones()
     {
         List<string> names = ["a", .. Enumerable.Range(0, 300).Select(static i => $"other{i}")];
-        names.ForEach(name => _cluster.Write(name, "one"));
+        foreach (string name in names)
+        {
+            _cluster.Write(name, "one");
+        }
+
         ulong kept = _cluster.CreateSnapshot();
-        names.ForEach(name => _cluster.Write(name, "two"));
+        foreach (string name in names)
+        {
+            _cluster.Write(name, "two");
+        }
+
         ulong removed = _cluster.CreateSnapshot();
         _cluster.Write("a", "three");
 
@@ -516,7 +524,8 @@ public sealed class SnapshotTests
     {
         _cluster.Write("a", new string('.', 1000));
         int started = 0;
-        (_cluster.Primary.ReadLatencyMs, _cluster.Primary.OnRead) = (1000, _ => started++);
+        _cluster.Primary.ReadLatencyMs = 1000;
+        _cluster.Primary.OnRead = _ => started++;
 
         ulong sequence = _cluster.Submit(
             "a",

@@ -190,10 +190,12 @@ internal sealed class TestCluster
         _mapWanted = false;
         var (lastUp, lastActing) = _sets[^1];
         ImmutableArray<int> newUp = up is null ? lastUp : [.. up];
-        ImmutableArray<int> acting =
-            _wantedTemp is { } temp ? (temp.IsEmpty ? newUp : temp)
-            : up is not null ? newUp
-            : lastActing;
+        ImmutableArray<int> acting = up is null ? lastActing : newUp;
+        if (_wantedTemp is { } temp)
+        {
+            acting = temp.IsEmpty ? newUp : temp;
+        }
+
         OsdMap next = Map with { Epoch = Map.Epoch.Next };
         foreach (var (osd, epoch) in _wantedUpThru)
         {
@@ -259,45 +261,69 @@ internal sealed class TestCluster
     {
         for (int i = 0; i < steps; i++)
         {
-            if (_network.TryDequeue(out var message))
+            if (!TryStep())
             {
-                _recent.Enqueue($"{message.From} to {message.To}: {message.Message}");
-                if (_recent.Count > 20)
-                {
-                    _recent.Dequeue();
-                }
-
-                if (MessageFilter(message.From, message.To, message.Message))
-                {
-                    Osds[message.To.Value].Receive(message.From, message.Message);
-                }
-            }
-            else if (_later.TryDequeue(out Action? action))
-            {
-                action();
-            }
-            else if (!Osds.Any(static o => o.Flush()))
-            {
-                if (_mapWanted)
-                {
-                    AdvanceMap();
-                }
-                else if (_timers.Count > 0 && _timers.First().Key.AtMs <= _nowMs)
-                {
-                    Action timer = _timers.First().Value;
-                    _timers.Remove(_timers.First().Key);
-                    timer();
-                }
-                else
-                {
-                    return;
-                }
+                return;
             }
         }
 
         throw new InvalidOperationException(
             "the cluster did not become idle: " + string.Join(Environment.NewLine, _recent)
         );
+    }
+
+    /// <returns>False if there was nothing to do.</returns>
+    private bool TryStep()
+    {
+        if (_network.TryDequeue(out var message))
+        {
+            Deliver(message.From, message.To, message.Message);
+            return true;
+        }
+
+        if (_later.TryDequeue(out Action? action))
+        {
+            action();
+            return true;
+        }
+
+        foreach (TestOsd osd in Osds)
+        {
+            if (osd.Flush())
+            {
+                return true;
+            }
+        }
+
+        if (_mapWanted)
+        {
+            AdvanceMap();
+            return true;
+        }
+
+        if (_timers.Count > 0 && _timers.First().Key.AtMs <= _nowMs)
+        {
+            Action timer = _timers.First().Value;
+            _timers.Remove(_timers.First().Key);
+            timer();
+            return true;
+        }
+
+        return false;
+    }
+
+    private void Deliver(OsdId from, OsdId to, PgMessage message)
+    {
+        _recent.Enqueue($"{from} to {to}: {message}");
+        if (_recent.Count > 20)
+        {
+            _recent.Dequeue();
+        }
+
+        if (MessageFilter(from, to, message))
+        {
+            Osds[to.Value].Receive(from, message);
+        }
     }
 
     public void RunFor(long ms, long stepMs = 250)

@@ -23,12 +23,7 @@ internal static class PgMessageFormatter
             PgHistoryUpdate m => $"history: active since {m.History.LastEpochStarted}"
                 + (m.History.LastEpochClean >= m.History.LastEpochStarted ? ", clean" : ""),
             PgRemove => "remove the stray copy",
-            RepOp m => FormatEntry(m.Entry)
-                + (
-                    m.Have is not null ? ", log only (object is missing)"
-                    : m.LogOnly ? ", log only (beyond last_backfill)"
-                    : ""
-                ),
+            RepOp m => FormatEntry(m.Entry) + FormatLogOnly(m),
             RepOpReply m => $"committed up to {m.Committed}",
             LeaseRequest => "request read lease",
             LeaseAck => "grant read lease",
@@ -51,10 +46,25 @@ internal static class PgMessageFormatter
     private static string FormatBackfill(PgInfo info) =>
         info.IsIncomplete ? $", backfill {FormatCursor(info.LastBackfill)}" : "";
 
-    private static string FormatCursor(BackfillCursor cursor) =>
-        cursor.IsComplete ? "complete"
-        : cursor.Last is { } last ? $"up to {last.Name}"
-        : "not started";
+    private static string FormatLogOnly(RepOp write)
+    {
+        if (write.Have is not null)
+        {
+            return ", log only (object is missing)";
+        }
+
+        return write.LogOnly ? ", log only (beyond last_backfill)" : "";
+    }
+
+    private static string FormatCursor(BackfillCursor cursor)
+    {
+        if (cursor.IsComplete)
+        {
+            return "complete";
+        }
+
+        return cursor.Last is { } last ? $"up to {last.Name}" : "not started";
+    }
 
     private static string FormatEntries(LogSegment log) =>
         log.Entries.Count == 0 ? " no entries" : string.Concat(log.Entries.Select(static e => $" [{FormatEntry(e)}]"));

@@ -47,18 +47,25 @@ public sealed class LogSlotQueueTests
                 dups -= gone;
             }
 
-            Assert.Equal(all[dups..], log.GetEntriesAfter(log.Tail));
-            Assert.Equal(all[..dups].Select(ToDup), log.ListDups());
-            foreach (LogEntry entry in all)
-            {
-                Assert.True(log.TryFindRequest(entry.Request, out DupEntry found));
-                Assert.Equal(ToDup(entry), found);
-            }
-
+            AssertMatches(log, all, dups);
             Assert.False(log.TryFindRequest(new RequestId(5, version + 1), out _));
         }
 
         Assert.InRange(all.Count, 1, 1000);
+    }
+
+    /// <summary>
+    /// Expects the first <paramref name="dups"/> entries to be trimmed, but still known as duplicates.
+    /// </summary>
+    private static void AssertMatches(PgLog log, List<LogEntry> all, int dups)
+    {
+        Assert.Equal(all[dups..], log.GetEntriesAfter(log.Tail));
+        Assert.Equal(all[..dups].Select(ToDup), log.ListDups());
+        foreach (LogEntry entry in all)
+        {
+            Assert.True(log.TryFindRequest(entry.Request, out DupEntry found));
+            Assert.Equal(ToDup(entry), found);
+        }
     }
 
     [Fact]

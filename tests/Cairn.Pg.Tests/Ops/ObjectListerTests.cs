@@ -89,7 +89,11 @@ public sealed class ObjectListerTests
     {
         var ids = Enumerable.Range(0, count).Select(i => new ObjectId(1, nspace, $"object-{i}")).ToList();
         var transaction = new StoreTransaction();
-        ids.ForEach(id => transaction.Add(new TouchObject(id)));
+        foreach (ObjectId id in ids)
+        {
+            transaction.Add(new TouchObject(id));
+        }
+
         _pg.Store.Submit(TestPg, transaction);
         return ids;
     }

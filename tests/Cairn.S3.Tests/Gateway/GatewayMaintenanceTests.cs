@@ -56,7 +56,11 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
         {
             CompleteMultipartUploadRequest upload = await UploadPartAsync(key);
             Task<CompleteMultipartUploadResponse> completion = Client.CompleteMultipartUploadAsync(upload);
-            await (key == "0" ? completion : Task.CompletedTask);
+            if (key == "0")
+            {
+                await completion;
+            }
+
             string? abort = await GetErrorAsync(Clients[1].AbortMultipartUploadAsync(Name, key, upload.UploadId));
 
             Assert.Equal([null, "NoSuchUpload"], ((string?[])[abort, await GetErrorAsync(completion)]).Order());
@@ -143,7 +147,8 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
     {
         await Task.WhenAll(Enumerable.Range(0, 10).Select(i => PutAsync($"{i}", new string('x', 4000))));
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        (PoolContext pool, Bucket bucket) = (await cluster.OpenPoolAsync("s3"), await OpenBucketAsync(cluster, new()));
+        PoolContext pool = await cluster.OpenPoolAsync("s3");
+        Bucket bucket = await OpenBucketAsync(cluster, new());
 
         await MaintainUntilAsync(async () => (await pool.StatAsync($"index.{bucket.Record.Id}")).Size >= 40_000);
     }

@@ -29,7 +29,11 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     public ValueTask DisposeAsync()
     {
         Anonymous.Dispose();
-        Array.ForEach(Clients, static client => client.Dispose());
+        foreach (AmazonS3Client client in Clients)
+        {
+            client.Dispose();
+        }
+
         GC.SuppressFinalize(this);
         return ValueTask.CompletedTask;
     }
@@ -100,9 +104,12 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         {
             Content = body,
         };
-        Array.ForEach(headers, header =>
-            request.Headers.TryAddWithoutValidation(header.Split(": ")[0], header.Split(": ")[1])
-        );
+        foreach (string header in headers)
+        {
+            string[] field = header.Split(": ");
+            request.Headers.TryAddWithoutValidation(field[0], field[1]);
+        }
+
         using HttpResponseMessage response = await Anonymous.SendAsync(request);
         return response.IsSuccessStatusCode ? "OK" : GetField(await response.Content.ReadAsStringAsync(), "Code");
     }

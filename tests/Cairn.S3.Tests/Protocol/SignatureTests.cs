@@ -104,14 +104,17 @@ public sealed class SignatureTests
 
     private static (S3Request Request, ChunkSigner? Signer) Verify(string text, long nowMs)
     {
-        string[] lines = text.Split('\n'),
-            first = lines[0].Split(' ', 2);
+        string[] lines = text.Split('\n');
+        string[] first = lines[0].Split(' ', 2);
         Dictionary<string, string> headers = [];
 
         // White space around a value is not part of it (RFC 9110, section 5.5), and Kestrel removes it.
-        Array.ForEach([.. lines[1..].Select(static line => line.Split(':', 2))], field =>
-            headers[field[0]] = field[^1].Trim(' ', '\t')
-        );
+        foreach (string line in lines[1..])
+        {
+            string[] field = line.Split(':', 2);
+            headers[field[0]] = field[^1].Trim(' ', '\t');
+        }
+
         S3Request request = new(first[0], first[^1], headers, ["s3.amazonaws.com"]);
         return (request, RequestSignature.Parse(request, nowMs)?.Verify(Secret));
     }

@@ -31,7 +31,8 @@ public sealed class StaleHandleTests
         _cluster.Events.RunUntil(1_000_000);
         _cluster.Monitor.Submit(SimCommands.CreatePool("sim", pgNum: 2, size: 3, minSize: 2));
         _cluster.Events.RunUntil(15_000_000);
-        (_stale, _other) = (_cluster.AddClient(), _cluster.AddClient());
+        _stale = _cluster.AddClient();
+        _other = _cluster.AddClient();
     }
 
     [Fact]

@@ -97,25 +97,23 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
         switch (diskEvent)
         {
             case WriteEvent write:
-                (
-                    _pending.TryGetValue(write.Inode, out List<WriteEvent>? writes)
-                        ? writes
-                        : _pending[write.Inode] = []
-                ).Add(write);
-                break;
-            case SyncEvent sync:
-                if (_pending.TryGetValue(sync.Inode, out List<WriteEvent>? unsynced))
+                if (!_pending.TryGetValue(write.Inode, out List<WriteEvent>? writes))
                 {
-                    FaultInode durable = _durable.TryGetValue(sync.Inode, out FaultInode? known)
-                        ? known
-                        : _durable[sync.Inode] = new FaultInode();
-                    unsynced.FindAll(sync.Covers).ForEach(w => durable.Write(w.Offset, w.Data));
-                    unsynced.RemoveAll(sync.Covers);
+                    writes = [];
+                    _pending[write.Inode] = writes;
                 }
 
+                writes.Add(write);
+                break;
+            case SyncEvent sync:
+                MakeDurable(sync);
                 break;
             case DirectorySyncEvent:
-                _pendingNames.ForEach(change => ApplyNameChange(_names, change));
+                foreach (DiskEvent change in _pendingNames)
+                {
+                    ApplyNameChange(_names, change);
+                }
+
                 _pendingNames.Clear();
                 break;
             case AcknowledgedEvent acknowledged:
@@ -125,6 +123,27 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
                 _pendingNames.Add(diskEvent);
                 break;
         }
+    }
+
+    private void MakeDurable(SyncEvent sync)
+    {
+        if (!_pending.TryGetValue(sync.Inode, out List<WriteEvent>? unsynced))
+        {
+            return;
+        }
+
+        if (!_durable.TryGetValue(sync.Inode, out FaultInode? durable))
+        {
+            durable = new FaultInode();
+            _durable[sync.Inode] = durable;
+        }
+
+        foreach (WriteEvent write in unsynced.FindAll(sync.Covers))
+        {
+            durable.Write(write.Offset, write.Data);
+        }
+
+        unsynced.RemoveAll(sync.Covers);
     }
 
     public static void ApplyNameChange(Dictionary<string, FaultInode> names, DiskEvent change)

@@ -163,7 +163,11 @@ internal static class GoldenImage
     private static async Task Submit(ObjectStore store, PgId pg, params StoreOp[] ops)
     {
         var transaction = new StoreTransaction();
-        Array.ForEach(ops, op => transaction.Add(op));
+        foreach (StoreOp op in ops)
+        {
+            transaction.Add(op);
+        }
+
         await store.SubmitAsync(pg, transaction, CancellationToken.None);
     }
 

@@ -43,27 +43,34 @@ internal sealed class ModelStore
                     _collections.Remove(pg);
                     break;
                 case SplitCollection split:
-                    _collections.TryAdd(split.Child, new ModelCollection());
-                    ObjectId[] moving =
-                    [
-                        .. _collections[pg]
-                            .Objects.Keys.Where(o =>
-                                ObjectHash.StableMod(o.Hash, split.PgNum, ObjectHash.GetPgNumMask(split.PgNum))
-                                == split.Child.Seed
-                            ),
-                    ];
-                    Array.ForEach(moving, id => _collections[split.Child].Remove(id.IsPending ? id : id.HeadId));
-                    foreach (ObjectId id in moving)
-                    {
-                        _collections[pg].Objects.Remove(id, out ModelObject? moved);
-                        _collections[split.Child].Objects[id] = moved!;
-                    }
-
+                    Split(pg, split);
                     break;
                 default:
                     _collections[pg].Apply(op);
                     break;
             }
+        }
+    }
+
+    private void Split(PgId parent, SplitCollection split)
+    {
+        _collections.TryAdd(split.Child, new ModelCollection());
+        ModelCollection from = _collections[parent];
+        ModelCollection to = _collections[split.Child];
+        uint mask = ObjectHash.GetPgNumMask(split.PgNum);
+        ObjectId[] moving =
+        [
+            .. from.Objects.Keys.Where(o => ObjectHash.StableMod(o.Hash, split.PgNum, mask) == split.Child.Seed),
+        ];
+        foreach (ObjectId id in moving)
+        {
+            to.Remove(id.IsPending ? id : id.HeadId);
+        }
+
+        foreach (ObjectId id in moving)
+        {
+            from.Objects.Remove(id, out ModelObject? moved);
+            to.Objects[id] = moved!;
         }
     }
 
@@ -249,7 +256,8 @@ internal sealed class ModelObject
                 ModifiedUnixMs = set.ModifiedUnixMs;
                 break;
             case SetSnapshotInfo set:
-                (Since, IsWhiteout) = (set.Since, set.IsWhiteout);
+                Since = set.Since;
+                IsWhiteout = set.IsWhiteout;
                 break;
             case SetXattr set:
                 Xattrs[set.Name] = set.Value.ToArray();

@@ -122,9 +122,12 @@ internal static class StoreFormatter
             CultureInfo.InvariantCulture,
             $" {id} size={stat.Size} version={stat.Version} at={stat.ModifiedUnixMs} data={FormatDigest(data)}"
         );
-        text.Append(
-            stat.Since != 0 || stat.IsWhiteout ? $" since={stat.Since}{(stat.IsWhiteout ? " gone" : "")}\n" : "\n"
-        );
+        if (stat.Since != 0 || stat.IsWhiteout)
+        {
+            text.Append(CultureInfo.InvariantCulture, $" since={stat.Since}{(stat.IsWhiteout ? " gone" : "")}");
+        }
+
+        text.Append('\n');
         foreach ((string name, byte[] value) in xattrs)
         {
             text.Append(CultureInfo.InvariantCulture, $"  xattr {name}={FormatDigest(value)}\n");

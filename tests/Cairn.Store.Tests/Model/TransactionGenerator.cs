@@ -109,8 +109,11 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
 
     private static Eversion GetVersion(ulong version) => new(new Epoch(1 + (uint)(version / 50)), version);
 
-    private ObjectId PickObject(PgId pg) =>
-        _random.Next(12) is var n && n % 3 == 0 ? new(pg.Pool, "ns", $"o{n}") : new(pg.Pool, "", $"o{n}");
+    private ObjectId PickObject(PgId pg)
+    {
+        int number = _random.Next(12);
+        return new(pg.Pool, number % 3 == 0 ? "ns" : "", $"o{number}");
+    }
 
     private ObjectId PickClone(ObjectId id) => id.AtSnapshot((ulong)_random.Next(1, 6));
 

@@ -73,7 +73,8 @@ internal sealed class CrashHistory
         if (churn)
         {
             // On a device, the WAL holds two of the segments. Any pause is long enough to pre-zero one.
-            int capacity = split ? 9 << 19 : (onDevice ? 7 : 6) << 20;
+            int unsplitCapacity = (onDevice ? 7 : 6) << 20;
+            int capacity = split ? 9 << 19 : unsplitCapacity;
             _options = _options with { CapacityBytes = capacity, IdleTimeout = TimeSpan.FromMilliseconds(1) };
         }
 
@@ -245,10 +246,15 @@ internal sealed class CrashHistory
         }
     }
 
-    private IBlockStorage OpenStorage(FaultStorage disk) =>
-        _split ? FaultDevice.OpenPair(disk)
-        : _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false))
-        : disk;
+    private IBlockStorage OpenStorage(FaultStorage disk)
+    {
+        if (_split)
+        {
+            return FaultDevice.OpenPair(disk);
+        }
+
+        return _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
+    }
 
     private sealed class RecordingSink(FaultStorage storage, int count) : ICommitSink
     {

@@ -208,21 +208,25 @@ public sealed class OpenHandleTests
             VolumeProcess host = await world.AddHostAsync("host1");
             Volume snapshot = await host.Pool.Snapshots.OpenAsync("v", "s");
             host.Process.Freeze();
-            await (
-                removed == "snapshot" ? world.Pool.Snapshots.RemoveAsync("v", ["s"], force: true)
-                : removed == "volume" ? world.Pool.RemoveAsync("v", TimeSpan.Zero, force: true)
-                : world.RunAsync(
-                    new Command
+            switch (removed)
+            {
+                case "snapshot":
+                    await world.Pool.Snapshots.RemoveAsync("v", ["s"], force: true);
+                    break;
+                case "volume":
+                    await world.Pool.RemoveAsync("v", TimeSpan.Zero, force: true);
+                    break;
+                default:
+                    PoolRemove removal = new()
                     {
-                        PoolRemove = new PoolRemove
-                        {
-                            Name = "data",
-                            ConfirmName = "data",
-                            Force = true,
-                        },
-                    }
-                )
-            );
+                        Name = "data",
+                        ConfirmName = "data",
+                        Force = true,
+                    };
+                    await world.RunAsync(new Command { PoolRemove = removal });
+                    break;
+            }
+
             await world.DelayAsync(30);
 
             Task reading = ReadAllAsync(snapshot);

@@ -68,12 +68,14 @@ public sealed class MoveTests
     public void An_idle_writer_that_missed_two_moves_and_the_removal_of_its_pool_continues() =>
         Simulate(async world =>
         {
-            (VolumePool fast, VolumePool slow) = (await world.AddPoolAsync("fast"), await world.AddPoolAsync("slow"));
+            VolumePool fast = await world.AddPoolAsync("fast");
+            VolumePool slow = await world.AddPoolAsync("slow");
             await world.CreateFilledAsync(1, 2);
             VolumeProcess host = await world.AddHostAsync("host");
             await using Volume volume = await host.Pool.OpenAsync("v");
             await WriteAsync(volume, 0, 1);
-            (long pool, string id) = (volume.Info.PoolId, volume.Info.Id);
+            long pool = volume.Info.PoolId;
+            string id = volume.Info.Id;
             host.Process.Freeze();
             await world.Pool.MoveAsync("v", fast);
             await fast.MoveAsync("v", slow);
@@ -211,68 +213,48 @@ public sealed class MoveTests
     [InlineData(3)]
     [InlineData(4)]
     public void Guests_read_what_they_wrote_while_the_volume_moves_back_and_forth_under_faults(int seed) =>
-        Simulate(
-            async world =>
-            {
-                (Random random, bool isShared, bool isOver) = (new(seed), seed % 2 == 1, false);
-                string name = isShared ? "v" : "c";
-                VolumePool[] pools = [world.Pool, await world.AddPoolAsync("fast")];
-                await (isShared ? world.CreateFilledAsync(7, 8) : world.CreateCloneAsync(8));
-                VolumeProcess[] hosts = [await world.AddHostAsync("a"), await world.AddHostAsync("b")];
-                await using Volume first = await (
-                    isShared ? hosts[0].Pool.OpenSharedAsync(name) : hosts[0].Pool.OpenAsync(name)
-                );
-                await using Volume second = await (
-                    isShared ? hosts[1].Pool.OpenSharedAsync(name) : hosts[1].Pool.OpenAsync(name, true)
-                );
-                byte[] expected = Bytes(7, 8 * ObjectSize);
-                async Task RunGuestAsync(int part)
-                {
-                    const int Length = 2 * ObjectSize;
-                    for (; !isOver; await world.DelayAsync(random.NextDouble() * 0.1))
-                    {
-                        int start = random.Next(4) == 0 ? 0 : random.Next(Length);
-                        (int offset, int count) = (
-                            (part * Length) + start,
-                            start == 0 ? Length : random.Next(1, Length - start + 1)
-                        );
-                        byte[] data = Bytes((byte)(random.Next(3) == 0 ? 0 : random.Next(256)), count);
-                        Volume writer = isShared && random.Next(2) == 0 ? second : first;
-                        await (data[0] == 0 ? writer.WriteZeroesAsync(offset, count) : writer.WriteAsync(offset, data));
-                        data.CopyTo(expected, offset);
-                        await (random.Next(2) == 0 ? first : second).ReadAsync(part * Length, data = new byte[Length]);
-                        AssertBytes(expected[(part * Length)..((part + 1) * Length)], data);
-                    }
-                }
+        Simulate(world => MoveUnderFaultsAsync(world, seed), seed);
 
-                Task guests = Task.WhenAll(Enumerable.Range(0, 3).Select(RunGuestAsync));
-                int moves = 0;
-                for (int attempt = 0; attempt < 6 || moves < 2; attempt++)
-                {
-                    VolumeProcess mover = await StartMoveAsync(
-                        world,
-                        pools[moves % 2].Name,
-                        pools[(moves + 1) % 2].Name,
-                        name
-                    );
-                    await (
-                        random.Next(2) == 0
-                            ? world.DelayAsync(random.NextDouble() * 0.3)
-                            : world.UntilAsync(() => IsPaused(world) || mover.Process.UnfinishedTasks == 0)
-                    );
-                    await InjectFaultAsync(world, random, mover, hosts);
-                    await world.UntilAsync(() => mover.Process.UnfinishedTasks == 0);
-                    await world.DelayAsync(mover.Process.IsRunning ? random.NextDouble() : 45);
-                    moves += await pools[moves % 2].ListAsync().AnyAsync(v => v.Name == name) ? 0 : 1;
-                    Assert.True(attempt < 30, "the moves do not complete");
-                }
-
-                isOver = true;
-                await guests;
-                AssertBytes(expected, await ReadAsync(pools[moves % 2], name));
-            },
-            seed
+    private static async Task MoveUnderFaultsAsync(SimulatedVolumes world, int seed)
+    {
+        Random random = new(seed);
+        bool isShared = seed % 2 == 1;
+        string name = isShared ? "v" : "c";
+        VolumePool[] pools = [world.Pool, await world.AddPoolAsync("fast")];
+        await (isShared ? world.CreateFilledAsync(7, 8) : world.CreateCloneAsync(8));
+        VolumeProcess[] hosts = [await world.AddHostAsync("a"), await world.AddHostAsync("b")];
+        await using Volume first = await (
+            isShared ? hosts[0].Pool.OpenSharedAsync(name) : hosts[0].Pool.OpenAsync(name)
         );
+        await using Volume second = await (
+            isShared ? hosts[1].Pool.OpenSharedAsync(name) : hosts[1].Pool.OpenAsync(name, true)
+        );
+        Guests guests = new(world, random, first, second, isShared);
+        Task running = Task.WhenAll(Enumerable.Range(0, 3).Select(guests.RunAsync));
+        int moves = 0;
+        for (int attempt = 0; attempt < 6 || moves < 2; attempt++)
+        {
+            VolumeProcess mover = await StartMoveAsync(world, pools[moves % 2].Name, pools[(moves + 1) % 2].Name, name);
+            if (random.Next(2) == 0)
+            {
+                await world.DelayAsync(random.NextDouble() * 0.3);
+            }
+            else
+            {
+                await world.UntilAsync(() => IsPaused(world) || mover.Process.UnfinishedTasks == 0);
+            }
+
+            await InjectFaultAsync(world, random, mover, hosts);
+            await world.UntilAsync(() => mover.Process.UnfinishedTasks == 0);
+            await world.DelayAsync(mover.Process.IsRunning ? random.NextDouble() : 45);
+            moves += await pools[moves % 2].ListAsync().AnyAsync(v => v.Name == name) ? 0 : 1;
+            Assert.True(attempt < 30, "the moves do not complete");
+        }
+
+        guests.Stop();
+        await running;
+        AssertBytes(guests.Expected, await ReadAsync(pools[moves % 2], name));
+    }
 
     [Theory]
     [Soak]
@@ -307,7 +289,8 @@ public sealed class MoveTests
         VolumeProcess[] hosts
     )
     {
-        (VolumeProcess host, SimOsd osd) = (hosts[random.Next(2)], world.Cluster.Osds[random.Next(3)]);
+        VolumeProcess host = hosts[random.Next(2)];
+        SimOsd osd = world.Cluster.Osds[random.Next(3)];
         (Action Start, Action End)[] faults =
         [
             (mover.Process.Kill, static () => { }),
@@ -323,5 +306,41 @@ public sealed class MoveTests
         start();
         await world.DelayAsync(random.NextDouble() * 12);
         end();
+    }
+
+    /// <summary>
+    /// Each guest writes to its own part of the volume, and reads that part back through either handle.
+    /// </summary>
+    private sealed class Guests(SimulatedVolumes world, Random random, Volume first, Volume second, bool isShared)
+    {
+        private const int PartLength = 2 * ObjectSize;
+
+        private bool _isStopped;
+
+        public byte[] Expected { get; } = Bytes(7, 8 * ObjectSize);
+
+        public void Stop() => _isStopped = true;
+
+        public async Task RunAsync(int part)
+        {
+            int partOffset = part * PartLength;
+            while (!_isStopped)
+            {
+                int start = random.Next(4) == 0 ? 0 : random.Next(PartLength);
+                int offset = partOffset + start;
+                int count = start == 0 ? PartLength : random.Next(1, PartLength - start + 1);
+                byte[] data = Bytes((byte)(random.Next(3) == 0 ? 0 : random.Next(256)), count);
+                Volume writer = isShared && random.Next(2) == 0 ? second : first;
+                await (data[0] == 0 ? writer.WriteZeroesAsync(offset, count) : writer.WriteAsync(offset, data));
+                data.CopyTo(Expected, offset);
+
+                Volume reader = random.Next(2) == 0 ? first : second;
+                byte[] read = new byte[PartLength];
+                await reader.ReadAsync(partOffset, read);
+                AssertBytes(Expected[partOffset..(partOffset + PartLength)], read);
+
+                await world.DelayAsync(random.NextDouble() * 0.1);
+            }
+        }
     }
 }

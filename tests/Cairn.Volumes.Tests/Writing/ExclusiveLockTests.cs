@@ -39,10 +39,8 @@ public sealed class ExclusiveLockTests
             world.BlockOsds(world.Process);
             Task writing = WriteAsync(volume, 0, Bytes(1, ObjectSize));
             await world.DelayAsync(1);
-            (bool written, bool other) = (
-                volume.ExclusiveLock.IsObjectAbsent(0),
-                volume.ExclusiveLock.IsObjectAbsent(1)
-            );
+            bool written = volume.ExclusiveLock.IsObjectAbsent(0);
+            bool other = volume.ExclusiveLock.IsObjectAbsent(1);
 
             world.UnblockAll();
             await writing;
@@ -186,10 +184,8 @@ public sealed class ExclusiveLockTests
             await world.FillAsync(2);
             await world.DelayAsync(6);
 
-            (Task<byte[]> reading, Task zeroing) = (
-                ReadAllAsync(stale),
-                stale.WriteZeroesAsync(ObjectSize, ObjectSize).ToTask()
-            );
+            Task<byte[]> reading = ReadAllAsync(stale);
+            Task zeroing = stale.WriteZeroesAsync(ObjectSize, ObjectSize).ToTask();
             await world.DelayAsync(2);
             world.UnblockAll();
             Assert.Equal(Bytes(2, 2 * ObjectSize), await reading);

@@ -25,9 +25,11 @@ public sealed class RateLimiterTests
                     foreach ((int pauseMs, long size) in asked)
                     {
                         now += TimeSpan.FromMilliseconds(pauseMs);
-                        while (limit.AcquireOrGetDelay(now, size) is var delay && delay > TimeSpan.Zero)
+                        TimeSpan delay = limit.AcquireOrGetDelay(now, size);
+                        while (delay > TimeSpan.Zero)
                         {
                             now += delay;
+                            delay = limit.AcquireOrGetDelay(now, size);
                         }
 
                         passed.Add((now.TotalSeconds, size));
