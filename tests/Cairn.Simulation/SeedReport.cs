@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Simulation.Checkers;
 
 namespace Cairn.Simulation;
 
@@ -6,27 +7,40 @@ namespace Cairn.Simulation;
 public static class SeedReport
 {
     private const int LinesMax = 200_000;
+    private const int PrintedViolationsMax = 5;
+    private const int PrintedLengthMax = 600;
 
     public static void Write(SimulationResult result, ScenarioOverrides limits, string directory)
     {
         Directory.CreateDirectory(directory);
-        string path = Path.Combine(directory, string.Create(CultureInfo.InvariantCulture, $"seed-{result.Seed}.txt"));
+        string fileName = string.Create(CultureInfo.InvariantCulture, $"seed-{result.Seed}.txt");
+        string path = Path.Combine(directory, fileName);
+
+        // A soak run does not retain its trace, so the seed is run again to record it.
         SimulationResult replay = Simulation.Run(result.Seed, limits, LinesMax);
-        File.WriteAllLines(path, replay.Trace.Lines.Concat(replay.Violations.Select(static v => $"VIOLATED {v}")));
+        IEnumerable<string> violationLines = replay.Violations.Select(static violation => $"VIOLATED {violation}");
+        File.WriteAllLines(path, replay.Trace.Lines.Concat(violationLines));
+
         Console.WriteLine(
             $"seed {result.Seed} FAILED; replay: scripts/soak sim --seed {result.Seed}{limits}; trace: {path}"
         );
         if (replay.Violations.Count != result.Violations.Count)
         {
             Console.WriteLine(
-                $"  the replay was not deterministic: {result.Violations.Count} violations at first, then {replay.Violations.Count}"
+                $"  the replay was not deterministic: {result.Violations.Count} violations at first, "
+                    + $"then {replay.Violations.Count}"
             );
         }
 
-        foreach (var violation in result.Violations.Take(5))
+        foreach (Violation violation in result.Violations.Take(PrintedViolationsMax))
         {
             string text = violation.ToString();
-            Console.WriteLine("  " + (text.Length > 600 ? text[..600] + " ..." : text));
+            if (text.Length > PrintedLengthMax)
+            {
+                text = text[..PrintedLengthMax] + " ...";
+            }
+
+            Console.WriteLine("  " + text);
         }
     }
 }

@@ -20,6 +20,10 @@ namespace Cairn.Simulation;
 /// <summary>
 /// Runs one simulated cluster through one scenario and checks the result. The same seed gives the same run.
 /// </summary>
+/// <remarks>
+/// The cluster starts, runs the workloads under the faults, and must become stable once the faults are healed. It is
+/// then repaired, the workloads make their final reads, and the checkers examine the history and the disks.
+/// </remarks>
 public sealed class Simulation
 {
     /// <summary>The main pool of a simulation.</summary>
@@ -27,8 +31,26 @@ public sealed class Simulation
 
     private const long NeighborPoolId = 2;
 
-    /// <summary>Far more than the busiest seeds need. Exceeding it indicates a livelock.</summary>
+    /// <summary>Even the busiest seeds need far fewer events, so exceeding this limit indicates a livelock.</summary>
     private const long EventsMax = 20_000_000;
+
+    private const long CreatePoolAtUs = 1_000_000;
+    private const long StartWorkloadsAtUs = 4_000_000;
+
+    /// <summary>The time for which the workloads continue after the faults have ended.</summary>
+    private const long WorkloadOverrunUs = 5_000_000;
+
+    /// <summary>The time for which the snapshot workload continues after the faults have ended.</summary>
+    private const long SnapshotOverrunUs = 2_000_000;
+
+    /// <summary>The time that background work, such as a repair, is given before its result is checked.</summary>
+    private const long SettleUs = 5_000_000;
+
+    private const long StabilityCheckIntervalUs = 500_000;
+    private const int StableChecksRequired = 4;
+
+    /// <summary>The cluster counts as stable only once the run is this much longer than its fault phase.</summary>
+    private const long StableAfterMinUs = 10_000_000;
 
     private readonly Scenario _scenario;
     private readonly SimCluster _simCluster;
@@ -45,10 +67,15 @@ public sealed class Simulation
         _simCluster = new SimCluster(_random.NextULong(), scenario.Cluster, trace);
     }
 
-    public static SimulationResult Run(ulong seed, ScenarioOverrides limits, int traceLines = 0) =>
-        limits.Pairs
-            ? PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines)
-            : Run(seed, Scenario.FromSeed(seed, limits), traceLines);
+    public static SimulationResult Run(ulong seed, ScenarioOverrides limits, int traceLines = 0)
+    {
+        if (limits.Pairs)
+        {
+            return PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines);
+        }
+
+        return Run(seed, Scenario.FromSeed(seed, limits), traceLines);
+    }
 
     /// <param name="traceLines">The number of trace lines to retain. Tracing slows down the run.</param>
     public static SimulationResult Run(ulong seed, Scenario scenario, int traceLines = 0)
@@ -65,76 +92,117 @@ public sealed class Simulation
             simulation._violations.Add(new Violation("no daemon crashes", e.ToString()));
         }
 
-        // These come first, because they usually show the cause of the other violations.
-        simulation._violations.InsertRange(0, simulation.CheckInvariants());
+        return simulation.CreateResult(seed);
+    }
 
-        var volumes = scenario.Workload as VolumeWorkload;
-        simulation._violations.InsertRange(0, volumes?.Violations ?? []);
-        SimCluster simCluster = simulation._simCluster;
+    private SimulationResult CreateResult(ulong seed)
+    {
+        // Violated invariants come first, because they usually show the cause of the other violations.
+        _violations.InsertRange(0, CheckInvariants());
+        if (_scenario.Workload is VolumeWorkload volumes)
+        {
+            _violations.InsertRange(0, volumes.Violations);
+        }
+
         return new SimulationResult(
             seed,
-            simulation._violations,
-            volumes?.Operations
-                ?? (scenario.Workload as LeaseWorkload)?.Operations
-                ?? (scenario.Workload as BucketWorkload)?.Operations
-                ?? simCluster.Operations.Count,
-            simCluster.Events.ProcessedCount,
-            simCluster.Events.NowUs,
-            simCluster.Coverage,
-            trace
+            _violations,
+            CountOperations(),
+            _simCluster.Events.ProcessedCount,
+            _simCluster.Events.NowUs,
+            _simCluster.Coverage,
+            _simCluster.Log
         );
     }
 
+    private int CountOperations() =>
+        _scenario.Workload switch
+        {
+            VolumeWorkload volumes => volumes.Operations,
+            LeaseWorkload leases => leases.Operations,
+            BucketWorkload buckets => buckets.Operations,
+            _ => _simCluster.Operations.Count,
+        };
+
     private void Run()
     {
-        _simCluster.Events.Schedule(1_000_000, CreatePool);
+        StartCluster();
+
+        long faultsEndUs = _simCluster.Events.NowUs + _scenario.FaultsUs;
+        StartWorkloadsAndFaults(faultsEndUs);
+        RunUntil(faultsEndUs);
+
+        HealFaults();
+        bool isStable = RunUntilStable(faultsEndUs + _scenario.CleanWithinUs);
+        if (!isStable)
+        {
+            return;
+        }
+
+        // The repairs are checked before the final reads, which would fix anything that a repair has missed.
+        RepairAndCheck();
+        FinishWorkloads();
+        isStable = RunUntilStable(_simCluster.Events.NowUs + _scenario.CleanWithinUs);
+        if (!isStable)
+        {
+            return;
+        }
+
+        // The OSDs need time to share PG histories, trim logs and remove strays.
+        RunFor(SettleUs);
+        foreach (IChecker checker in GetCheckers())
+        {
+            _violations.AddRange(checker.Check(_simCluster));
+        }
+    }
+
+    private void StartCluster()
+    {
+        _simCluster.Events.Schedule(CreatePoolAtUs, CreatePools);
         _queues.Start(_simCluster);
         _replicas.Start(_simCluster);
         _silence.Start(_simCluster);
-        RunUntil(4_000_000);
-        long faultsEnd = _simCluster.Events.NowUs + _scenario.FaultsUs;
-        _scenario.Workload.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 5_000_000);
-        _scenario.ReplicatedNeighbor?.Start(_simCluster, _random.Fork(), NeighborPoolId, faultsEnd + 5_000_000);
+        RunUntil(StartWorkloadsAtUs);
+    }
+
+    private void StartWorkloadsAndFaults(long faultsEndUs)
+    {
+        long workloadEndUs = faultsEndUs + WorkloadOverrunUs;
+        _scenario.Workload.Start(_simCluster, _random.Fork(), PoolId, workloadEndUs);
+        _scenario.ReplicatedNeighbor?.Start(_simCluster, _random.Fork(), NeighborPoolId, workloadEndUs);
         foreach (IFault fault in _scenario.Faults)
         {
-            fault.Start(_simCluster, _random.Fork(), faultsEnd);
+            fault.Start(_simCluster, _random.Fork(), faultsEndUs);
         }
 
-        _scenario.Snapshots?.Start(_simCluster, _random.Fork(), PoolId, faultsEnd + 2_000_000);
-        RunUntil(faultsEnd);
+        _scenario.Snapshots?.Start(_simCluster, _random.Fork(), PoolId, faultsEndUs + SnapshotOverrunUs);
+    }
+
+    private void HealFaults()
+    {
         _simCluster.Trace("faults ended");
         foreach (IFault fault in _scenario.Faults)
         {
             fault.Heal(_simCluster);
         }
+    }
 
-        if (!RunUntilStable(faultsEnd + _scenario.CleanWithinUs))
-        {
-            return;
-        }
-
+    private void RepairAndCheck()
+    {
         foreach (IFault fault in _scenario.Faults)
         {
             fault.Repair(_simCluster);
         }
 
-        // Check before the final reads, which would fix anything that a repair has missed.
-        RunUntil(_simCluster.Events.NowUs + 5_000_000);
+        RunFor(SettleUs);
         _violations.AddRange(new CorruptionChecker().Check(_simCluster));
+    }
+
+    private void FinishWorkloads()
+    {
         _scenario.Workload.Finish(_simCluster, PoolId);
         _scenario.ReplicatedNeighbor?.Finish(_simCluster, NeighborPoolId);
         _scenario.Snapshots?.Finish(_simCluster, PoolId);
-        if (!RunUntilStable(_simCluster.Events.NowUs + _scenario.CleanWithinUs))
-        {
-            return;
-        }
-
-        // Allow time to share PG histories, trim logs and remove strays.
-        RunUntil(_simCluster.Events.NowUs + 5_000_000);
-        foreach (IChecker checker in GetCheckers())
-        {
-            _violations.AddRange(checker.Check(_simCluster));
-        }
     }
 
     /// <summary>
@@ -162,9 +230,9 @@ public sealed class Simulation
         yield return _simCluster.Fences;
         yield return _simCluster.Authorization;
         yield return _simCluster.Takeovers;
-        if (_scenario.Snapshots is { } snapshots)
+        if (_scenario.Snapshots is not null)
         {
-            yield return snapshots;
+            yield return _scenario.Snapshots;
         }
 
         if (_scenario.Workload is IChecker workload)
@@ -182,100 +250,129 @@ public sealed class Simulation
         yield return _silence;
     }
 
-    private void CreatePool()
+    private void CreatePools()
     {
         ClusterOptions options = _scenario.Cluster;
         Command command = SimCommands.CreatePool("sim", options.PgCount, options.PoolSize, options.PoolMinSize);
-        (command.PoolCreate.Kind, command.PoolCreate.DataShards, command.PoolCreate.StripeUnitBytes) = (
-            options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated,
-            (uint)options.DataShards,
-            (uint)options.StripeUnitBytes
-        );
+        command.PoolCreate.Kind = options.DataShards > 0 ? PoolKind.Erasure : PoolKind.Replicated;
+        command.PoolCreate.DataShards = (uint)options.DataShards;
+        command.PoolCreate.StripeUnitBytes = (uint)options.StripeUnitBytes;
         _simCluster.Monitor.Submit(command);
+
         if (_scenario.ReplicatedNeighbor is not null)
         {
             _simCluster.Monitor.Submit(SimCommands.CreatePool("neighbor", pgNum: 1, size: 3, minSize: 2));
         }
     }
 
-    // The cluster is stable when it has been clean, with all operations answered, for a short while.
+    /// <summary>Runs until the cluster has been clean, with all operations answered, for a short while.</summary>
+    /// <returns>False if that did not happen in time, in which case any violations have been recorded.</returns>
     private bool RunUntilStable(long untilUs)
     {
+        long earliestUs = _scenario.FaultsUs + StableAfterMinUs;
         int stableChecks = 0;
         while (_simCluster.Events.NowUs < untilUs)
         {
-            RunUntil(_simCluster.Events.NowUs + 500_000);
-            bool isStable =
-                _simCluster.IsClean
-                && _simCluster.Clients.All(static c => c.UnfinishedTasks == 0)
-                && (_simCluster.Operations.Count > 0 || _scenario.Workload is not ObjectWorkload)
-                && _simCluster.Monitor.Map.Pools.Keys.All(p =>
-                    _simCluster.Monitor.Map.GetLastTrimEpoch(p) == Epoch.None
-                );
-            stableChecks = isStable ? stableChecks + 1 : 0;
-            if (stableChecks >= 4 && _simCluster.Events.NowUs > _scenario.FaultsUs + 10_000_000)
+            RunFor(StabilityCheckIntervalUs);
+            stableChecks = IsCleanAndIdle() ? stableChecks + 1 : 0;
+            if (stableChecks >= StableChecksRequired && _simCluster.Events.NowUs > earliestUs)
             {
                 return true;
             }
         }
 
-        if (
-            _scenario.IsDisaster
-            && _simCluster
-                .GetUncleanPgs()
-                .All(pg =>
-                    _simCluster.Stats.TryGetValue(pg, out var stats)
-                    && stats.State.Contains("incomplete", StringComparison.Ordinal)
-                )
-        )
+        if (_scenario.IsDisaster && _simCluster.GetUncleanPgs().All(IsIncomplete))
         {
             // The last complete replica is lost and only partial ones remain, so the PG correctly waits for an
             // administrator.
             return false;
         }
 
-        foreach (PgId pg in _simCluster.GetUncleanPgs())
+        ReportUncleanPgs();
+        TraceWaitingOperations();
+        ReportUnfinishedClients();
+        return false;
+    }
+
+    private bool IsCleanAndIdle()
+    {
+        if (!_simCluster.IsClean)
         {
-            string state = _simCluster.Stats.TryGetValue(pg, out var stats)
-                ? $"{stats.State}, reported by {stats.ReportedBy}, degraded {stats.Degraded}, misplaced {stats.Misplaced}, "
-                    + $"unfound {stats.Unfound}, waiting {stats.WaitingOps}, blocked by [{string.Join(' ', stats.BlockedBy)}]"
-                : "never reported";
-            PgMapping mapping = _simCluster.PlacementCache.Map(_simCluster.Monitor.Map, pg);
-            _violations.Add(
-                new Violation(
-                    "the cluster becomes clean",
-                    $"pg {pg} did not become clean in time: {state}; "
-                        + $"up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]"
-                )
-            );
+            return false;
         }
 
+        if (_simCluster.Clients.Any(static client => client.UnfinishedTasks != 0))
+        {
+            return false;
+        }
+
+        bool awaitsFirstOperation = _scenario.Workload is ObjectWorkload && _simCluster.Operations.Count == 0;
+        if (awaitsFirstOperation)
+        {
+            return false;
+        }
+
+        OsdMap map = _simCluster.Monitor.Map;
+        bool isTrimming = map.Pools.Keys.Any(pool => map.GetLastTrimEpoch(pool) != Epoch.None);
+        return !isTrimming;
+    }
+
+    private bool IsIncomplete(PgId pg) =>
+        _simCluster.Stats.TryGetValue(pg, out PgStats? stats)
+        && stats.State.Contains("incomplete", StringComparison.Ordinal);
+
+    private void ReportUncleanPgs()
+    {
+        foreach (PgId pg in _simCluster.GetUncleanPgs())
+        {
+            string state = DescribeState(pg);
+            PgMapping mapping = _simCluster.PlacementCache.Map(_simCluster.Monitor.Map, pg);
+            string up = string.Join(' ', mapping.Up);
+            string acting = string.Join(' ', mapping.Acting);
+            string detail = $"pg {pg} did not become clean in time: {state}; up [{up}] acting [{acting}]";
+            _violations.Add(new Violation("the cluster becomes clean", detail));
+        }
+    }
+
+    private string DescribeState(PgId pg)
+    {
+        if (!_simCluster.Stats.TryGetValue(pg, out PgStats? stats))
+        {
+            return "never reported";
+        }
+
+        return $"{stats.State}, reported by {stats.ReportedBy}, degraded {stats.Degraded}, "
+            + $"misplaced {stats.Misplaced}, unfound {stats.Unfound}, waiting {stats.WaitingOps}, "
+            + $"blocked by [{string.Join(' ', stats.BlockedBy)}]";
+    }
+
+    private void TraceWaitingOperations()
+    {
         foreach (PgStats waiting in _simCluster.Stats.Values.Where(static s => s.WaitingOps > 0))
         {
             _simCluster.Trace(
                 $"pg {waiting.Pg} {waiting.State} on {waiting.ReportedBy}: {waiting.WaitingOps} operations are waiting"
             );
         }
+    }
 
+    private void ReportUnfinishedClients()
+    {
+        IEnumerable<Operation> operations = _simCluster.Operations.ByObject.SelectMany(static entry => entry.Value);
         foreach (ClientProcess client in _simCluster.Clients.Where(static c => c.UnfinishedTasks > 0))
         {
-            IEnumerable<Operation> unanswered = _simCluster
-                .Operations.ByObject.SelectMany(static o => o.Value)
-                .Where(o => o.Client == client.Number && !o.IsAnswered);
-            _violations.Add(
-                new Violation(
-                    "operations are answered",
-                    string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"client.{client.Number} has {client.UnfinishedTasks} unfinished tasks; unanswered operations: "
-                            + $"{string.Join("; ", unanswered.Select(OperationFormatter.Format))}"
-                    )
-                )
+            IEnumerable<Operation> unanswered = operations.Where(o => o.Client == client.Number && !o.IsAnswered);
+            string unansweredText = string.Join("; ", unanswered.Select(OperationFormatter.Format));
+            string detail = string.Create(
+                CultureInfo.InvariantCulture,
+                $"client.{client.Number} has {client.UnfinishedTasks} unfinished tasks; "
+                    + $"unanswered operations: {unansweredText}"
             );
+            _violations.Add(new Violation("operations are answered", detail));
         }
-
-        return false;
     }
+
+    private void RunFor(long durationUs) => RunUntil(_simCluster.Events.NowUs + durationUs);
 
     private void RunUntil(long untilUs)
     {

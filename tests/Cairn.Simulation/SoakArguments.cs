@@ -13,13 +13,7 @@ public sealed record SoakArguments
         + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
         + "[--erasure all|half|none] [--seconds N]";
 
-    private static readonly IReadOnlyList<string> FaultNames =
-    [
-        .. typeof(IFault)
-            .Assembly.GetTypes()
-            .Where(static t => t is { IsClass: true, IsAbstract: false } && t.IsAssignableTo(typeof(IFault)))
-            .Select(static t => t.Name),
-    ];
+    private static readonly IReadOnlyList<string> FaultNames = ListFaultNames();
 
     public ulong FirstSeed { get; init; } = 1;
 
@@ -44,84 +38,115 @@ public sealed record SoakArguments
 
     public ScenarioOverrides Limits { get; init; } = ScenarioOverrides.None;
 
+    /// <returns>Null if the command line is invalid, in which case <paramref name="error"/> says why.</returns>
     public static SoakArguments? Parse(string[] args, out string error)
     {
         var parsed = new SoakArguments();
-        bool bounded = false;
+        bool isBounded = false;
         error = Usage;
-        for (int i = 0; i < args.Length; i += 2)
+
+        var remaining = new Queue<string>(args);
+        while (remaining.TryDequeue(out string? option))
         {
-            if (args[i] == "--coverage")
+            if (option == "--coverage")
             {
                 parsed = parsed with { WithCoverage = true };
-                i--;
                 continue;
             }
 
-            if (args[i] == "--checksums")
+            if (option == "--checksums")
             {
                 parsed = parsed with { WithChecksums = true };
-                i--;
                 continue;
             }
 
-            if (i + 1 == args.Length)
+            if (!remaining.TryDequeue(out string? value))
             {
-                error = $"{args[i]} requires a value\n{Usage}";
+                error = $"{option} requires a value\n{Usage}";
                 return null;
             }
 
-            string value = args[i + 1];
             try
             {
-                parsed = args[i] switch
-                {
-                    "--seeds" => parsed with { Seeds = ulong.Parse(value, CultureInfo.InvariantCulture) },
-                    "--seed" => parsed with { FirstSeed = ulong.Parse(value, CultureInfo.InvariantCulture) },
-                    "--minutes" => parsed with { Minutes = double.Parse(value, CultureInfo.InvariantCulture) },
-                    "--threads" => parsed with { Threads = int.Parse(value, CultureInfo.InvariantCulture) },
-                    "--failures" => parsed with { FailuresMax = long.Parse(value, CultureInfo.InvariantCulture) },
-                    "--reports" => parsed with { ReportDirectory = value },
-                    "--osds" => parsed with
-                    {
-                        Limits = parsed.Limits with { Osds = int.Parse(value, CultureInfo.InvariantCulture) },
-                    },
-                    "--faults" => parsed with { Limits = parsed.Limits with { Faults = ParseFaults(value) } },
-                    "--disasters" => parsed with { Limits = parsed.Limits with { Disaster = value == "all" } },
-                    "--volumes" => parsed with { Limits = parsed.Limits with { Volumes = value == "all" } },
-                    "--snapshots" => parsed with { Limits = parsed.Limits with { Snapshots = value == "all" } },
-                    "--erasure" when value == "half" => parsed with
-                    {
-                        Limits = parsed.Limits with { IsHalfErasure = true },
-                    },
-                    "--erasure" => parsed with { Limits = parsed.Limits with { Erasure = value == "all" } },
-                    "--buckets" => parsed with { Limits = parsed.Limits with { Buckets = value == "all" } },
-                    "--leases" => parsed with { Limits = parsed.Limits with { Leases = value == "all" } },
-                    "--pairs" => parsed with { Limits = parsed.Limits with { Pairs = value == "all" } },
-                    "--seconds" => parsed with
-                    {
-                        Limits = parsed.Limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
-                    },
-                    _ => throw new FormatException($"unknown option {args[i]}"),
-                };
+                parsed = parsed.WithOption(option, value);
             }
             catch (FormatException e)
             {
-                error = $"{args[i]} {value}: {e.Message}\n{Usage}";
+                error = $"{option} {value}: {e.Message}\n{Usage}";
                 return null;
             }
 
-            bounded |= args[i] is "--seeds" or "--minutes";
+            if (option is "--seeds" or "--minutes")
+            {
+                isBounded = true;
+            }
         }
 
-        return bounded ? parsed : parsed with { Seeds = 1 };
+        // Without a limit on the number of seeds or on the time, only the first seed is run.
+        return isBounded ? parsed : parsed with { Seeds = 1 };
+    }
+
+    private SoakArguments WithOption(string option, string value) =>
+        option switch
+        {
+            "--seeds" => this with { Seeds = ulong.Parse(value, CultureInfo.InvariantCulture) },
+            "--seed" => this with { FirstSeed = ulong.Parse(value, CultureInfo.InvariantCulture) },
+            "--minutes" => this with { Minutes = double.Parse(value, CultureInfo.InvariantCulture) },
+            "--threads" => this with { Threads = int.Parse(value, CultureInfo.InvariantCulture) },
+            "--failures" => this with { FailuresMax = long.Parse(value, CultureInfo.InvariantCulture) },
+            "--reports" => this with { ReportDirectory = value },
+            _ => this with { Limits = WithOverride(Limits, option, value) },
+        };
+
+    private static ScenarioOverrides WithOverride(ScenarioOverrides limits, string option, string value)
+    {
+        if (option == "--erasure" && value == "half")
+        {
+            return limits with { IsHalfErasure = true };
+        }
+
+        bool selectsAll = value == "all";
+        return option switch
+        {
+            "--osds" => limits with { Osds = int.Parse(value, CultureInfo.InvariantCulture) },
+            "--faults" => limits with { Faults = ParseFaults(value) },
+            "--disasters" => limits with { Disaster = selectsAll },
+            "--volumes" => limits with { Volumes = selectsAll },
+            "--snapshots" => limits with { Snapshots = selectsAll },
+            "--erasure" => limits with { Erasure = selectsAll },
+            "--buckets" => limits with { Buckets = selectsAll },
+            "--leases" => limits with { Leases = selectsAll },
+            "--pairs" => limits with { Pairs = selectsAll },
+            "--seconds" => limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
+            _ => throw new FormatException($"unknown option {option}"),
+        };
     }
 
     private static string[] ParseFaults(string value)
     {
         string[] names = value.Split(',');
-        return names.FirstOrDefault(static n => !FaultNames.Contains(n)) is { } unknown
-            ? throw new FormatException($"unknown fault {unknown}; valid faults are {string.Join(", ", FaultNames)}")
-            : names;
+        foreach (string name in names)
+        {
+            if (!FaultNames.Contains(name))
+            {
+                throw new FormatException($"unknown fault {name}; valid faults are {string.Join(", ", FaultNames)}");
+            }
+        }
+
+        return names;
+    }
+
+    private static List<string> ListFaultNames()
+    {
+        List<string> names = [];
+        foreach (Type type in typeof(IFault).Assembly.GetTypes())
+        {
+            if (type.IsClass && !type.IsAbstract && type.IsAssignableTo(typeof(IFault)))
+            {
+                names.Add(type.Name);
+            }
+        }
+
+        return names;
     }
 }

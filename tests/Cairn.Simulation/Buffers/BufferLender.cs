@@ -29,10 +29,8 @@ public sealed class BufferLender
             case MessageReceived received:
                 DeliverMessage(received, handle);
                 break;
-            case DataRead { Data: { } data } read:
-                var buffer = new LentBuffer(data.ToArray(), "a read");
-                handle(read with { Data = buffer.Memory });
-                buffer.Release();
+            case DataRead read:
+                DeliverRead(read, handle);
                 break;
             default:
                 handle(input);
@@ -47,8 +45,11 @@ public sealed class BufferLender
             _requests.TryGetValue(token, out Request? request),
             "a buffer was allocated for a request that has ended"
         );
+
+        // A real OSD takes the buffer from a pool without clearing it, so the PG must not rely on its contents.
         byte[] array = new byte[length];
-        Array.Fill(array, BufferRelease.PoisonByte); // Pooled buffers are not cleared.
+        Array.Fill(array, BufferRelease.PoisonByte);
+
         var buffer = new LentBuffer(array, "a request's working data");
         request.Buffers.Add(buffer);
         return buffer.Memory;
@@ -71,6 +72,19 @@ public sealed class BufferLender
         }
     }
 
+    private static void DeliverRead(DataRead read, Action<PgInput> handle)
+    {
+        if (read.Data is null)
+        {
+            handle(read);
+            return;
+        }
+
+        var buffer = new LentBuffer(read.Data.Value.ToArray(), "a read");
+        handle(read with { Data = buffer.Memory });
+        buffer.Release();
+    }
+
     private static void DeliverMessage(MessageReceived received, Action<PgInput> handle)
     {
         var buffers = new List<LentBuffer>();
@@ -83,9 +97,18 @@ public sealed class BufferLender
 
         PgMessage message = BufferReplacer.Replace(received.Message, Lend);
         handle(received with { Message = message });
-        buffers.ForEach(static buffer => buffer.Release());
+        ReleaseAll(buffers);
     }
 
+    private static void ReleaseAll(List<LentBuffer> buffers)
+    {
+        foreach (LentBuffer buffer in buffers)
+        {
+            buffer.Release();
+        }
+    }
+
+    /// <summary>Returns the request with its data in a buffer that stays valid until the request ends.</summary>
     private ClientOp LendRequest(ClientOp input)
     {
         if (!_requests.TryGetValue(input.ConnectionToken, out Request? request))
@@ -105,8 +128,10 @@ public sealed class BufferLender
         EncodedFrame encoded = WireCopy.Encode(frame);
         var payload = new LentBuffer(encoded.Payload, "a request");
         request.Buffers.Add(payload);
-        OsdOp decoded = ((OsdOpFrame)encoded.Decode(payload.Memory)).Op;
-        return input with { Op = input.Op with { Steps = decoded.Steps } };
+
+        var decoded = (OsdOpFrame)encoded.Decode(payload.Memory);
+        OsdOp lent = input.Op with { Steps = decoded.Op.Steps };
+        return input with { Op = lent };
     }
 
     private void EndRequest(long token)
@@ -120,7 +145,7 @@ public sealed class BufferLender
         if (request.Attempts == 0)
         {
             _requests.Remove(token);
-            request.Buffers.ForEach(static buffer => buffer.Release());
+            ReleaseAll(request.Buffers);
         }
     }
 

@@ -26,6 +26,9 @@ namespace Cairn.Simulation.Clients;
 /// </summary>
 public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnvironment
 {
+    private const long TickIntervalMinUs = 500_000;
+    private const long TickIntervalMaxUs = 1_500_000;
+
     private static readonly ConcurrentDictionary<string, CairnConfig> Configs = new();
 
     private readonly SimCluster _simCluster;
@@ -33,7 +36,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     private readonly ProcessContext _context;
     private readonly SimMonitorSession _monitors;
     private readonly List<SimConnection> _connections = [];
-    private int _tasks;
+    private int _unfinishedTasks;
 
     internal ClientProcess(SimCluster simCluster, int number, string entity, uint generation, string hostName)
     {
@@ -45,11 +48,11 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
         Credential = new Credential(EntityName.Parse(entity), generation);
         Rights = new ClientPermissions(entity, generation);
         Time = new ProcessClock(simCluster.Events, _context);
-        CairnConfig config = Configs.GetOrAdd(entity, static name =>
-            CairnConfig.Load(null, name, [new("fsid", SimMonitor.Fsid), new("mon_host", "mon:3300")])
-        );
+
+        CairnConfig config = Configs.GetOrAdd(entity, LoadConfig);
         _monitors = new SimMonitorSession(simCluster, this, _random, config.GetDuration("rados_mon_op_timeout"));
         Client = new CairnClient(new CairnClientOptions(config) { Simulated = this });
+
         simCluster.Network.Attach(Address, this);
         Start(() => Client.ConnectAsync());
         ScheduleTick();
@@ -65,7 +68,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
 
     public Credential Credential { get; }
 
-    /// <summary>The permissions that OSDs derive from its certificate.</summary>
+    /// <summary>The permissions that OSDs derive from the client's certificate.</summary>
     public ClientPermissions Rights { get; }
 
     public string Entity => Rights.Entity;
@@ -73,7 +76,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     /// <summary>The blocklist key that identifies only this process.</summary>
     public string BlocklistKey => string.Create(CultureInfo.InvariantCulture, $"{Entity}:{Client.Id}");
 
-    /// <summary>Whether a command to blocklist it has been submitted.</summary>
+    /// <summary>Whether a command to blocklist this process has been submitted.</summary>
     public bool IsBlocklisted { get; set; }
 
     /// <summary>Lets a directed test observe or replace each reply of an OSD before the client gets it.</summary>
@@ -91,7 +94,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     /// <summary>
     /// The number of tasks from <see cref="Start"/> that have not completed. At the end of a run, there must be none.
     /// </summary>
-    public int UnfinishedTasks => IsRunning ? _tasks : 0;
+    public int UnfinishedTasks => IsRunning ? _unfinishedTasks : 0;
 
     int INetworkNode.ProcessNumber => 0;
 
@@ -100,7 +103,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     /// </summary>
     public void Start(Func<Task> work)
     {
-        _tasks++;
+        _unfinishedTasks++;
         Run(() => _ = SuperviseAsync(work));
     }
 
@@ -122,16 +125,7 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
     public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
         Run(() => _monitors.OnMaps(maps, past));
 
-    public void OnConnectionLost(Address other) =>
-        Run(() =>
-        {
-            if (other == Address.Monitor)
-            {
-                _monitors.ResendCalls();
-            }
-
-            _connections.FindAll(c => c.Remote == other).ForEach(static c => c.Reset());
-        });
+    public void OnConnectionLost(Address other) => Run(() => HandleConnectionLoss(other));
 
     internal void Run(Action action) => _context.Run(action);
 
@@ -149,27 +143,60 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
 
     bool IClientEnvironment.TryDeferSends(IDeferredSender sends) => false;
 
+    private static CairnConfig LoadConfig(string entity) =>
+        CairnConfig.Load(null, entity, [new("fsid", SimMonitor.Fsid), new("mon_host", "mon:3300")]);
+
     private async Task SuperviseAsync(Func<Task> work)
     {
         try
         {
             await work();
-            _tasks--;
+            _unfinishedTasks--;
         }
         catch (Exception e)
         {
-            // Rethrow it from the event loop, where no task can swallow it.
+            // The exception is rethrown from the event loop, where no task can swallow it.
             _simCluster.Events.Schedule(0, () => ExceptionDispatchInfo.Throw(e));
         }
     }
 
-    private void ScheduleTick() => _simCluster.Events.Schedule(_random.NextInRange(500_000, 1_500_000), () => Run(() =>
-            {
-                ScheduleTick();
-                _monitors.RenewSubscription();
-                _monitors.ResendCalls();
-                _connections
-                    .FindAll(c => c.AwaitsReplies && _random.NextBool(_simCluster.Options.ResetShare))
-                    .ForEach(static c => c.Reset());
-            }));
+    private void HandleConnectionLoss(Address other)
+    {
+        if (other == Address.Monitor)
+        {
+            _monitors.ResendCalls();
+        }
+
+        foreach (SimConnection connection in _connections.FindAll(c => c.Remote == other))
+        {
+            connection.Reset();
+        }
+    }
+
+    private void ScheduleTick()
+    {
+        long delayUs = _random.NextInRange(TickIntervalMinUs, TickIntervalMaxUs);
+        _simCluster.Events.Schedule(delayUs, () => Run(Tick));
+    }
+
+    private void Tick()
+    {
+        ScheduleTick();
+        _monitors.RenewSubscription();
+        _monitors.ResendCalls();
+        ResetRandomConnections();
+    }
+
+    /// <summary>
+    /// Resets some of the connections that have unanswered requests; see <see cref="ClusterOptions.ResetShare"/>.
+    /// </summary>
+    private void ResetRandomConnections()
+    {
+        IEnumerable<SimConnection> busy = _connections.Where(static connection => connection.AwaitsReplies);
+        List<SimConnection> victims = _random.PickSome(busy, _simCluster.Options.ResetShare);
+        foreach (SimConnection victim in victims)
+        {
+            victim.Reset();
+        }
+    }
 }

@@ -32,15 +32,20 @@ internal sealed class ProcessClock(EventQueue events, ProcessContext context) : 
 
         public bool Change(TimeSpan dueTime, TimeSpan period)
         {
-            int version = ++_version;
-            if (!_isDisposed && dueTime != Timeout.InfiniteTimeSpan)
+            _version++;
+            if (_isDisposed)
             {
-                events.Schedule(dueTime.Ticks / TimeSpan.TicksPerMicrosecond, () =>
-                    context.Run(() => Fire(version, period))
-                );
+                return false;
             }
 
-            return !_isDisposed;
+            if (dueTime != Timeout.InfiniteTimeSpan)
+            {
+                int version = _version;
+                long delayUs = dueTime.Ticks / TimeSpan.TicksPerMicrosecond;
+                events.Schedule(delayUs, () => context.Run(() => Fire(version, period)));
+            }
+
+            return true;
         }
 
         public void Dispose()
@@ -57,11 +62,14 @@ internal sealed class ProcessClock(EventQueue events, ProcessContext context) : 
 
         private void Fire(int version, TimeSpan period)
         {
-            if (version == _version)
+            if (version != _version)
             {
-                Change(period > TimeSpan.Zero ? period : Timeout.InfiniteTimeSpan, period);
-                callback();
+                return;
             }
+
+            TimeSpan nextDueTime = period > TimeSpan.Zero ? period : Timeout.InfiniteTimeSpan;
+            Change(nextDueTime, period);
+            callback();
         }
     }
 }

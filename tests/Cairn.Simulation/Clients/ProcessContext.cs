@@ -10,10 +10,12 @@ namespace Cairn.Simulation.Clients;
 /// </summary>
 internal sealed class ProcessContext(EventQueue events) : SimulationContext
 {
-    /// <summary>Far more than any input causes. Exceeding it indicates a loop that never waits.</summary>
+    /// <summary>
+    /// No input causes nearly this many callbacks, so exceeding the limit indicates a loop that never waits.
+    /// </summary>
     private const int CallbacksMax = 1_000_000;
 
-    private readonly Queue<(SendOrPostCallback Callback, object? State)> _ready = new();
+    private readonly Queue<WorkItem> _ready = new();
     private bool _isDraining;
 
     public bool IsKilled { get; private set; }
@@ -25,11 +27,13 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
     /// </summary>
     public void Run(Action action)
     {
-        if (!IsKilled)
+        if (IsKilled)
         {
-            _ready.Enqueue((static state => ((Action)state!)(), action));
-            Drain();
+            return;
         }
+
+        _ready.Enqueue(new WorkItem(static state => ((Action)state!)(), action));
+        Drain();
     }
 
     public override void Post(SendOrPostCallback d, object? state)
@@ -39,7 +43,7 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
             return;
         }
 
-        _ready.Enqueue((d, state));
+        _ready.Enqueue(new WorkItem(d, state));
         if (!_isDraining)
         {
             events.Schedule(0, Drain);
@@ -51,7 +55,8 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
 
     public void Kill()
     {
-        (IsKilled, IsFrozen) = (true, false);
+        IsKilled = true;
+        IsFrozen = false;
         _ready.Clear();
     }
 
@@ -63,6 +68,7 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
         Drain();
     }
 
+    /// <summary>Runs the queued callbacks until none is left or the process is frozen.</summary>
     private void Drain()
     {
         if (_isDraining)
@@ -75,14 +81,12 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
         _isDraining = true;
         try
         {
-            for (
-                int count = 0;
-                !IsFrozen && _ready.TryDequeue(out (SendOrPostCallback Callback, object? State) next);
-                count++
-            )
+            int count = 0;
+            while (!IsFrozen && _ready.TryDequeue(out WorkItem next))
             {
                 Invariant.Require(count < CallbacksMax, "a client must become idle after an input");
                 next.Callback(next.State);
+                count++;
             }
         }
         finally
@@ -91,4 +95,6 @@ internal sealed class ProcessContext(EventQueue events) : SimulationContext
             SetSynchronizationContext(outer);
         }
     }
+
+    private readonly record struct WorkItem(SendOrPostCallback Callback, object? State);
 }

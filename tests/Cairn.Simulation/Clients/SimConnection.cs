@@ -15,13 +15,16 @@ namespace Cairn.Simulation.Clients;
 /// </summary>
 public sealed class SimConnection : IDataConnection, IClientLink
 {
+    private const long LateCopyMinUs = 20_000;
     private const long LateCopyMaxUs = 4_000_000;
+    private const long ResetDelayMinUs = 1_000;
+    private const long ResetDelayMaxUs = 1_000_000;
 
     private readonly SimCluster _simCluster;
     private readonly OsdSession _session;
     private readonly SeededRandom _random;
     private readonly SimOsd _osd;
-    private readonly int _osdProcess;
+    private readonly int _osdProcessNumber;
     private readonly TaskCompletionSource<IDataConnection> _established = new();
     private readonly TaskCompletionSource _closed = new();
     private bool _losesRequests;
@@ -30,9 +33,12 @@ public sealed class SimConnection : IDataConnection, IClientLink
 
     internal SimConnection(SimCluster simCluster, ClientProcess client, OsdSession session, SeededRandom random)
     {
-        (_simCluster, Client, _session, _random) = (simCluster, client, session, random);
+        _simCluster = simCluster;
+        Client = client;
+        _session = session;
+        _random = random;
         _osd = simCluster.Osds[session.Osd.Value];
-        _osdProcess = _osd.ProcessNumber;
+        _osdProcessNumber = _osd.ProcessNumber;
     }
 
     public ClientProcess Client { get; }
@@ -57,16 +63,8 @@ public sealed class SimConnection : IDataConnection, IClientLink
 
         OsdOp op = WireCopy.Create((OsdOpFrame)frame);
         long sentUs = _simCluster.Events.NowUs;
-        void Arrive() => _osd.Process!.OnClientOp(op.WithDelay((_simCluster.Events.NowUs - sentUs) / 1000), this);
         _unanswered++;
-        SendToOsd(() =>
-        {
-            Arrive();
-            if (_random.NextBool(_simCluster.Options.LateCopyShare))
-            {
-                _simCluster.Events.Schedule(_random.NextInRange(20_000, LateCopyMaxUs), () => _osd.Run(Arrive));
-            }
-        });
+        SendToOsd(() => OnRequestArrived(op, sentUs));
         return true;
     }
 
@@ -87,19 +85,7 @@ public sealed class SimConnection : IDataConnection, IClientLink
         }
 
         IsClosed = true;
-        Client.Run(() =>
-        {
-            if (_established.Task.IsCompleted)
-            {
-                _session.OnClosed(this, closeReason);
-            }
-            else
-            {
-                _established.SetException(new IOException($"cannot connect to {Remote}"));
-            }
-
-            _closed.SetResult();
-        });
+        Client.Run(() => NotifyClosed(closeReason));
     }
 
     /// <summary>Sends a frame from the OSD to the client.</summary>
@@ -118,6 +104,41 @@ public sealed class SimConnection : IDataConnection, IClientLink
 
     internal void Reset() => Close(new IOException("connection reset"));
 
+    private void NotifyClosed(Exception? closeReason)
+    {
+        if (_established.Task.IsCompleted)
+        {
+            _session.OnClosed(this, closeReason);
+        }
+        else
+        {
+            _established.SetException(new IOException($"cannot connect to {Remote}"));
+        }
+
+        _closed.SetResult();
+    }
+
+    private void OnRequestArrived(OsdOp op, long sentUs)
+    {
+        PassToOsd(op, sentUs);
+        if (_random.NextBool(_simCluster.Options.LateCopyShare))
+        {
+            ScheduleLateCopy(op, sentUs);
+        }
+    }
+
+    private void ScheduleLateCopy(OsdOp op, long sentUs)
+    {
+        long delayUs = _random.NextInRange(LateCopyMinUs, LateCopyMaxUs);
+        _simCluster.Events.Schedule(delayUs, () => _osd.Run(() => PassToOsd(op, sentUs)));
+    }
+
+    private void PassToOsd(OsdOp op, long sentUs)
+    {
+        long transitMs = (_simCluster.Events.NowUs - sentUs) / 1000;
+        _osd.Process!.OnClientOp(op.WithDelay(transitMs), this);
+    }
+
     /// <summary>Passes a frame to the client in a pooled buffer, which the client must release.</summary>
     private void Receive(EncodedFrame encoded)
     {
@@ -125,58 +146,76 @@ public sealed class SimConnection : IDataConnection, IClientLink
         PooledBuffer payload = PooledBuffer.Rent(encoded.Payload.Length, out Memory<byte> memory);
         encoded.Payload.CopyTo(memory);
         Frame frame = encoded.Decode(payload.Memory);
-        if (Client.InterceptReply is { } intercept && frame is OsdOpReplyFrame sent)
+
+        if (Client.InterceptReply is not null && frame is OsdOpReplyFrame sent)
         {
-            frame = new OsdOpReplyFrame(intercept(sent.Reply));
+            OsdOpReply replacement = Client.InterceptReply(sent.Reply);
+            frame = new OsdOpReplyFrame(replacement);
         }
 
         _session.OnFrame(frame, payload);
     }
 
     private void SendToOsd(Action arrive) =>
-        _simCluster.Network.Send(
-            Client.Address,
-            Remote,
-            () =>
-            {
-                if (_osd.ProcessNumber != _osdProcess)
-                {
-                    Lose(ref _losesRequests);
-                }
-                else if (!_losesRequests)
-                {
-                    _osd.Run(arrive);
-                }
-            },
-            () => Lose(ref _losesRequests)
-        );
+        _simCluster.Network.Send(Client.Address, Remote, () => DeliverToOsd(arrive), onLost: LoseRequests);
+
+    private void DeliverToOsd(Action arrive)
+    {
+        if (_osd.ProcessNumber != _osdProcessNumber)
+        {
+            // The OSD process that accepted this connection has exited.
+            LoseRequests();
+            return;
+        }
+
+        if (!_losesRequests)
+        {
+            _osd.Run(arrive);
+        }
+    }
 
     private void SendToClient(Action arrive) =>
-        _simCluster.Network.Send(
-            Remote,
-            Client.Address,
-            () =>
-            {
-                if (!_losesReplies)
-                {
-                    Client.Run(() =>
-                    {
-                        if (!IsClosed)
-                        {
-                            arrive();
-                        }
-                    });
-                }
-            },
-            () => Lose(ref _losesReplies)
-        );
+        _simCluster.Network.Send(Remote, Client.Address, () => DeliverToClient(arrive), onLost: LoseReplies);
 
-    private void Lose(ref bool direction)
+    private void DeliverToClient(Action arrive)
     {
-        if (!direction)
+        if (_losesReplies)
         {
-            direction = true;
-            _simCluster.Events.Schedule(_random.NextInRange(1_000, 1_000_000), () => Client.Run(Reset));
+            return;
         }
+
+        Client.Run(() =>
+        {
+            if (!IsClosed)
+            {
+                arrive();
+            }
+        });
+    }
+
+    /// <summary>Drops all further frames to the OSD, and resets the connection after a while.</summary>
+    private void LoseRequests()
+    {
+        if (!_losesRequests)
+        {
+            _losesRequests = true;
+            ScheduleReset();
+        }
+    }
+
+    /// <summary>Drops all further frames to the client, and resets the connection after a while.</summary>
+    private void LoseReplies()
+    {
+        if (!_losesReplies)
+        {
+            _losesReplies = true;
+            ScheduleReset();
+        }
+    }
+
+    private void ScheduleReset()
+    {
+        long delayUs = _random.NextInRange(ResetDelayMinUs, ResetDelayMaxUs);
+        _simCluster.Events.Schedule(delayUs, () => Client.Run(Reset));
     }
 }

@@ -22,7 +22,9 @@ internal sealed class SimMonitorSession(
     TimeSpan callTimeout
 ) : IMonitorSession
 {
+    /// <summary>For each call that has no reply yet, the action that sends its request.</summary>
     private readonly List<Action> _unanswered = [];
+
     private OsdMap _map = simCluster.Monitor.Map;
     private IMapSink? _sink;
 
@@ -41,10 +43,7 @@ internal sealed class SimMonitorSession(
         Command sent = command.Clone();
         if (sent.Id.IsEmpty)
         {
-            sent.Id = ByteString.CopyFrom([
-                .. BitConverter.GetBytes(random.NextULong()),
-                .. BitConverter.GetBytes(random.NextULong()),
-            ]);
+            sent.Id = CreateCommandId();
         }
 
         CommandResult result = await CallAsync<CommandResult>(
@@ -52,21 +51,17 @@ internal sealed class SimMonitorSession(
             cancellationToken
         );
         simCluster.Trace($"{process.Address}: {sent.ActionCase}: {result.Status} in e{result.Epoch}");
-        await (process.HoldResult?.Invoke(sent) ?? Task.CompletedTask);
+
+        if (process.HoldResult is not null)
+        {
+            await process.HoldResult(sent);
+        }
+
         return result;
     }
 
     public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) =>
-        CallAsync<Epoch>(
-            reply =>
-            {
-                if (!simCluster.Monitor.HasLostHistory)
-                {
-                    reply(simCluster.Monitor.Map.Epoch);
-                }
-            },
-            cancellationToken
-        );
+        CallAsync<Epoch>(ServeLatestEpoch, cancellationToken);
 
     Task<T> IMonitorSession.CallAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
@@ -82,9 +77,14 @@ internal sealed class SimMonitorSession(
 
     public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past)
     {
-        if (_map.IsFollowedBy(maps, past))
+        if (!_map.IsFollowedBy(maps, past))
         {
-            foreach (OsdMap map in maps.Where(m => m.Epoch > _map.Epoch))
+            return;
+        }
+
+        foreach (OsdMap map in maps)
+        {
+            if (map.Epoch > _map.Epoch)
             {
                 _map = map;
                 _sink?.OnMap(map);
@@ -95,31 +95,52 @@ internal sealed class SimMonitorSession(
     public void RenewSubscription()
     {
         Epoch after = _map.Epoch;
-        simCluster.Network.Send(process.Address, Address.Monitor, () =>
-            simCluster.Monitor.OnMapRequest(process.Address, after)
-        );
+        SendToMonitor(() => simCluster.Monitor.OnMapRequest(process.Address, after));
     }
 
-    public void ResendCalls() => _unanswered.ForEach(static send => send());
+    public void ResendCalls()
+    {
+        foreach (Action send in _unanswered)
+        {
+            send();
+        }
+    }
 
     private static NotSupportedException CreateNoGrpcError() =>
         new("the simulated monitors serve only commands and maps");
 
+    private ByteString CreateCommandId()
+    {
+        byte[] firstHalf = BitConverter.GetBytes(random.NextULong());
+        byte[] secondHalf = BitConverter.GetBytes(random.NextULong());
+        return ByteString.CopyFrom([.. firstHalf, .. secondHalf]);
+    }
+
+    private void ServeLatestEpoch(Action<Epoch> reply)
+    {
+        if (!simCluster.Monitor.HasLostHistory)
+        {
+            reply(simCluster.Monitor.Map.Epoch);
+        }
+    }
+
+    private void SendToMonitor(Action arrive) => simCluster.Network.Send(process.Address, Address.Monitor, arrive);
+
+    private void SendToClient(Action arrive) =>
+        simCluster.Network.Send(Address.Monitor, process.Address, () => process.Run(arrive));
+
+    /// <summary>Sends a request to the monitor, and returns the first reply that arrives.</summary>
     /// <param name="serve">
     /// Runs at the monitor each time the request arrives, and is given the function that sends a reply.
     /// </param>
     private async Task<T> CallAsync<T>(Action<Action<T>> serve, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
+
         TaskCompletionSource<T> reply = new();
-        Action send = () =>
-            simCluster.Network.Send(process.Address, Address.Monitor, () =>
-                serve(result =>
-                    simCluster.Network.Send(Address.Monitor, process.Address, () =>
-                        process.Run(() => reply.TrySetResult(result))
-                    )
-                )
-            );
+        void SendReply(T result) => SendToClient(() => reply.TrySetResult(result));
+        Action send = () => SendToMonitor(() => serve(SendReply));
+
         _unanswered.Add(send);
         send();
         try

@@ -17,7 +17,7 @@ public sealed record ClusterOptions
 
     public int PoolSize { get; init; } = 3;
 
-    /// <summary>k if the pool is erasure-coded, and otherwise 0.</summary>
+    /// <summary>The number of data shards (k) if the pool is erasure-coded, and otherwise 0.</summary>
     public int DataShards { get; init; }
 
     public int StripeUnitBytes { get; init; }
@@ -26,7 +26,9 @@ public sealed record ClusterOptions
 
     public uint PgCount { get; init; } = 4;
 
-    /// <summary>Also the tick interval of placement groups, and the longest that they allow.</summary>
+    /// <summary>
+    /// The interval between heartbeats and between the ticks of PGs. The default is the longest that PGs allow.
+    /// </summary>
     public long HeartbeatIntervalUs { get; init; } = 1_000_000;
 
     public long HeartbeatGraceUs { get; init; } = 3_000_000;

@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
+using Cairn.Pg;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
@@ -24,6 +25,8 @@ public sealed class EffectExecutor(
     /// The fraction of messages for which a duplicate from an earlier connection arrives after the interval has ended.
     /// </summary>
     private const double StaleDuplicateShare = 0.003;
+
+    private const long StaleDuplicateMinUs = 100_000;
     private const long StaleDuplicateMaxUs = 4_000_000;
 
     public void Execute(PgHost host, EffectList effects)
@@ -43,7 +46,7 @@ public sealed class EffectExecutor(
         simCluster.Coverage.Count("message", MessageCoverage.Classify(message));
         if (process.Map.GetOsd(to) is not { Up: true })
         {
-            return; // There is no address to send to.
+            return; // An OSD that is not up has no address to send to.
         }
 
         if (simCluster.Log.IsEnabled && message is not (LeaseRequest or LeaseAck))
@@ -57,17 +60,18 @@ public sealed class EffectExecutor(
         simCluster.Network.Send(simOsd.Address, target.Address, () =>
             target.Run(() => target.Process!.OnMessage(from, copy))
         );
+
         if (random.NextBool(StaleDuplicateShare))
         {
-            simCluster.Events.Schedule(random.NextInRange(100_000, StaleDuplicateMaxUs), () =>
-                target.Run(() => target.Process!.OnStaleDuplicate(from, copy))
-            );
+            long delayUs = random.NextInRange(StaleDuplicateMinUs, StaleDuplicateMaxUs);
+            simCluster.Events.Schedule(delayUs, () => target.Run(() => target.Process!.OnStaleDuplicate(from, copy)));
         }
     }
 
     public void SendReply(OpArrival request, OsdOpReply reply)
     {
-        if (shard.Registry.Map is { } map)
+        OsdMap? map = shard.Registry.Map;
+        if (map is not null)
         {
             simCluster.Authorization.OnReply(simOsd.Id, map, request, reply);
         }
@@ -84,77 +88,49 @@ public sealed class EffectExecutor(
         PgId pg = host.Group.Id;
         switch (effect)
         {
-            case SendMessage s:
-                if (
-                    s.Message is Pull or Push
-                    && host.Group.Core is { IsPrimary: true, RecoveryCoordinator.IsReserved: false }
-                )
-                {
-                    simCluster.Coverage.Count("path", "recovery ahead of the queue: a client waits");
-                }
-
-                if (s.Message is PgRemove)
-                {
-                    simCluster.Peering.OnRemoveRequested(simCluster, simOsd, host.Group, s.To);
-                }
-
-                if (s.Message is RepOpReply acknowledgment)
-                {
-                    simCluster.Durability.OnAcknowledged(simOsd, pg, acknowledgment);
-                }
-
-                SendTo(s.To, s.Message);
+            case SendMessage send:
+                RecordSend(host, send);
+                SendTo(send.To, send.Message);
                 break;
-            case ReplyToClient s:
-                CountRejection(s.Reply);
-                OpArrival request = simCluster.Requests[(int)s.ConnectionToken];
-                simCluster.Activations.OnReply(host.Group.Core, request.Op, s.Reply);
-                SendReply(request, s.Reply);
+            case ReplyToClient reply:
+                Reply(host, reply);
                 break;
-            case DropClientOp s:
-                DropClientOp(simCluster.Requests[(int)s.ConnectionToken], s.MapEpoch);
+            case DropClientOp drop:
+                DropClientOp(GetRequest(drop.ConnectionToken), drop.MapEpoch);
                 break;
             case ParkClientOp:
                 break;
-            case PersistTransaction s:
-                simOsd.Disk.Submit(s.Collection ?? pg, s.Transaction, () => process.Post(pg, new Persisted(s.Token)));
+            case PersistTransaction persist:
+                Persist(pg, persist);
                 break;
-            case ReadData s:
-                simOsd.Disk.Read(pg, s.Object, s.Offset, (ulong)s.Length, (data, error) =>
-                    process.Post(pg, new DataRead(s.Token, data, error))
-                );
+            case ReadData read:
+                Read(pg, read);
                 break;
-            case RequestUpThru s:
-                Epoch aliveFrom = process.UpFrom;
-                simCluster.Network.Send(simOsd.Address, Address.Monitor, () =>
-                    simCluster.MonitorLink.OnUpThruRequest(simOsd.Id, aliveFrom, s.Epoch)
-                );
+            case RequestUpThru request:
+                SendUpThruRequest(request);
                 break;
-            case RequestPgTemp s:
-                Epoch upFrom = process.UpFrom;
-                simCluster.Network.Send(simOsd.Address, Address.Monitor, () =>
-                    simCluster.MonitorLink.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, s.Acting)
-                );
+            case RequestPgTemp request:
+                SendPgTempRequest(pg, request);
                 break;
-            case RequestReservation s:
-                process.Reservations.Request(pg, s.Kind, s.Priority);
+            case RequestReservation request:
+                process.Reservations.Request(pg, request.Kind, request.Priority);
                 break;
-            case ReleaseReservation s:
-                process.Reservations.Release(pg, s.Kind);
+            case ReleaseReservation release:
+                process.Reservations.Release(pg, release.Kind);
                 break;
-            case WakeAt s:
-                shard.ScheduleWake(host, s.MonotonicMs);
+            case WakeAt wake:
+                shard.ScheduleWake(host, wake.MonotonicMs);
                 break;
-            case PublishStats s:
-                simCluster.Report(s.Stats);
-                process.StatsReporter?.Publish(s.Stats);
+            case PublishStats publish:
+                simCluster.Report(publish.Stats);
+                process.StatsReporter?.Publish(publish.Stats);
                 break;
-            case PgsSplit s:
+            case PgsSplit split:
                 simCluster.Coverage.Count("path", "split");
-                shard.Registry.OnSplit(s);
+                shard.Registry.OnSplit(split);
                 break;
-            case SplitCompleted s:
-                foreach (PgId child in s.Children)
+            case SplitCompleted split:
+                foreach (PgId child in split.Children)
                 {
                     process.Post(child, new SplitDurable());
                 }
@@ -164,12 +140,75 @@ public sealed class EffectExecutor(
                 shard.Registry.OnRemoved(host);
                 process.StatsReporter?.Remove(pg.WithoutShard);
                 break;
-            case PgEvent s:
-                simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(s.Text));
-                simCluster.Trace($"{simOsd.Id} pg {pg}: {s.Text}");
+            case PgEvent pgEvent:
+                simCluster.Coverage.Count("event", CoverageCounts.MaskNumbers(pgEvent.Text));
+                simCluster.Trace($"{simOsd.Id} pg {pg}: {pgEvent.Text}");
                 break;
             default:
                 throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
+        }
+    }
+
+    /// <summary>Reports a message that a PG is about to send to the coverage counts and the checkers.</summary>
+    private void RecordSend(PgHost host, SendMessage send)
+    {
+        switch (send.Message)
+        {
+            case Pull or Push:
+                CountUnreservedRecovery(host.Group.Core);
+                break;
+            case PgRemove:
+                simCluster.Peering.OnRemoveRequested(simCluster, simOsd, host.Group, send.To);
+                break;
+            case RepOpReply acknowledgment:
+                simCluster.Durability.OnAcknowledged(simOsd, host.Group.Id, acknowledgment);
+                break;
+        }
+    }
+
+    private void Reply(PgHost host, ReplyToClient effect)
+    {
+        CountRejection(effect.Reply);
+        OpArrival request = GetRequest(effect.ConnectionToken);
+        simCluster.Activations.OnReply(host.Group.Core, request.Op, effect.Reply);
+        SendReply(request, effect.Reply);
+    }
+
+    private OpArrival GetRequest(long connectionToken) => simCluster.Requests[(int)connectionToken];
+
+    private void Persist(PgId pg, PersistTransaction persist)
+    {
+        PgId collection = persist.Collection ?? pg;
+        simOsd.Disk.Submit(collection, persist.Transaction, () => process.Post(pg, new Persisted(persist.Token)));
+    }
+
+    private void Read(PgId pg, ReadData read)
+    {
+        void OnRead(ReadOnlyMemory<byte>? data, string? error) =>
+            process.Post(pg, new DataRead(read.Token, data, error));
+
+        simOsd.Disk.Read(pg, read.Object, read.Offset, (ulong)read.Length, OnRead);
+    }
+
+    private void SendUpThruRequest(RequestUpThru request)
+    {
+        Epoch upFrom = process.UpFrom;
+        simOsd.SendToMonitor(() => simCluster.MonitorLink.OnUpThruRequest(simOsd.Id, upFrom, request.Epoch));
+    }
+
+    private void SendPgTempRequest(PgId pg, RequestPgTemp request)
+    {
+        Epoch upFrom = process.UpFrom;
+        simOsd.SendToMonitor(() =>
+            simCluster.MonitorLink.OnPgTempRequest(simOsd.Id, upFrom, pg.WithoutShard, request.Acting)
+        );
+    }
+
+    private void CountUnreservedRecovery(PgCore pg)
+    {
+        if (pg.IsPrimary && pg.RecoveryCoordinator is { IsReserved: false })
+        {
+            simCluster.Coverage.Count("path", "recovery ahead of the queue: a client waits");
         }
     }
 

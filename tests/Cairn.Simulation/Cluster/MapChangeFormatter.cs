@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 
 namespace Cairn.Simulation.Cluster;
@@ -7,22 +8,59 @@ public static class MapChangeFormatter
 {
     public static string Format(OsdMap before, OsdMap next)
     {
-        IEnumerable<string> osds = Enumerable
-            .Range(0, next.Osds.Length)
-            .Where(i => !Equals(before.GetOsd(new OsdId(i)), next.Osds[i]) && next.Osds[i] is not null)
-            .Select(i =>
-                $"osd.{i} {(next.Osds[i]!.Up ? "up" : "down")}{(next.Osds[i]!.In ? "" : " out")} from {next.Osds[i]!.UpFrom.Value} thru "
-                + $"{next.Osds[i]!.UpThru.Value}"
-            );
-        IEnumerable<string> temps = next
-            .PgTemp.Except(before.PgTemp)
-            .Select(static t => $"pg_temp {t.Key} [{string.Join(',', t.Value.Select(static o => o.Value))}]")
-            .Concat(before.PgTemp.Keys.Except(next.PgTemp.Keys).Select(static k => $"pg_temp {k} removed"));
-        IEnumerable<string> pools = next
-            .Pools.Values.Except(before.Pools.Values)
-            .Select(static p => $"pool {p.Id} pg_num {p.PgNum}/{p.PgpNum} size {p.Size}/{p.MinSize}")
-            .Concat(before.Pools.Keys.Except(next.Pools.Keys).Select(static k => $"pool {k} deleted"));
-        IEnumerable<string> flags = before.Flags == next.Flags ? [] : [$"flags {next.Flags}"];
-        return $"{next.Epoch}: {string.Join("; ", osds.Concat(temps).Concat(pools).Concat(flags))}";
+        List<string> changes = [];
+        AddOsdChanges(changes, before, next);
+        AddPgTempChanges(changes, before, next);
+        AddPoolChanges(changes, before, next);
+        if (before.Flags != next.Flags)
+        {
+            changes.Add($"flags {next.Flags}");
+        }
+
+        return $"{next.Epoch}: {string.Join("; ", changes)}";
+    }
+
+    private static void AddOsdChanges(List<string> changes, OsdMap before, OsdMap next)
+    {
+        for (int i = 0; i < next.Osds.Length; i++)
+        {
+            OsdState? previous = before.GetOsd(new OsdId(i));
+            OsdState? osd = next.Osds[i];
+            if (osd is null || Equals(previous, osd))
+            {
+                continue;
+            }
+
+            string upOrDown = osd.Up ? "up" : "down";
+            string outSuffix = osd.In ? "" : " out";
+            changes.Add($"osd.{i} {upOrDown}{outSuffix} from {osd.UpFrom.Value} thru {osd.UpThru.Value}");
+        }
+    }
+
+    private static void AddPgTempChanges(List<string> changes, OsdMap before, OsdMap next)
+    {
+        foreach ((PgId pg, ImmutableArray<OsdId> acting) in next.PgTemp.Except(before.PgTemp))
+        {
+            string osds = string.Join(',', acting.Select(static osd => osd.Value));
+            changes.Add($"pg_temp {pg} [{osds}]");
+        }
+
+        foreach (PgId pg in before.PgTemp.Keys.Except(next.PgTemp.Keys))
+        {
+            changes.Add($"pg_temp {pg} removed");
+        }
+    }
+
+    private static void AddPoolChanges(List<string> changes, OsdMap before, OsdMap next)
+    {
+        foreach (Pool pool in next.Pools.Values.Except(before.Pools.Values))
+        {
+            changes.Add($"pool {pool.Id} pg_num {pool.PgNum}/{pool.PgpNum} size {pool.Size}/{pool.MinSize}");
+        }
+
+        foreach (long poolId in before.Pools.Keys.Except(next.Pools.Keys))
+        {
+            changes.Add($"pool {poolId} deleted");
+        }
     }
 }

@@ -13,7 +13,14 @@ internal static class MapDelivery
     public static bool IsFollowedBy(this OsdMap current, IReadOnlyList<OsdMap> maps, MapVersion? past)
     {
         OsdMap? next = maps.FirstOrDefault(m => m.Epoch > current.Epoch);
-        bool isStaleReply = next is not null && next.Epoch != current.Epoch.Next && past?.Epoch != current.Epoch;
-        return next is not null && !isStaleReply && MapLineage.IsDescendant(current, next, past);
+        if (next is null)
+        {
+            return false;
+        }
+
+        // Maps that skip epochs are accepted only if the history point that came with them is the current epoch.
+        bool skipsEpochs = next.Epoch != current.Epoch.Next;
+        bool isStaleReply = skipsEpochs && past?.Epoch != current.Epoch;
+        return !isStaleReply && MapLineage.IsDescendant(current, next, past);
     }
 }

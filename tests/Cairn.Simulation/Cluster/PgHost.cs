@@ -12,12 +12,12 @@ public sealed class PgHost(PlacementGroup pg) : HostedPg(pg)
     /// </summary>
     public long NextWakeMs { get; set; } = long.MaxValue;
 
-    /// <summary>Its peering state at the last check.</summary>
+    /// <summary>The PG's peering state at the last check.</summary>
     public string LastState { get; set; } = "";
 
-    /// <summary>Its log head at the last check. Zero unless it was an active or activating primary.</summary>
+    /// <summary>The PG's log head at the last check. Zero unless it was an active or activating primary.</summary>
     public Eversion LastHead { get; set; }
 
-    /// <summary>Its log tail at the last check.</summary>
+    /// <summary>The PG's log tail at the last check.</summary>
     public Eversion LastTail { get; set; }
 }

@@ -11,6 +11,7 @@ internal sealed class RolledBackMonitors(MonitorState backup)
 {
     private readonly List<OsdMap> _maps = [backup.Map!];
 
+    /// <summary>The newest map in the backup, after which the two histories diverge.</summary>
     public OsdMap Origin => _maps[0];
 
     public MonitorState State { get; private set; } = backup;
@@ -25,8 +26,16 @@ internal sealed class RolledBackMonitors(MonitorState backup)
     }
 
     /// <param name="fullMapOnly">
-    /// Whether they have trimmed the intermediate epochs, so that only the newest map is left.
+    /// Whether the monitors have trimmed the intermediate epochs, so that only the newest map is left.
     /// </param>
-    public IReadOnlyList<OsdMap> GetMapsAfter(Epoch epoch, bool fullMapOnly) =>
-        [.. _maps.Where(m => m.Epoch > epoch).TakeLast(fullMapOnly ? 1 : _maps.Count)];
+    public IReadOnlyList<OsdMap> GetMapsAfter(Epoch epoch, bool fullMapOnly)
+    {
+        IEnumerable<OsdMap> newer = _maps.Where(map => map.Epoch > epoch);
+        if (fullMapOnly)
+        {
+            newer = newer.TakeLast(1);
+        }
+
+        return [.. newer];
+    }
 }

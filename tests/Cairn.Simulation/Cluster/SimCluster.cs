@@ -37,6 +37,7 @@ public sealed class SimCluster
         Network = new SimNetwork(Events, Random.Fork(), options.Network);
         Operations = new OperationHistory(Events);
         MonitorLink = createMonitorLink?.Invoke(this) ?? new SimMonitor(this);
+
         Osds = [.. Enumerable.Range(0, options.OsdCount).Select(i => new SimOsd(this, new OsdId(i)))];
         foreach (SimOsd osd in Osds)
         {
@@ -96,22 +97,28 @@ public sealed class SimCluster
     /// <summary>The newest report for each PG, as the monitor would have it.</summary>
     public SortedDictionary<PgId, PgStats> Stats { get; } = [];
 
-    public IEnumerable<Address> Subscribers =>
-        Osds.Select(static o => o.Address)
-            .Concat(_clients.Where(static c => c.IsRunning).Select(static c => c.Address));
+    /// <summary>The addresses that receive new maps: all OSDs, and the clients that are running.</summary>
+    public IEnumerable<Address> Subscribers
+    {
+        get
+        {
+            IEnumerable<Address> osds = Osds.Select(static osd => osd.Address);
+            IEnumerable<ClientProcess> runningClients = _clients.Where(static client => client.IsRunning);
+            return osds.Concat(runningClients.Select(static client => client.Address));
+        }
+    }
+
+    /// <summary>Whether every PG of every pool is active and clean according to its current primary.</summary>
+    public bool IsClean => GetUncleanPgs().Count == 0;
 
     /// <summary>Starts a process that runs the client library.</summary>
     /// <param name="generation">The generation of its certificate.</param>
     /// <param name="host">The name of its host. By default, it has a host of its own.</param>
     public ClientProcess AddClient(string entity = ClientCaps.Administrator, uint generation = 0, string? host = null)
     {
-        var client = new ClientProcess(
-            this,
-            _clients.Count,
-            entity,
-            generation,
-            host ?? $"client-host-{_clients.Count}"
-        );
+        int number = _clients.Count;
+        string hostName = host ?? $"client-host-{number}";
+        var client = new ClientProcess(this, number, entity, generation, hostName);
         _clients.Add(client);
         return client;
     }
@@ -119,39 +126,44 @@ public sealed class SimCluster
     public IMapSubscriber GetSubscriber(Address address) =>
         address.Role == Role.Osd ? Osds[address.Number] : _clients[address.Number];
 
+    /// <summary>Records the statistics that a PG has published, unless newer ones are known.</summary>
     public void Report(PgStats stats)
     {
         Coverage.Count("state", stats.State);
-        if (
-            !Stats.TryGetValue(stats.Pg, out PgStats? known)
-            || (stats.ReportedEpoch, stats.ReportedSequence).CompareTo((known.ReportedEpoch, known.ReportedSequence))
-                >= 0
-            || stats.ReportedEpoch > known.ReportedEpoch
-        )
+        if (Stats.TryGetValue(stats.Pg, out PgStats? known) && IsOlder(stats, known))
         {
-            Stats[stats.Pg] = stats;
+            return;
         }
-    }
 
-    /// <summary>Whether every PG of every pool is active and clean according to its current primary.</summary>
-    public bool IsClean => GetUncleanPgs().Count == 0;
+        Stats[stats.Pg] = stats;
+    }
 
     public IReadOnlyList<PgId> GetUncleanPgs()
     {
         OsdMap map = Monitor.Map;
-        return
-        [
-            .. map
-                .Pools.Values.SelectMany(static p =>
-                    Enumerable.Range(0, (int)p.PgNum).Select(s => new PgId(p.Id, (uint)s))
-                )
-                .Where(pg =>
-                    !Stats.TryGetValue(pg, out PgStats? stats)
-                    || !stats.State.Contains("active+clean", StringComparison.Ordinal)
-                    || stats.ReportedBy != PlacementCache.Map(map, pg).ActingPrimary
-                ),
-        ];
+        return [.. PlacementCache.ListPgs(map).Where(pg => !IsReportedClean(map, pg))];
     }
 
     public void Trace(string text) => Log.Add(Events.NowUs, text);
+
+    private static bool IsOlder(PgStats stats, PgStats other)
+    {
+        if (stats.ReportedEpoch != other.ReportedEpoch)
+        {
+            return stats.ReportedEpoch < other.ReportedEpoch;
+        }
+
+        return stats.ReportedSequence < other.ReportedSequence;
+    }
+
+    private bool IsReportedClean(OsdMap map, PgId pg)
+    {
+        if (!Stats.TryGetValue(pg, out PgStats? stats))
+        {
+            return false;
+        }
+
+        bool isClean = stats.State.Contains("active+clean", StringComparison.Ordinal);
+        return isClean && stats.ReportedBy == PlacementCache.Map(map, pg).ActingPrimary;
+    }
 }

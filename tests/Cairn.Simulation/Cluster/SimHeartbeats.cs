@@ -2,7 +2,6 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Osd.Heartbeats;
-using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -32,7 +31,8 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
     public void SendHeartbeats()
     {
         OsdStat stat = Describe();
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.MonitorLink.OnStatsReport(stat, []));
+        simOsd.SendToMonitor(() => simCluster.MonitorLink.OnStatsReport(stat, []));
+
         _table.SetPeers(ListPeers(), NowMs);
         _table.RecordPing(NowMs);
         foreach (OsdId peer in _table.Peers)
@@ -84,28 +84,27 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
     private void Report(OsdId peer, Epoch upFrom, FailureKind kind, long failedForMs)
     {
         var report = new FailureReport(simOsd.Id, process.UpFrom, peer, upFrom, kind, failedForMs);
-        simCluster.Network.Send(simOsd.Address, Address.Monitor, () => simCluster.Monitor.OnFailureReport(report));
+        simOsd.SendToMonitor(() => simCluster.Monitor.OnFailureReport(report));
     }
 
+    /// <param name="address">
+    /// The peer's address in the map. The ping is not answered if the peer now has a different address.
+    /// </param>
     private void Ping(OsdId peer, string address)
     {
-        SimOsd other = simCluster.Osds[peer.Value];
-        int life = simOsd.ProcessNumber;
+        SimOsd target = simCluster.Osds[peer.Value];
+        int processNumber = simOsd.ProcessNumber;
         long sentMs = NowMs;
-        simCluster.Network.Send(simOsd.Address, other.Address, () => other.Run(() =>
-            {
-                if (other.Process!.NetworkAddress != address)
-                {
-                    return;
-                }
+        simCluster.Network.Send(simOsd.Address, target.Address, () => target.Run(AnswerPing));
 
-                simCluster.Network.Send(other.Address, simOsd.Address, () => simOsd.Run(() =>
-                    {
-                        if (simOsd.ProcessNumber == life)
-                        {
-                            OnReply(peer, sentMs);
-                        }
-                    }));
-            }));
+        void AnswerPing()
+        {
+            if (target.Process!.NetworkAddress == address)
+            {
+                simCluster.Network.Send(target.Address, simOsd.Address, ReceiveReply);
+            }
+        }
+
+        void ReceiveReply() => simOsd.RunInProcess(processNumber, () => OnReply(peer, sentMs));
     }
 }

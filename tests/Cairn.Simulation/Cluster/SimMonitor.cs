@@ -2,16 +2,19 @@ using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.History;
+using Cairn.Maps.Monitors;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
 
 namespace Cairn.Simulation.Cluster;
@@ -21,19 +24,31 @@ namespace Cairn.Simulation.Cluster;
 /// single-node log. Changes are batched for a while and then produce at most one epoch. A fault may remove the quorum,
 /// after which nothing changes.
 /// </summary>
-public sealed partial class SimMonitor : INetworkNode, IMonitorLink
+/// <remarks>
+/// This class owns the log and the state. <see cref="SimMapService"/> distributes the maps,
+/// <see cref="SimVolumeService"/> serves the volume catalog, and <see cref="SimSafetyService"/> checks destructive
+/// commands.
+/// </remarks>
+public sealed class SimMonitor : INetworkNode, IMonitorLink
 {
     public const string Fsid = "c0ffee00-0000-4000-8000-000000000001";
 
     private readonly SimCluster _simCluster;
-    private readonly List<OsdMap> _maps = [];
-    private readonly List<MonitorState> _states = [];
-    private readonly List<Change> _changes = [];
-    private readonly Dictionary<Change, Action<ChangeResult>> _callbacks = new(ReferenceEqualityComparer.Instance);
+    private readonly SimMapService _maps;
+    private readonly SimVolumeService _volumes;
+    private readonly SimSafetyService _safety;
     private readonly OsdFailureDetector _failures = new();
     private readonly ReportTimeoutDetector _silence = new();
     private readonly ClusterStats _stats = new();
     private readonly LivenessOptions _liveness;
+
+    /// <summary>The state at the start of each epoch. Faults use these states as backups.</summary>
+    private readonly List<MonitorState> _backups = [];
+
+    /// <summary>The changes that will be committed in the next log entry.</summary>
+    private readonly List<Change> _pendingChanges = [];
+
+    private readonly Dictionary<Change, Action<ChangeResult>> _callbacks = new(ReferenceEqualityComparer.Instance);
 
     // Boots are delayed only briefly, not for minutes as in a real cluster, because a run lasts one minute.
     private readonly Limits _limits = new()
@@ -42,27 +57,33 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
         FlapPeriodMs = 30_000,
         FlapDelayMs = 500,
     };
-    private MonitorState _state = MonitorState.Empty;
-    private RolledBackMonitors? _rolledBack;
-    private bool _proposing;
-    private int _lastCommand;
+
+    private bool _isCommitScheduled;
+    private int _lastCommandNumber;
 
     public SimMonitor(SimCluster simCluster)
     {
         _simCluster = simCluster;
-        _liveness = simCluster.Options.Liveness
-            ?? new LivenessOptions
-            {
-                DownOutIntervalMs = simCluster.Options.DownOutIntervalUs / 1000,
-                ReportLifetimeMs = 2 * simCluster.Options.HeartbeatGraceUs / 1000,
-                ReportTimeoutMs = GetSilenceTimeoutUs(simCluster.Options) / 1000,
-                MinInRatio = 0.3, // More permissive than in a real cluster, so that more data moves.
-            };
-        Apply([new Change { Genesis = new Genesis { Fsid = WireGuid.Write(new Guid(Fsid)) } }]);
-        Apply([.. Enumerable.Range(0, simCluster.Options.OsdCount).Select(i => ToChange(SimCommands.CreateOsd(i, 0)))]);
+        _maps = new SimMapService(simCluster, this);
+        _volumes = new SimVolumeService(simCluster, this);
+        _safety = new SimSafetyService(simCluster, this, _stats);
+        _liveness = simCluster.Options.Liveness ?? DeriveLivenessOptions(simCluster.Options);
+
+        CreateCluster();
         simCluster.Network.Attach(Address.Monitor, this);
         simCluster.Events.Schedule(simCluster.Options.HeartbeatIntervalUs, Tick);
     }
+
+    /// <summary>
+    /// Reports each change in log order, before its sender has the result. The function computes the state right after
+    /// that change. A command that was resent is reported again, with its first result.
+    /// </summary>
+    public event Action<Change, ChangeResult, Func<MonitorState>>? Committed;
+
+    /// <summary>
+    /// Reports that the monitors have been replaced by ones that have no handles, or only outdated ones.
+    /// </summary>
+    public event Action? Recovered;
 
     public bool IsRunning => true;
 
@@ -74,15 +95,37 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     /// <summary>
     /// Whether the monitors were restored from an older backup and know nothing of what happened after it.
     /// </summary>
-    public bool HasLostHistory => _rolledBack is not null;
+    public bool HasLostHistory => RolledBack is not null;
+
+    /// <summary>
+    /// Whether changes can be committed. Monitors that have lost history make no changes, because the OSDs immediately
+    /// report that they have newer maps.
+    /// </summary>
+    public bool HasLeader => HasQuorum && !HasLostHistory;
+
+    /// <summary>The replicated state. A rollback does not affect it.</summary>
+    public MonitorState State { get; private set; } = MonitorState.Empty;
 
     /// <summary>The newest map as subscribers have it, built from the incrementals that they are sent.</summary>
-    public OsdMap Map => _maps[^1];
+    public OsdMap Map => _maps.Newest;
+
+    /// <inheritdoc cref="SimMapService.Oldest"/>
+    public Epoch Oldest => _maps.Oldest;
 
     /// <summary>The wall clock error of the current leader.</summary>
     public long WallClockOffsetMs { get; set; }
 
-    private long ClockMs => EventQueue.UnixStartMs + _simCluster.Events.NowMs;
+    /// <summary>The monitors that answer in place of the real ones during a rollback, and otherwise null.</summary>
+    internal RolledBackMonitors? RolledBack { get; private set; }
+
+    /// <summary>The state that clients see, which is the outdated one during a rollback.</summary>
+    internal MonitorState ServedState => RolledBack?.State ?? State;
+
+    /// <summary>The Unix time without the leader's wall clock error.</summary>
+    internal long ClockMs => EventQueue.UnixStartMs + _simCluster.Events.NowMs;
+
+    /// <summary>The Unix time according to the leader's wall clock.</summary>
+    internal long WallClockMs => ClockMs + WallClockOffsetMs;
 
     /// <summary>
     /// Returns the time within which an unresponsive OSD must be marked down, allowing for the reports and the final
@@ -91,81 +134,29 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     public static long GetDetectionTimeoutUs(ClusterOptions options) =>
         (2 * GetSilenceTimeoutUs(options)) + (5 * options.HeartbeatIntervalUs);
 
-    private static long GetSilenceTimeoutUs(ClusterOptions options) => 2 * options.HeartbeatGraceUs;
-
-    /// <summary>The oldest map that the monitors retain.</summary>
-    public Epoch Oldest { get; private set; } = new(1);
-
     public void OnConnectionLost(Address other) { }
 
-    public void OnMapRequest(Address by, Epoch after) => SendMaps(by, after);
+    public void OnMapRequest(Address by, Epoch after) => _maps.SendMaps(by, after);
 
     /// <summary>
     /// Serves an OSD's request for past maps, starting at an epoch or at the oldest map. It returns none if the first
     /// has been trimmed.
     /// </summary>
-    public void OnHistoryRequest(SimOsd by, Epoch from, Action<IReadOnlyList<OsdMap>> answer)
-    {
-        int life = by.ProcessNumber;
-        _simCluster.Network.Send(by.Address, Address.Monitor, () =>
-        {
-            if (HasLostHistory)
-            {
-                return; // The OSD detects that these monitors have the wrong history, and retries.
-            }
-
-            IReadOnlyList<OsdMap> maps =
-                from == Epoch.None ? GetMapsFrom(Oldest)
-                : from < Oldest ? []
-                : GetMapsFrom(from);
-            _simCluster.Network.Send(Address.Monitor, by.Address, () => by.Run(() =>
-                {
-                    if (by.ProcessNumber == life)
-                    {
-                        answer(maps);
-                    }
-                }));
-        });
-    }
+    public void OnHistoryRequest(SimOsd by, Epoch from, Action<IReadOnlyList<OsdMap>> answer) =>
+        _maps.OnHistoryRequest(by, from, answer);
 
     /// <summary>
-    /// Restores the monitors from an older backup, lets them advance without any OSD seeing it, and then publishes the
-    /// resulting maps.
+    /// Handles a client's command. Without a leader, a query gets no reply, and the client resends it.
     /// </summary>
-    /// <param name="lost">The number of epochs that are lost.</param>
-    /// <param name="changes">The commands to apply in the meantime. Each creates an epoch.</param>
-    public void RollBackHistory(int lost, IEnumerable<Command> changes)
+    public void Serve(Command command, Action<CommandResult> reply, ClientProcess sender)
     {
-        _rolledBack = new RolledBackMonitors(_states[Math.Max(0, _states.Count - 1 - lost)]);
-        foreach (Command command in changes)
+        if (command.Volume is null)
         {
-            _rolledBack.Apply(CreateLogEntry([ToChange(command)]));
+            Submit(command, result => reply(result.ToWire()), sender);
         }
-
-        _simCluster.Trace(
-            $"mon: rolled back to {_rolledBack.Origin.Version} and advanced to {_rolledBack.State.Map!.Version}; {Map.Version} is lost"
-        );
-        foreach (Address subscriber in _simCluster.Subscribers)
+        else
         {
-            Publish(subscriber, Map.Epoch);
-        }
-    }
-
-    /// <summary>Creates an invalid map in which a pool is missing without being recorded as removed.</summary>
-    /// <returns>An action that restores the pool.</returns>
-    public Action HidePool(Pool pool)
-    {
-        EditMap(m => m with { Pools = m.Pools.Remove(pool.Id) });
-        return () => EditMap(m => m.Pools.ContainsKey(pool.Id) ? m : m with { Pools = m.Pools.Add(pool.Id, pool) });
-    }
-
-    /// <summary>Restores the monitors' newest data.</summary>
-    public void RestoreHistory()
-    {
-        if (_rolledBack is not null)
-        {
-            _simCluster.Trace("mon: newest data restored");
-            _rolledBack = null;
+            _volumes.Serve(command, reply, sender);
         }
     }
 
@@ -179,34 +170,44 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     public void Submit(Command command, Action<ChangeResult> onResult, ClientProcess? sender = null)
     {
         Change change = ToChange(command);
-        change.Sender = sender is null ? null : new Sender { Entity = sender.Entity, Address = sender.HostName };
-        _callbacks.Add(change, onResult);
-        Propose(change);
+        if (sender is not null)
+        {
+            change.Sender = new Sender { Entity = sender.Entity, Address = sender.HostName };
+        }
+
+        Propose(change, onResult);
     }
 
-    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation) =>
-        Propose(
-            new Change
+    /// <summary>
+    /// Submits a command through the leader's safety check, which the other ways to submit one bypass.
+    /// </summary>
+    public void SubmitChecked(Command command, Action<ChangeResult> onResult) =>
+        _safety.CheckAndPropose(ToChange(command), onResult);
+
+    /// <inheritdoc cref="SimSafetyService.RunOperations"/>
+    public void RunOperations() => _safety.RunOperations();
+
+    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation)
+    {
+        var booted = new OsdBooted
+        {
+            Osd = osd.Value,
+            Uuid = WireGuid.Write(uuid),
+            DataAddress = address,
+            HeartbeatAddress = address,
+            AdminAddress = address,
+            Location =
             {
-                OsdBooted = new OsdBooted
-                {
-                    Osd = osd.Value,
-                    Uuid = WireGuid.Write(uuid),
-                    DataAddress = address,
-                    HeartbeatAddress = address,
-                    AdminAddress = address,
-                    Location =
-                    {
-                        new CrushLocation { Type = "root", Name = "default" },
-                        new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
-                    },
-                    CrushWeight = 1,
-                    Incarnation = incarnation,
-                    Generation = generation,
-                    FeatureLevel = FeatureLevel.Latest,
-                },
-            }
-        );
+                new CrushLocation { Type = "root", Name = "default" },
+                new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
+            },
+            CrushWeight = 1,
+            Incarnation = incarnation,
+            Generation = generation,
+            FeatureLevel = FeatureLevel.Latest,
+        };
+        Propose(new Change { OsdBooted = booted });
+    }
 
     public void OnFailureReport(FailureReport report)
     {
@@ -222,34 +223,31 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
     /// </summary>
     public void MarkDown(OsdId osd, string address, DownCause cause)
     {
-        if (Map.GetOsd(osd) is { Up: true } state && state.DataAddress == address)
+        OsdState? state = Map.GetOsd(osd);
+        if (state is null || !state.Up || state.DataAddress != address)
         {
-            Propose(
-                new Change
-                {
-                    OsdMarkDown = new OsdMarkDown
-                    {
-                        Osd = osd.Value,
-                        UpFrom = state.UpFrom.Value,
-                        Cause = cause,
-                    },
-                }
-            );
+            return;
         }
+
+        var markDown = new OsdMarkDown
+        {
+            Osd = osd.Value,
+            UpFrom = state.UpFrom.Value,
+            Cause = cause,
+        };
+        Propose(new Change { OsdMarkDown = markDown });
     }
 
-    public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch) =>
-        Propose(
-            new Change
-            {
-                OsdAlive = new OsdAlive
-                {
-                    Osd = osd.Value,
-                    UpFrom = upFrom.Value,
-                    UpThru = epoch.Value,
-                },
-            }
-        );
+    public void OnUpThruRequest(OsdId osd, Epoch upFrom, Epoch epoch)
+    {
+        var alive = new OsdAlive
+        {
+            Osd = osd.Value,
+            UpFrom = upFrom.Value,
+            UpThru = epoch.Value,
+        };
+        Propose(new Change { OsdAlive = alive });
+    }
 
     public void OnPgTempRequest(OsdId by, Epoch upFrom, PgId pg, ImmutableArray<OsdId> acting)
     {
@@ -259,83 +257,216 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
             Seed = pg.Seed,
             Acting = { acting.Select(static o => o.Value) },
         };
-        Propose(
-            new Change
-            {
-                PgTemp = new PgTempRequest
-                {
-                    Osd = by.Value,
-                    UpFrom = upFrom.Value,
-                    Entries = { entry },
-                },
-            }
-        );
-    }
-
-    private Change ToChange(Command command)
-    {
-        command.Id = command.Id.IsEmpty ? WireGuid.Write(new Guid(++_lastCommand, 0, 0, new byte[8])) : command.Id;
-        return new Change { Command = command };
-    }
-
-    private void Propose(Change change)
-    {
-        _changes.Add(change);
-        if (!_proposing)
+        var request = new PgTempRequest
         {
-            _proposing = true;
-            _simCluster.Events.Schedule(
-                _simCluster.Random.NextInRange(_simCluster.Options.ProposeMinUs, _simCluster.Options.ProposeMaxUs),
-                Commit
-            );
+            Osd = by.Value,
+            UpFrom = upFrom.Value,
+            Entries = { entry },
+        };
+        Propose(new Change { PgTemp = request });
+    }
+
+    /// <summary>
+    /// Restores the monitors from an older backup, lets them advance without any OSD seeing it, and then publishes the
+    /// resulting maps.
+    /// </summary>
+    /// <param name="lost">The number of epochs that are lost.</param>
+    /// <param name="changes">The commands to apply in the meantime. Each creates an epoch.</param>
+    public void RollBackHistory(int lost, IEnumerable<Command> changes)
+    {
+        int backupIndex = Math.Max(0, _backups.Count - 1 - lost);
+        RolledBack = new RolledBackMonitors(_backups[backupIndex]);
+        foreach (Command command in changes)
+        {
+            Change change = ToChange(command);
+            RolledBack.Apply(CreateLogEntry([change]));
+        }
+
+        _simCluster.Trace(
+            $"mon: rolled back to {RolledBack.Origin.Version} and advanced to {RolledBack.State.Map!.Version}; "
+                + $"{Map.Version} is lost"
+        );
+        _maps.Publish(after: Map.Epoch);
+    }
+
+    /// <summary>Restores the monitors' newest data.</summary>
+    public void RestoreHistory()
+    {
+        if (RolledBack is not null)
+        {
+            _simCluster.Trace("mon: newest data restored");
+            RolledBack = null;
         }
     }
 
+    /// <summary>
+    /// Replaces the monitors, as <c>cairn-mon rebuild</c> or <c>restore</c> does. The volume directories are up to
+    /// date.
+    /// </summary>
+    /// <param name="loadMaxUs">The longest time for which a directory cannot be read.</param>
+    public void Recover(SeededRandom random, long loadMaxUs)
+    {
+        _volumes.OnMonitorsLost(random, loadMaxUs);
+
+        MonitorState randomBackup = random.Pick(_backups);
+        MonitorState backup = random.Pick([MonitorState.Empty, State, randomBackup, _backups[^1]]);
+        var mapsFromOsd = new RecoveredMaps("osd.0", [.. _maps.All]);
+        MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(backup, mapsFromOsd, [])!;
+        MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
+        _simCluster.Trace($"mon: recovered from a backup of e{backup.Epoch.Value}");
+
+        // A real recovery outlasts the clients' timeouts, so no command is resent across it. Keeping the cached results
+        // of commands has the same effect.
+        _pendingChanges.Clear();
+        _callbacks.Clear();
+        ReplaceState(recovered with { Commands = State.Commands });
+        Recovered?.Invoke();
+    }
+
+    /// <summary>Creates an invalid map in which a pool is missing without being recorded as removed.</summary>
+    /// <returns>An action that restores the pool.</returns>
+    public Action HidePool(Pool pool)
+    {
+        OsdMap map = State.Map!;
+        ReplaceMap(map with { Pools = map.Pools.Remove(pool.Id) });
+        return () => RestorePool(pool);
+    }
+
+    /// <summary>Returns any past map, for checkers, even if it has been trimmed.</summary>
+    internal OsdMap GetMap(Epoch epoch) => _maps.Get(epoch);
+
+    /// <summary>Adds a change to the next log entry, and reports its result once that entry is committed.</summary>
+    internal void Propose(Change change, Action<ChangeResult> onResult)
+    {
+        _callbacks.Add(change, onResult);
+        Propose(change);
+    }
+
+    /// <summary>Adds a change to the next log entry, which is committed after a random delay.</summary>
+    internal void Propose(Change change)
+    {
+        _pendingChanges.Add(change);
+        if (_isCommitScheduled)
+        {
+            return;
+        }
+
+        _isCommitScheduled = true;
+        ClusterOptions options = _simCluster.Options;
+        long delayUs = _simCluster.Random.NextInRange(options.ProposeMinUs, options.ProposeMaxUs);
+        _simCluster.Events.Schedule(delayUs, Commit);
+    }
+
+    private static long GetSilenceTimeoutUs(ClusterOptions options) => 2 * options.HeartbeatGraceUs;
+
+    private static LivenessOptions DeriveLivenessOptions(ClusterOptions options) =>
+        new()
+        {
+            DownOutIntervalMs = options.DownOutIntervalUs / 1000,
+            ReportLifetimeMs = 2 * options.HeartbeatGraceUs / 1000,
+            ReportTimeoutMs = GetSilenceTimeoutUs(options) / 1000,
+            MinInRatio = 0.3, // The ratio is lower than in a real cluster, so that more data moves.
+        };
+
+    /// <summary>Applies the first two log entries, which create the cluster and its OSDs.</summary>
+    private void CreateCluster()
+    {
+        var genesis = new Genesis { Fsid = WireGuid.Write(new Guid(Fsid)) };
+        Apply([new Change { Genesis = genesis }]);
+
+        var osdCreations = new Change[_simCluster.Options.OsdCount];
+        for (int osd = 0; osd < osdCreations.Length; osd++)
+        {
+            osdCreations[osd] = ToChange(SimCommands.CreateOsd(osd, disk: 0));
+        }
+
+        Apply(osdCreations);
+    }
+
+    /// <summary>Wraps a command in a change, and gives the command an ID if it has none.</summary>
+    private Change ToChange(Command command)
+    {
+        if (command.Id.IsEmpty)
+        {
+            _lastCommandNumber++;
+            var id = new Guid(_lastCommandNumber, 0, 0, new byte[8]);
+            command.Id = WireGuid.Write(id);
+        }
+
+        return new Change { Command = command };
+    }
+
+    /// <summary>
+    /// Applies the pending changes as one log entry, reports their results, and publishes the new map.
+    /// </summary>
     private void Commit()
     {
-        if (!HasQuorum || HasLostHistory) // The OSDs immediately report that they have newer maps, so the monitors make no changes.
+        if (!HasLeader)
         {
             _simCluster.Events.Schedule(_simCluster.Options.ProposeMaxUs, Commit);
             return;
         }
 
-        _proposing = false;
-        Change[] changes = [.. _changes];
-        _changes.Clear();
-        OsdMap before = Map;
-        IReadOnlyList<ChangeResult> results = ApplyAndReport(changes);
+        _isCommitScheduled = false;
+        Change[] changes = [.. _pendingChanges];
+        _pendingChanges.Clear();
+
+        OsdMap mapBefore = Map;
+        MonitorState stateBefore = State;
+        IReadOnlyList<ChangeResult> results = Apply(changes);
+        RaiseCommitted(stateBefore, changes, results);
         for (int i = 0; i < changes.Length; i++)
         {
-            if (results[i].Retry && !changes[i].HasCheckedRevision)
-            {
-                Change again = changes[i];
-                _simCluster.Events.Schedule(results[i].RetryAfterMs * 1000, () => Propose(again));
-            }
-            else if (changes[i].Command is { } command && results[i].Status != CommandStatus.Ok)
-            {
-                _simCluster.Trace($"mon: {command.ActionCase}: {results[i].Message}");
-            }
-
-            if (_callbacks.Remove(changes[i], out Action<ChangeResult>? onResult))
-            {
-                onResult(results[i]);
-            }
+            HandleResult(changes[i], results[i]);
         }
 
-        if (Map.Epoch > before.Epoch)
+        if (Map.Epoch > mapBefore.Epoch)
         {
-            _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, Map)}");
-            foreach (Address subscriber in _simCluster.Subscribers)
+            PublishNewMap(mapBefore);
+        }
+    }
+
+    private void RaiseCommitted(MonitorState before, Change[] changes, IReadOnlyList<ChangeResult> results)
+    {
+        for (int i = 0; i < changes.Length; i++)
+        {
+            int appliedCount = i + 1;
+            Committed?.Invoke(changes[i], results[i], () => GetStateAfter(appliedCount));
+        }
+
+        MonitorState GetStateAfter(int appliedCount)
+        {
+            if (appliedCount == changes.Length)
             {
-                Publish(subscriber, before.Epoch);
+                return State;
             }
+
+            LogEntry partialEntry = CreateLogEntry(changes[..appliedCount]);
+            return before.Apply(partialEntry).State;
+        }
+    }
+
+    private void HandleResult(Change change, ChangeResult result)
+    {
+        if (result.Retry && !change.HasCheckedRevision)
+        {
+            _simCluster.Events.Schedule(result.RetryAfterMs * 1000, () => Propose(change));
+        }
+        else if (change.Command is not null && result.Status != CommandStatus.Ok)
+        {
+            _simCluster.Trace($"mon: {change.Command.ActionCase}: {result.Message}");
+        }
+
+        if (_callbacks.Remove(change, out Action<ChangeResult>? onResult))
+        {
+            onResult(result);
         }
     }
 
     private LogEntry CreateLogEntry(Change[] changes) =>
         new()
         {
-            StampUnixMs = ClockMs + WallClockOffsetMs,
+            StampUnixMs = WallClockMs,
             ClockMs = ClockMs,
             Changes = { changes },
             Limits = _limits,
@@ -344,171 +475,134 @@ public sealed partial class SimMonitor : INetworkNode, IMonitorLink
 
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
     {
-        AppliedEntry applied = _state.Apply(CreateLogEntry(changes));
-        _state = applied.State;
-        if (_states.Count == 0 || _state.Epoch > _states[^1].Epoch)
+        AppliedEntry applied = State.Apply(CreateLogEntry(changes));
+        State = applied.State;
+        if (_backups.Count == 0 || State.Epoch > _backups[^1].Epoch)
         {
-            _states.Add(_state);
+            _backups.Add(State);
         }
 
-        if (_maps.Count == 0)
+        // Maps are built from their encoded form, so that subscribers get only what survives the wire format.
+        if (_maps.All.Count == 0)
         {
-            _maps.Add(OsdMap.Decode(_state.Map!.Encode()));
+            OsdMap first = OsdMap.Decode(State.Map!.Encode());
+            _maps.Add(first);
         }
-        else if (_state.Epoch > Map.Epoch)
+        else if (State.Epoch > Map.Epoch)
         {
             Invariant.Require(
-                _state.History.TryGetDelta(_state.Epoch, out ReadOnlyMemory<byte> delta),
+                State.History.TryGetDelta(State.Epoch, out ReadOnlyMemory<byte> delta),
                 "the newest epoch must be in the history"
             );
-            _maps.Add(Map.Apply(OsdMapIncremental.Decode(delta.Span)));
+            OsdMapIncremental incremental = OsdMapIncremental.Decode(delta.Span);
+            _maps.Add(Map.Apply(incremental));
         }
 
         return applied.Results;
     }
 
-    private void EditMap(Func<OsdMap, OsdMap> change)
+    private void RestorePool(Pool pool)
     {
-        OsdMap before = _state.Map!;
-        OsdMap next = change(before).AsSuccessorOf(before);
-        Replace(
-            _state with
-            {
-                Map = next,
-                History = _state.History.Append(before, next),
-                Digests = _state.Digests.WithMap(next),
-            }
-        );
+        OsdMap map = State.Map!;
+        if (!map.Pools.ContainsKey(pool.Id))
+        {
+            map = map with { Pools = map.Pools.Add(pool.Id, pool) };
+        }
+
+        ReplaceMap(map);
+    }
+
+    /// <summary>Makes an edited copy of the current map the next epoch, without a log entry.</summary>
+    private void ReplaceMap(OsdMap edited)
+    {
+        OsdMap before = State.Map!;
+        OsdMap next = edited.AsSuccessorOf(before);
+        MonitorState state = State with
+        {
+            Map = next,
+            History = State.History.Append(before, next),
+            Digests = State.Digests.WithMap(next),
+        };
+        ReplaceState(state);
     }
 
     /// <summary>Continues from a state that is one epoch ahead, and publishes its map.</summary>
-    private void Replace(MonitorState state)
+    private void ReplaceState(MonitorState state)
     {
-        (OsdMap before, OsdMap next) = (_state.Map!, state.Map!);
-        _state = state;
-        _states.Add(_state);
-        _maps.Add(next);
-        _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, next)}");
-        foreach (Address subscriber in _simCluster.Subscribers)
-        {
-            Publish(subscriber, before.Epoch);
-        }
+        OsdMap before = State.Map!;
+        State = state;
+        _backups.Add(state);
+        _maps.Add(state.Map!);
+        PublishNewMap(before);
+    }
+
+    private void PublishNewMap(OsdMap before)
+    {
+        _simCluster.Trace($"mon: {MapChangeFormatter.Format(before, Map)}");
+        _maps.Publish(after: before.Epoch);
     }
 
     private void EvaluateFailures()
     {
-        long now = _simCluster.Events.NowMs;
-        foreach (
-            OsdMarkDown verdict in _failures
-                .Evaluate(Map, _liveness, now)
-                .Concat(_silence.Evaluate(Map, _stats, _failures, _liveness, now))
-        )
+        long nowMs = _simCluster.Events.NowMs;
+        ImmutableArray<OsdMarkDown> reported = _failures.Evaluate(Map, _liveness, nowMs);
+        ImmutableArray<OsdMarkDown> silent = _silence.Evaluate(Map, _stats, _failures, _liveness, nowMs);
+        foreach (OsdMarkDown verdict in reported.Concat(silent))
         {
             _simCluster.Trace($"mon: osd.{verdict.Osd} is down: {verdict.Reason}");
             Propose(new Change { OsdMarkDown = verdict });
         }
     }
 
+    /// <summary>Runs the leader's periodic tasks.</summary>
     private void Tick()
     {
         _simCluster.Events.Schedule(_simCluster.Options.HeartbeatIntervalUs, Tick);
-        TrimMaps();
-        EvaluateVolumes();
+        _maps.Trim();
+        _volumes.Tick();
         EvaluateFailures();
-        if (OsdFeatureLevelDetector.FindRequiredLevel(_state, Map) is { } level)
+
+        Change? featureLevelChange = OsdFeatureLevelDetector.FindRequiredLevel(State, Map);
+        if (featureLevelChange is not null)
         {
-            Propose(level);
+            Propose(featureLevelChange);
         }
 
-        foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(_state, _liveness, ClockMs, leaderForMs: long.MaxValue))
+        foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(State, _liveness, ClockMs, leaderForMs: long.MaxValue))
         {
             Propose(new Change { OsdMarkOut = verdict });
         }
 
-        foreach (NamespacesRemoved removed in PurgeCompletionDetector.Evaluate(Map, GetPgViews))
+        foreach (NamespacesRemoved removed in PurgeCompletionDetector.Evaluate(Map, GetTrimProgress))
         {
             Propose(new Change { NamespacesRemoved = removed });
         }
 
-        foreach (SnapshotsTrimmed trimmed in TrimCompletionDetector.Evaluate(Map, GetPgViews))
+        foreach (SnapshotsTrimmed trimmed in TrimCompletionDetector.Evaluate(Map, GetTrimProgress))
         {
             Propose(new Change { SnapshotsTrimmed = trimmed });
         }
     }
 
     /// <summary>
-    /// Trims old maps. PGs that are not clean need all maps since they were last clean, to determine which OSDs may
-    /// have their writes.
+    /// Returns a view of each PG whose statistics say only how far it has removed namespaces and trimmed snapshots.
     /// </summary>
-    private void TrimMaps()
+    private List<PgView> GetTrimProgress()
     {
-        uint needed = Map
-            .Pools.Values.SelectMany(static pool =>
-                Enumerable.Range(0, (int)pool.PgNum).Select(seed => new PgId(pool.Id, (uint)seed))
-            )
-            .Select(pg =>
-                !_simCluster.Stats.TryGetValue(pg, out Cairn.Pg.Info.PgStats? stats) ? Epoch.None
-                : stats.LastEpochClean > Epoch.None ? stats.LastEpochClean
-                : stats.Created
-            )
-            .DefaultIfEmpty(Map.Epoch)
-            .Min()
-            .Value;
-        uint newest = Map.Epoch.Value;
-        uint oldest = Math.Min(needed, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMin));
-        oldest = Math.Max(oldest, newest - Math.Min(newest, _simCluster.Options.MonitorMapsMax));
-        Oldest = new Epoch(Math.Max(Oldest.Value, oldest));
-    }
-
-    /// <summary>Returns any past map, for checkers, even if it has been trimmed.</summary>
-    internal OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
-
-    private IReadOnlyList<OsdMap> GetMapsFrom(Epoch epoch) => [.. _maps.Skip((int)epoch.Value - 1)];
-
-    private PgView[] GetPgViews() =>
-        [
-            .. from pool in Map.Pools.Values
-            from seed in Enumerable.Range(0, (int)pool.PgNum)
-            let pg = new PgId(pool.Id, (uint)seed)
-            let stats = _simCluster.Stats.GetValueOrDefault(pg)
-            let through = stats?.TrimmedThrough.Value ?? 0
-            let stat = stats is null
-                ? null
-                : new PgStat { NamespacesRemovedThrough = through, SnapshotsTrimmedThrough = through }
-            select new PgView(pg, stat, "", default, _simCluster.PlacementCache.Map(Map, pg)),
-        ];
-
-    private void Publish(Address to, Epoch after)
-    {
-        if (_simCluster.Random.NextBool(_simCluster.Options.LateMapShare))
+        List<PgView> views = [];
+        foreach (PgId pg in PlacementCache.ListPgs(Map))
         {
-            _simCluster.Events.Schedule(_simCluster.Random.NextInRange(500_000, 4_000_000), () => SendMaps(to, after));
-        }
-        else
-        {
-            SendMaps(to, after);
-        }
-    }
+            PgStat? stat = null;
+            if (_simCluster.Stats.TryGetValue(pg, out PgStats? stats))
+            {
+                uint through = stats.TrimmedThrough.Value;
+                stat = new PgStat { NamespacesRemovedThrough = through, SnapshotsTrimmedThrough = through };
+            }
 
-    private void SendMaps(Address to, Epoch after)
-    {
-        if (after <= _rolledBack?.Origin.Epoch)
-        {
-            // A subscriber that has seen none of the lost epochs could be misled. It checks with the leader first,
-            // which has learned of the loss from the other OSDs.
-            return;
+            PgMapping mapping = _simCluster.PlacementCache.Map(Map, pg);
+            views.Add(new PgView(pg, stat, State: "", States: default, mapping));
         }
 
-        IReadOnlyList<OsdMap> maps = _rolledBack is null
-            ? (after < Oldest ? [Map] : GetMapsFrom(after.Next))
-            : _rolledBack.GetMapsAfter(after, fullMapOnly: _simCluster.Random.NextBool(0.5));
-        MapVersion? past = (_rolledBack?.State ?? _state).Digests.FindNearest(after);
-        Epoch oldest = _rolledBack is null ? Oldest : new Epoch(1);
-        if (maps.Count > 0)
-        {
-            _simCluster.Network.Send(Address.Monitor, to, () =>
-                _simCluster.GetSubscriber(to).OnMaps(maps, past, oldest)
-            );
-        }
+        return views;
     }
 }

@@ -28,17 +28,17 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     public Address Address => Address.FromOsd(Id);
 
-    /// <summary>The real address at which clients outside the simulation reach it, if any.</summary>
+    /// <summary>The real address at which clients outside the simulation reach the OSD, if any.</summary>
     public string? ListenAddress { get; set; }
 
     public SimDisk Disk { get; private set; }
 
-    /// <summary>The number of disks that it had before this one.</summary>
+    /// <summary>The number of disks that the OSD had before its current one.</summary>
     public int DisksLost { get; private set; }
 
     public Guid DiskUuid => SimCommands.GetDiskUuid(Id.Value, DisksLost);
 
-    /// <summary>The generation of its certificate.</summary>
+    /// <summary>The generation of the OSD's certificate.</summary>
     public uint Generation { get; set; }
 
     /// <summary>The running process, or null if there is none.</summary>
@@ -46,19 +46,26 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     public bool IsRunning => Process is not null;
 
-    /// <summary>The error of its wall clock.</summary>
+    /// <summary>The error of the host's wall clock.</summary>
     public long WallClockOffsetMs { get; set; }
 
-    /// <summary>Whether it is paused, as by SIGSTOP. It then does nothing and is unaware that time passes.</summary>
+    /// <summary>
+    /// Whether the process is paused, as by SIGSTOP. It then does nothing and is unaware that time passes.
+    /// </summary>
     public bool IsPaused { get; private set; }
 
+    /// <summary>A number that changes whenever a process starts or is killed, and so identifies one process.</summary>
     public int ProcessNumber { get; private set; }
 
     /// <summary>The fullness that the disk reports. It accepts more data regardless.</summary>
     public StoreFullness Fullness { get; private set; }
 
-    public static long PickWallClockOffsetMs(SeededRandom random) =>
-        random.NextBool(0.5) ? random.NextInRange(-2_000, 2_000) : random.NextInRange(-10_000_000, 10_000_000);
+    /// <summary>Picks a clock error of either up to two seconds or up to about three hours.</summary>
+    public static long PickWallClockOffsetMs(SeededRandom random)
+    {
+        long maxOffsetMs = random.NextBool(0.5) ? 2_000 : 10_000_000;
+        return random.NextInRange(-maxOffsetMs, maxOffsetMs);
+    }
 
     public void Start()
     {
@@ -95,11 +102,14 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     /// <summary>Stops the process at once and notifies the monitor, as a clean shutdown does.</summary>
     public void Stop()
     {
-        if (Process?.NetworkAddress is { } address)
+        if (Process is null)
         {
-            Kill();
-            _simCluster.Monitor.MarkDown(Id, address, DownCause.Stopped);
+            return;
         }
+
+        string address = Process.NetworkAddress;
+        Kill();
+        _simCluster.Monitor.MarkDown(Id, address, DownCause.Stopped);
     }
 
     /// <summary>Stops the process and starts another one from the data on the disk.</summary>
@@ -168,7 +178,22 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
         }
     }
 
-    private SimDisk CreateDisk() => new(_simCluster.Events, _simCluster.Random.Fork(), _simCluster.Options.Disk);
+    /// <summary>
+    /// Like <see cref="Run"/>, but drops the input if the given process is no longer the current one.
+    /// </summary>
+    public void RunInProcess(int processNumber, Action action)
+    {
+        Run(() =>
+        {
+            if (ProcessNumber == processNumber)
+            {
+                action();
+            }
+        });
+    }
+
+    /// <param name="deliver">Runs at the monitor when the message arrives.</param>
+    public void SendToMonitor(Action deliver) => _simCluster.Network.Send(Address, Address.Monitor, deliver);
 
     public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
         Run(() => Process!.OnMaps(maps, past, oldest));
@@ -179,4 +204,6 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     public string GetAddress(int incarnation) =>
         ListenAddress
         ?? string.Create(CultureInfo.InvariantCulture, $"osd{Id.Value}-{ProcessNumber}-{incarnation}:6800");
+
+    private SimDisk CreateDisk() => new(_simCluster.Events, _simCluster.Random.Fork(), _simCluster.Options.Disk);
 }

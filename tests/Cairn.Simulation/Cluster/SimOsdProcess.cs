@@ -8,7 +8,6 @@ using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
 using Cairn.Simulation.Buffers;
-using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Time;
 
@@ -23,20 +22,37 @@ public sealed class SimOsdProcess
     /// <summary>The product tolerates a clock rate error of 2%; see <c>ReadLease</c>.</summary>
     private const long DriftMaxPerMille = 4;
 
+    /// <summary>
+    /// One in this many attempts to reserve memory for an operation fails, so that the operation waits.
+    /// </summary>
+    private const int MemoryRefusalPeriod = 16;
+
+    /// <summary>
+    /// The time for which the process may remain down in its map before it sends another boot request.
+    /// </summary>
+    private const long BootRetryUs = 2_000_000;
+
     private readonly SimCluster _simCluster;
     private readonly SimOsd _simOsd;
     private readonly PgShardTracker _progress;
     private readonly SimShard[] _shards;
     private readonly SimHeartbeats _simHeartbeats;
-    private readonly Dictionary<PgId, Epoch> _histories = [];
     private readonly long _monotonicStartMs;
     private readonly long _startUs;
-    private readonly long _drift;
-    private int _reservations;
+    private readonly long _driftPerMille;
+
+    /// <summary>The unanswered requests for past maps, with the first epoch that each PG needs.</summary>
+    private readonly Dictionary<PgId, Epoch> _historyRequests = [];
+
+    private int _memoryReservations;
     private int _shardsLoading;
     private int _incarnation;
     private bool _bootSent;
-    private long _rejectedSinceUs = -1;
+
+    /// <summary>
+    /// The time from which <see cref="BootRetryUs"/> is measured, or null if it is not being measured.
+    /// </summary>
+    private long? _inactiveSinceUs;
 
     public SimOsdProcess(SimCluster simCluster, SimOsd simOsd, SeededRandom random)
     {
@@ -46,10 +62,12 @@ public sealed class SimOsdProcess
         StatsReporter = simCluster.Options.ReportsPgStats ? new SimStatsReporter(simCluster, simOsd, this) : null;
         Maps = new OsdMapWindow(simCluster.Options.OsdMapsMax);
         Reservations = new SimReservations(simCluster, this);
+
         // The monotonic clocks of different processes are unrelated, and each runs slightly fast or slow.
         _monotonicStartMs = random.NextInRange(0, 1_000_000_000);
-        _drift = random.NextInRange(-DriftMaxPerMille, DriftMaxPerMille);
+        _driftPerMille = random.NextInRange(-DriftMaxPerMille, DriftMaxPerMille);
         _startUs = simCluster.Events.NowUs;
+
         Environment = new PgEnvironment(
             simOsd.Id,
             simOsd.Disk.Store,
@@ -58,15 +76,16 @@ public sealed class SimOsdProcess
         )
         {
             Allocate = Buffers.Allocate,
-            TryReserve = (_, _) => ++_reservations % 16 != 0,
+            TryReserve = (_, _) => TryReserveMemory(),
         };
+
         _progress = new PgShardTracker(simCluster.Options.ShardCount);
-        _shards =
-        [
-            .. Enumerable
-                .Range(0, _progress.Count)
-                .Select(i => new SimShard(simCluster, simOsd, this, _progress, i, random.Fork())),
-        ];
+        _shards = new SimShard[_progress.Count];
+        for (int i = 0; i < _shards.Length; i++)
+        {
+            _shards[i] = new SimShard(simCluster, simOsd, this, _progress, i, random.Fork());
+        }
+
         _shardsLoading = _shards.Length;
     }
 
@@ -87,19 +106,23 @@ public sealed class SimOsdProcess
     public string NetworkAddress => _simOsd.GetAddress(_incarnation);
 
     /// <summary>Whether the map shows this particular process as up.</summary>
-    public bool IsActive =>
-        Maps.Newest?.GetOsd(_simOsd.Id) is { Up: true } state && state.DataAddress == NetworkAddress;
+    public bool IsActive => HasMap && IsUpIn(Map);
 
     /// <summary>Identifies this process in its requests to the monitor.</summary>
     public Epoch UpFrom => Maps.Newest?.GetOsd(_simOsd.Id)?.UpFrom ?? Epoch.None;
 
     public IEnumerable<PgHost> Pgs => _shards.SelectMany(static s => s.Registry.All);
 
-    public PgTime Now =>
-        new(
-            _monotonicStartMs + ((_simCluster.Events.NowUs - _startUs) * (1000 + _drift) / 1_000_000),
-            EventQueue.UnixStartMs + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs
-        );
+    public PgTime Now
+    {
+        get
+        {
+            long uptimeUs = _simCluster.Events.NowUs - _startUs;
+            long driftedUptimeMs = uptimeUs * (1000 + _driftPerMille) / 1_000_000;
+            long wallClockMs = EventQueue.UnixStartMs + _simCluster.Events.NowMs + _simOsd.WallClockOffsetMs;
+            return new PgTime(_monotonicStartMs + driftedUptimeMs, wallClockMs);
+        }
+    }
 
     public SimShard GetShard(PgId pg) => _shards[_progress.GetShard(pg)];
 
@@ -107,7 +130,7 @@ public sealed class SimOsdProcess
 
     public void Start()
     {
-        FetchMaps();
+        FetchFirstMaps();
         ScheduleTick();
     }
 
@@ -116,9 +139,7 @@ public sealed class SimOsdProcess
         if (HasMap)
         {
             Epoch after = Map.Epoch;
-            _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
-                _simCluster.MonitorLink.OnMapRequest(_simOsd.Address, after)
-            );
+            _simOsd.SendToMonitor(() => _simCluster.MonitorLink.OnMapRequest(_simOsd.Address, after));
         }
     }
 
@@ -130,9 +151,15 @@ public sealed class SimOsdProcess
             return;
         }
 
-        if (maps[0].Epoch <= Map.Epoch.Next)
+        bool hasNoGap = maps[0].Epoch <= Map.Epoch.Next;
+        if (hasNoGap)
         {
-            maps.Where(m => m.Epoch > Map.Epoch).ToList().ForEach(Advance);
+            List<OsdMap> newMaps = [.. maps.Where(map => map.Epoch > Map.Epoch)];
+            foreach (OsdMap map in newMaps)
+            {
+                Advance(map);
+            }
+
             SendBoot();
         }
         else if (Map.Epoch < oldest)
@@ -149,19 +176,12 @@ public sealed class SimOsdProcess
     /// <summary>Posts an input to a PG, if it is hosted here.</summary>
     public void Post(PgId pg, PgInput input)
     {
-        int life = _simOsd.ProcessNumber;
+        int processNumber = _simOsd.ProcessNumber;
         _simOsd.Run(() =>
         {
-            if (_simOsd.ProcessNumber == life)
+            if (_simOsd.ProcessNumber == processNumber)
             {
-                SimShard shard = GetShard(pg);
-                shard.Post(() =>
-                {
-                    if (shard.Registry.Find(pg) is { } host)
-                    {
-                        shard.Feed(host, input);
-                    }
-                });
+                GetShard(pg).Post(pg, input);
             }
         });
     }
@@ -172,7 +192,8 @@ public sealed class SimOsdProcess
     /// <summary>Handles a duplicate of an earlier message. It is delivered only if its interval has ended.</summary>
     public void OnStaleDuplicate(OsdId from, PgMessage message)
     {
-        if (Find(message.Pg) is { } host && message.Epoch < host.Group.Interval.Since)
+        PgHost? host = Find(message.Pg);
+        if (host is not null && message.Epoch < host.Group.Interval.Since)
         {
             OnMessage(from, message);
         }
@@ -187,25 +208,15 @@ public sealed class SimOsdProcess
     /// </summary>
     public void FetchHistory(FetchMapHistory fetch)
     {
-        _histories[fetch.Pg] = fetch.From;
-        _simCluster.MonitorLink.OnHistoryRequest(_simOsd, fetch.From, maps =>
-        {
-            if (_histories.Remove(fetch.Pg))
-            {
-                _simCluster.Coverage.Count("hosting", maps.Count > 0 ? "history" : "map history was trimmed");
-                SimShard shard = GetShard(fetch.Pg);
-                shard.Post(() => shard.Registry.OnMapHistoryFetched(fetch.Pg, maps, Now.MonotonicMs));
-            }
-        });
+        _historyRequests[fetch.Pg] = fetch.From;
+        _simCluster.MonitorLink.OnHistoryRequest(_simOsd, fetch.From, maps => OnHistoryFetched(fetch.Pg, maps));
     }
 
     /// <summary>Notifies the monitor of a clean shutdown, so that other OSDs take over immediately.</summary>
     public void AnnounceStop()
     {
         string address = NetworkAddress;
-        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
-            _simCluster.Monitor.MarkDown(_simOsd.Id, address, DownCause.Stopped)
-        );
+        _simOsd.SendToMonitor(() => _simCluster.Monitor.MarkDown(_simOsd.Id, address, DownCause.Stopped));
     }
 
     public void OnFullnessChanged()
@@ -220,15 +231,37 @@ public sealed class SimOsdProcess
 
     public void OnConnectionRefused(OsdId peer) => _simHeartbeats.OnConnectionRefused(peer);
 
-    private void FetchMaps() => _simCluster.MonitorLink.OnHistoryRequest(_simOsd, Epoch.None, maps =>
-        {
-            StoredPgIndex stored = StoredPgIndex.Load(Environment.Catalog);
-            if (!HasMap && maps.Count > 0 && maps[^1].Epoch >= stored.Newest)
-            {
-                Load(stored, maps);
-            }
-        });
+    private bool TryReserveMemory()
+    {
+        _memoryReservations++;
+        return _memoryReservations % MemoryRefusalPeriod != 0;
+    }
 
+    private void OnHistoryFetched(PgId pg, IReadOnlyList<OsdMap> maps)
+    {
+        if (!_historyRequests.Remove(pg))
+        {
+            return; // The request was retried, and another attempt has already been answered.
+        }
+
+        _simCluster.Coverage.Count("hosting", maps.Count > 0 ? "history" : "map history was trimmed");
+        SimShard shard = GetShard(pg);
+        shard.Post(() => shard.Registry.OnMapHistoryFetched(pg, maps, Now.MonotonicMs));
+    }
+
+    private void FetchFirstMaps() => _simCluster.MonitorLink.OnHistoryRequest(_simOsd, Epoch.None, OnFirstMaps);
+
+    private void OnFirstMaps(IReadOnlyList<OsdMap> maps)
+    {
+        StoredPgIndex stored = StoredPgIndex.Load(Environment.Catalog);
+        bool coversStoredPgs = maps.Count > 0 && maps[^1].Epoch >= stored.Newest;
+        if (!HasMap && coversStoredPgs)
+        {
+            Load(stored, maps);
+        }
+    }
+
+    /// <summary>Loads the PGs that are stored on the disk, and starts the shards.</summary>
     private void Load(StoredPgIndex stored, IReadOnlyList<OsdMap> maps)
     {
         Epoch first = stored.GetFirstNeededEpoch(maps[^1].Epoch);
@@ -249,14 +282,16 @@ public sealed class SimOsdProcess
         foreach (SimShard shard in _shards)
         {
             shard.Post(() => shard.Registry.Start(view));
-            shard.Post(() =>
-            {
-                _shardsLoading--;
-
-                // Peers send to an OSD once it is up, so it must not boot before its PGs have caught up with the map.
-                SendBoot();
-            });
+            shard.Post(OnShardLoaded);
         }
+    }
+
+    private void OnShardLoaded()
+    {
+        _shardsLoading--;
+
+        // Peers send to an OSD once it is up, so it must not boot before its PGs have caught up with the map.
+        SendBoot();
     }
 
     private void Advance(OsdMap next)
@@ -282,11 +317,12 @@ public sealed class SimOsdProcess
         }
     }
 
+    /// <summary>Whether the newest map has marked this process down although it is running.</summary>
     private bool IsWronglyDown(OsdMap before, OsdMap next) =>
-        before.GetOsd(_simOsd.Id) is { Up: true } was
-        && was.DataAddress == NetworkAddress
-        && !IsActive
-        && next.GetOsd(_simOsd.Id) is not null;
+        IsUpIn(before) && !IsActive && next.GetOsd(_simOsd.Id) is not null;
+
+    private bool IsUpIn(OsdMap map) =>
+        map.GetOsd(_simOsd.Id) is { Up: true } state && state.DataAddress == NetworkAddress;
 
     private void SendBoot()
     {
@@ -300,17 +336,15 @@ public sealed class SimOsdProcess
         Guid uuid = _simOsd.DiskUuid;
         ulong incarnation = ((ulong)_simOsd.ProcessNumber << 32) | (uint)_incarnation;
         uint generation = _simOsd.Generation;
-        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
-            _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation)
-        );
+        _simOsd.SendToMonitor(() => _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation));
     }
 
     private void ScheduleTick()
     {
-        int life = _simOsd.ProcessNumber;
+        int processNumber = _simOsd.ProcessNumber;
         _simCluster.Events.Schedule(_simCluster.Options.HeartbeatIntervalUs, () =>
         {
-            if (_simOsd.ProcessNumber == life)
+            if (_simOsd.ProcessNumber == processNumber)
             {
                 _simOsd.Run(Tick);
                 ScheduleTick();
@@ -322,13 +356,13 @@ public sealed class SimOsdProcess
     {
         if (!HasMap)
         {
-            FetchMaps();
+            FetchFirstMaps();
             return;
         }
 
-        // Renew the subscription and retry lost requests.
+        // Requests to the monitor can be lost, so each tick renews the subscription and repeats the unanswered ones.
         RequestMaps();
-        foreach ((PgId pg, Epoch from) in _histories.ToList())
+        foreach ((PgId pg, Epoch from) in _historyRequests.ToList())
         {
             FetchHistory(new FetchMapHistory(pg, from));
         }
@@ -340,15 +374,22 @@ public sealed class SimOsdProcess
 
         if (IsActive)
         {
-            _rejectedSinceUs = -1;
+            _inactiveSinceUs = null;
             _simHeartbeats.SendHeartbeats();
-            return;
         }
-
-        _rejectedSinceUs = _rejectedSinceUs < 0 ? _simCluster.Events.NowUs : _rejectedSinceUs;
-        if (_simCluster.Events.NowUs - _rejectedSinceUs > 2_000_000)
+        else
         {
-            _rejectedSinceUs = -1;
+            RetryBootIfOverdue();
+        }
+    }
+
+    private void RetryBootIfOverdue()
+    {
+        long nowUs = _simCluster.Events.NowUs;
+        _inactiveSinceUs ??= nowUs;
+        if (nowUs - _inactiveSinceUs.Value > BootRetryUs)
+        {
+            _inactiveSinceUs = null;
             _bootSent = false;
             SendBoot();
         }

@@ -21,8 +21,15 @@ public sealed class SimShard
     private const double PauseShare = 0.02;
     private const long PauseMaxUs = 3_000;
     private const long LongPauseMaxUs = 400_000;
+    private const long RecheckDelayUs = 1_000;
 
-    /// <summary>Far more than all epochs of a run require.</summary>
+    /// <summary>
+    /// The simulated time to wait for each millisecond on the process's clock. It has a margin of 0.5%, because that
+    /// clock may run slow.
+    /// </summary>
+    private const long WakeUsPerMs = 1_005;
+
+    /// <summary>The limit on the steps after one input. Even all epochs of a run require far fewer.</summary>
     private const int StepsMax = 100_000;
 
     private readonly SimCluster _simCluster;
@@ -32,7 +39,7 @@ public sealed class SimShard
     private readonly EffectExecutor _executor;
     private readonly EffectList _effects = new();
     private readonly Queue<Action> _mailbox = new();
-    private readonly int _life;
+    private readonly int _processNumber;
     private bool _isBusy;
     private HostingEffect? _lastEffect;
 
@@ -49,7 +56,7 @@ public sealed class SimShard
         _simOsd = simOsd;
         _process = process;
         _random = random;
-        _life = simOsd.ProcessNumber;
+        _processNumber = simOsd.ProcessNumber;
         _executor = new EffectExecutor(simCluster, simOsd, process, this, random.Fork());
         Registry = new PgRegistry<PgHost>(
             process.Environment,
@@ -73,13 +80,33 @@ public sealed class SimShard
         }
     }
 
-    public void Load(PgId pg, OsdMap map) =>
+    /// <summary>
+    /// Queues an input for a PG. The input is dropped if the PG is not hosted here when its turn comes.
+    /// </summary>
+    public void Post(PgId pg, PgInput input)
+    {
+        Post(() =>
+        {
+            PgHost? host = Registry.Find(pg);
+            if (host is not null)
+            {
+                Feed(host, input);
+            }
+        });
+    }
+
+    /// <summary>Loads a PG from the disk when the process starts.</summary>
+    public void Load(PgId pg, OsdMap map)
+    {
         Post(() =>
         {
             Registry.Load(pg, map);
             RunUntilIdle();
-            CountRestart(Registry.Find(pg)!.Group.Core);
+
+            PgCore loaded = Registry.Find(pg)!.Group.Core;
+            _simCluster.Coverage.Count("path", DescribeRestart(loaded));
         });
+    }
 
     public void Receive(SimArrival arrival) => Post(() => Accept(arrival));
 
@@ -107,6 +134,7 @@ public sealed class SimShard
         }
     }
 
+    /// <summary>Ticks a PG at the given monotonic time, unless an earlier tick is already scheduled.</summary>
     public void ScheduleWake(PgHost host, long atMs)
     {
         if (atMs >= host.NextWakeMs)
@@ -115,7 +143,8 @@ public sealed class SimShard
         }
 
         host.NextWakeMs = atMs;
-        Schedule(Math.Max(0, atMs - _process.Now.MonotonicMs) * 1005, () =>
+        long delayMs = Math.Max(0, atMs - _process.Now.MonotonicMs);
+        Schedule(delayMs * WakeUsPerMs, () =>
         {
             if (host.NextWakeMs == atMs)
             {
@@ -125,21 +154,38 @@ public sealed class SimShard
         });
     }
 
-    private void Schedule(long delayUs, Action work) => _simCluster.Events.Schedule(delayUs, () => _simOsd.Run(() =>
-            {
-                if (_simOsd.ProcessNumber == _life)
-                {
-                    Post(work);
-                }
-            }));
+    private static string DescribeRestart(PgCore pg)
+    {
+        if (!pg.LastBackfill.IsComplete)
+        {
+            return pg.LastBackfill.IsAtStart ? "restart before backfill" : "restart during backfill";
+        }
+
+        return pg.Missing.IsEmpty ? "restart" : "restart with missing objects";
+    }
+
+    private static string Describe(HostingEffect effect)
+    {
+        if (effect is FetchMapHistory fetch && fetch.From == Epoch.None)
+        {
+            return "FetchMapHistory from the oldest map";
+        }
+
+        return effect.GetType().Name;
+    }
+
+    private void Schedule(long delayUs, Action work) =>
+        _simCluster.Events.Schedule(delayUs, () => _simOsd.RunInProcess(_processNumber, () => Post(work)));
 
     private void ProcessMailbox()
     {
-        while (_simOsd.ProcessNumber == _life && _mailbox.TryPeek(out Action? work))
+        while (_simOsd.ProcessNumber == _processNumber && _mailbox.TryPeek(out Action? work))
         {
             if (_random.NextBool(PauseShare))
             {
-                long pauseUs = _random.NextInRange(1, _random.NextBool(PauseShare) ? LongPauseMaxUs : PauseMaxUs);
+                // The shard stays busy during the pause, so that new work is queued behind the work that is waiting.
+                long pauseMaxUs = _random.NextBool(PauseShare) ? LongPauseMaxUs : PauseMaxUs;
+                long pauseUs = _random.NextInRange(1, pauseMaxUs);
                 _simCluster.Events.Schedule(pauseUs, () => _simOsd.Run(ProcessMailbox));
                 return;
             }
@@ -157,11 +203,14 @@ public sealed class SimShard
         int steps = 0;
         while (!Registry.IsIdle)
         {
+            steps++;
             Invariant.Require(
-                ++steps < StepsMax,
+                steps < StepsMax,
                 $"{_simOsd.Id} must become idle after an input; last effect: {_lastEffect}"
             );
-            if (Registry.ProcessNextPg(_process.Now, _effects) is { } host)
+
+            PgHost? host = Registry.ProcessNextPg(_process.Now, _effects);
+            if (host is not null)
             {
                 Execute(host);
             }
@@ -175,10 +224,7 @@ public sealed class SimShard
     private void Execute(HostingEffect effect)
     {
         _lastEffect = effect;
-        _simCluster.Coverage.Count(
-            "hosting",
-            effect is FetchMapHistory { From.Value: 0 } ? "FetchMapHistory from the oldest map" : effect.GetType().Name
-        );
+        _simCluster.Coverage.Count("hosting", Describe(effect));
         switch (effect)
         {
             case RedeliverItem again:
@@ -195,11 +241,12 @@ public sealed class SimShard
                 _simCluster.Peering.OnReportedAbsent(_simCluster, _simOsd, Registry.Map!, absent);
                 _executor.SendTo(answer.To, answer.Message);
                 break;
-            case TransferSplitChild { Child: var child }:
-                _process.GetShard(child.Id).Post(() => _process.GetShard(child.Id).Registry.AdoptSplitChild(child));
+            case TransferSplitChild transfer:
+                SimShard owner = _process.GetShard(transfer.Child.Id);
+                owner.Post(() => owner.Registry.AdoptSplitChild(transfer.Child));
                 break;
             case ScheduleRecheck:
-                Schedule(1_000, Registry.RetryWaiting);
+                Schedule(RecheckDelayUs, Registry.RetryWaiting);
                 break;
             default:
                 throw new InvariantException($"the simulator does not support the effect {effect.GetType().Name}");
@@ -208,44 +255,50 @@ public sealed class SimShard
 
     private void Accept(SimArrival arrival)
     {
-        if (arrival is MessageArrival message)
+        switch (arrival)
         {
-            if (Registry.Route(message.From, message.Message, message, out PgHost? host) == RoutingResult.Deliverable)
-            {
-                Feed(host!, new MessageReceived(message.From, message.Message));
-            }
-        }
-        else if (arrival is OpArrival op)
-        {
-            Accept(op, op.Op, op.Connection.Rights);
+            case MessageArrival message:
+                AcceptMessage(message);
+                break;
+            case OpArrival op:
+                AcceptOp(op);
+                break;
         }
     }
 
-    private void Accept(OpArrival arrival, OsdOp op, ClientPermissions rights)
+    private void AcceptMessage(MessageArrival arrival)
     {
-        RoutingResult reception = Registry.Route(op, rights, arrival, out PgHost? host, out OsdOpReply? refusal);
-        if (reception == RoutingResult.Deliverable)
+        RoutingResult result = Registry.Route(arrival.From, arrival.Message, arrival, out PgHost? host);
+        if (result == RoutingResult.Deliverable)
         {
+            Feed(host!, new MessageReceived(arrival.From, arrival.Message));
+        }
+    }
+
+    private void AcceptOp(OpArrival arrival)
+    {
+        ClientPermissions rights = arrival.Connection.Rights;
+        RoutingResult result = Registry.Route(arrival.Op, rights, arrival, out PgHost? host, out OsdOpReply? refusal);
+        if (result == RoutingResult.Deliverable)
+        {
+            int token = _simCluster.Requests.Count;
             _simCluster.Requests.Add(arrival);
-            Feed(
-                host!,
-                new ClientOp(
-                    op.WithDelay(_process.Now.MonotonicMs - arrival.ArrivedMs),
-                    _simCluster.Requests.Count - 1,
-                    rights
-                )
-            );
+
+            long waitedMs = _process.Now.MonotonicMs - arrival.ArrivedMs;
+            OsdOp op = arrival.Op.WithDelay(waitedMs);
+            Feed(host!, new ClientOp(op, token, rights));
         }
         else if (refusal is not null)
         {
             _executor.SendReply(arrival, refusal);
         }
-        else if (reception == RoutingResult.Undeliverable && Registry.Map is { } map)
+        else if (result == RoutingResult.Undeliverable && Registry.Map is not null)
         {
-            EffectExecutor.DropClientOp(arrival, map.Epoch);
+            EffectExecutor.DropClientOp(arrival, Registry.Map.Epoch);
         }
     }
 
+    /// <summary>Executes the effects that a PG has just produced.</summary>
     private void Execute(PgHost host)
     {
         if (_simCluster.IsSelfContained)
@@ -256,10 +309,12 @@ public sealed class SimShard
         _executor.Execute(host, _effects);
     }
 
+    /// <summary>Shows the checkers what a PG has done since its previous input.</summary>
     private void RecordState(PgHost host)
     {
         PgCore pg = host.Group.Core;
-        if (host.LastHead != Eversion.Zero && Registry.Map is { } map)
+        OsdMap? map = Registry.Map;
+        if (host.LastHead != Eversion.Zero && map is not null)
         {
             _simCluster.Fences.OnHandled(_simCluster, map, pg, host.LastHead);
             _simCluster.Authorization.OnHandled(_simCluster, map, pg, host.LastHead);
@@ -275,38 +330,30 @@ public sealed class SimShard
 
         // Operations that were waiting for the PG may be executed by the same input that activates it.
         string state = pg.State.GetType().Name;
-        host.LastHead = pg.IsPrimary && (pg.IsActive || state == "Activating") ? pg.Log.Head : Eversion.Zero;
+        bool mayExecuteOps = pg.IsPrimary && (pg.IsActive || state == nameof(Activating));
+        host.LastHead = mayExecuteOps ? pg.Log.Head : Eversion.Zero;
+
         if (state != host.LastState)
         {
-            _simCluster.Coverage.Count("peering", state);
-            _simCluster.Trace(
-                $"{_simOsd.Id} pg {pg.Id}: {host.LastState} -> {state} in {pg.Interval}; {host.Group.Info}"
-            );
-            string before = host.LastState;
-            host.LastState = state;
-            _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, before);
-
-            // A PG without replicas may pass through the state Activating within one input.
-            bool hasFinishedPeering = pg.State is Activating or Active;
-            if (hasFinishedPeering && before != nameof(Activating))
-            {
-                _simCluster.Activations.OnActivating(pg);
-            }
+            RecordTransition(host, state);
         }
     }
 
-    private void CountRestart(PgCore pg)
+    private void RecordTransition(PgHost host, string state)
     {
-        bool isBackfilling = !pg.LastBackfill.IsComplete;
-        _simCluster.Coverage.Count(
-            "path",
-            isBackfilling
-                ? pg.LastBackfill.IsAtStart
-                    ? "restart before backfill"
-                    : "restart during backfill"
-                : pg.Missing.IsEmpty
-                    ? "restart"
-                    : "restart with missing objects"
-        );
+        PgCore pg = host.Group.Core;
+        string previous = host.LastState;
+        _simCluster.Coverage.Count("peering", state);
+        _simCluster.Trace($"{_simOsd.Id} pg {pg.Id}: {previous} -> {state} in {pg.Interval}; {host.Group.Info}");
+
+        host.LastState = state;
+        _simCluster.Peering.OnState(_simCluster, _simOsd, host.Group, previous);
+
+        // A PG without replicas may pass through the state Activating within one input.
+        bool hasFinishedPeering = pg.State is Activating or Active;
+        if (hasFinishedPeering && previous != nameof(Activating))
+        {
+            _simCluster.Activations.OnActivating(pg);
+        }
     }
 }

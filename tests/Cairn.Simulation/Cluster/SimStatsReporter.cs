@@ -2,7 +2,6 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Osd.Reports;
 using Cairn.Pg.Info;
-using Cairn.Simulation.Network;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -17,11 +16,17 @@ public sealed class SimStatsReporter
     private readonly SimOsd _simOsd;
     private readonly SimOsdProcess _process;
     private readonly PgStatsTable _table = new();
+
+    /// <summary>
+    /// The time of the next report. A timer that fires earlier belongs to a report that was already sent.
+    /// </summary>
     private long _dueUs = long.MaxValue;
 
     public SimStatsReporter(SimCluster simCluster, SimOsd simOsd, SimOsdProcess process)
     {
-        (_simCluster, _simOsd, _process) = (simCluster, simOsd, process);
+        _simCluster = simCluster;
+        _simOsd = simOsd;
+        _process = process;
         _table.StateChanged = () => ReportWithin(BatchDelayUs);
     }
 
@@ -42,19 +47,25 @@ public sealed class SimStatsReporter
             return;
         }
 
-        OsdMap map = _process.Map;
         OsdStat osd = _process.Describe();
-        PgStat[] pgs =
-        [
-            .. _table
-                .CollectForReport(all: false)
-                .Where(s => map.Pools.ContainsKey(s.Pg.Pool))
-                .Select(s => s.ToWire(map.Pools[s.Pg.Pool].Size)),
-        ];
-        _simCluster.Network.Send(_simOsd.Address, Address.Monitor, () =>
-            _simCluster.MonitorLink.OnStatsReport(osd, pgs)
-        );
+        List<PgStat> pgs = CollectPgStats();
+        _simOsd.SendToMonitor(() => _simCluster.MonitorLink.OnStatsReport(osd, pgs));
+
         _dueUs = long.MaxValue;
         ReportWithin(_simCluster.Options.ReportIntervalUs);
+    }
+
+    private List<PgStat> CollectPgStats()
+    {
+        List<PgStat> pgs = [];
+        foreach (PgStats stats in _table.CollectForReport(all: false))
+        {
+            if (_process.Map.Pools.TryGetValue(stats.Pg.Pool, out Pool? pool))
+            {
+                pgs.Add(stats.ToWire(pool.Size));
+            }
+        }
+
+        return pgs;
     }
 }

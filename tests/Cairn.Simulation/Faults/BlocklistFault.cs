@@ -16,12 +16,14 @@ public sealed class BlocklistFault(long meanGapUs) : RepeatedFault(meanGapUs)
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        ClientProcess[] others = [.. simCluster.Clients.Where(static c => c.IsRunning && !c.IsBlocklisted)];
-        if (others.Length > 1)
+        ClientProcess[] candidates = [.. simCluster.Clients.Where(static c => c.IsRunning && !c.IsBlocklisted)];
+        if (candidates.Length <= 1)
         {
-            ClientProcess client = others[random.NextBelow(others.Length)];
-            client.IsBlocklisted = true;
-            simCluster.Monitor.Submit(SimCommands.Blocklist(client.BlocklistKey));
+            return; // The last working client is never blocklisted.
         }
+
+        ClientProcess victim = random.Pick(candidates);
+        victim.IsBlocklisted = true;
+        simCluster.Monitor.Submit(SimCommands.Blocklist(victim.BlocklistKey));
     }
 }

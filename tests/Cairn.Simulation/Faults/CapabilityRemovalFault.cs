@@ -1,4 +1,5 @@
 using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
@@ -31,16 +32,23 @@ public sealed class CapabilityRemovalFault(long meanGapUs) : RepeatedFault(meanG
         }
 
         string remaining = random.Pick([AuthorizationChecker.ReadOnly, "allow rw pool=another", ""]);
-        simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, remaining), result =>
+        simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, remaining), OnRestricted);
+
+        void OnRestricted(ChangeResult result)
         {
-            if (result.Status == CommandStatus.Ok)
+            if (result.Status != CommandStatus.Ok)
             {
-                simCluster.Coverage.Count("fault", "capability withdrawn");
-                simCluster.Trace($"mon: capabilities of {Entity} reduced to '{remaining}'");
-                simCluster.Events.Schedule(random.NextInRange(0, RestrictedMaxUs), () =>
-                    simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, AuthorizationChecker.ReadAndWrite))
-                );
+                return;
             }
-        });
+
+            simCluster.Coverage.Count("fault", "capability withdrawn");
+            simCluster.Trace($"mon: capabilities of {Entity} reduced to '{remaining}'");
+
+            long restrictedUs = random.NextInRange(0, RestrictedMaxUs);
+            simCluster.Events.Schedule(restrictedUs, () => RestoreCapabilities(simCluster));
+        }
     }
+
+    private static void RestoreCapabilities(SimCluster simCluster) =>
+        simCluster.Monitor.Submit(SimCommands.SetCapability(Entity, AuthorizationChecker.ReadAndWrite));
 }

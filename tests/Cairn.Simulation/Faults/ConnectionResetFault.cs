@@ -11,12 +11,12 @@ public sealed class ConnectionResetFault(long meanGapUs) : RepeatedFault(meanGap
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        var everyone = simCluster.Subscribers.ToList();
-        Address a = Address.FromOsd(random.Pick(simCluster.Osds).Id);
-        Address b = random.Pick(everyone);
-        if (a != b)
+        List<Address> everyone = [.. simCluster.Subscribers];
+        Address osd = random.Pick(simCluster.Osds).Address;
+        Address peer = random.Pick(everyone);
+        if (osd != peer)
         {
-            simCluster.Network.Break(a, b);
+            simCluster.Network.Break(osd, peer);
         }
     }
 }

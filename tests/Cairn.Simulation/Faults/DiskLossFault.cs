@@ -19,6 +19,10 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
     private const long PollIntervalUs = 300_000;
     private const long TargetPollIntervalUs = 5_000;
     private const int TargetPollsMax = 1_000;
+    private const long ReplacementDelayMaxUs = 8_000_000;
+    private const double PowerFailureShare = 0.4;
+    private const long OutageMinUs = 1_000_000;
+    private const long OutageMaxUs = 12_000_000;
 
     private bool _isReplacing;
     private bool _isHealed;
@@ -27,7 +31,7 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        bool othersHaveAll =
+        bool isFullyRedundant =
             simCluster.IsClean && simCluster.Network.IsFullyConnected && simCluster.Osds.All(static o => o.IsRunning);
         if (_isReplacing)
         {
@@ -38,11 +42,11 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
         {
             LoseDiskDuringRecovery(simCluster, random, TargetPollsMax);
         }
-        else if (othersHaveAll)
+        else if (isFullyRedundant)
         {
             SimOsd victim = random.Pick(simCluster.Osds);
             LoseDisk(simCluster, random, victim);
-            if (random.NextBool(0.4))
+            if (random.NextBool(PowerFailureShare))
             {
                 FailPower(simCluster, random, victim);
             }
@@ -63,51 +67,55 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
             simCluster.Monitor.MarkDown(osd.Id, address, DownCause.ProcessGone);
         }
 
-        StartAfter(simCluster, random, first, random.NextInRange(1_000_000, 12_000_000));
+        long outageUs = random.NextInRange(OutageMinUs, OutageMaxUs);
+        simCluster.Events.Schedule(PollIntervalUs, () => PollOutage(simCluster, first, outageUs));
     }
 
-    private void StartAfter(SimCluster simCluster, SeededRandom random, SimOsd first, long waitUs) =>
-        simCluster.Events.Schedule(PollIntervalUs, () =>
+    /// <summary>Starts the other OSDs if the outage is over, and otherwise polls again later.</summary>
+    private void PollOutage(SimCluster simCluster, SimOsd first, long remainingUs)
+    {
+        if (remainingUs > 0 && !_isHealed)
         {
-            if (waitUs > 0 && !_isHealed)
-            {
-                // The wait starts when the first OSD is back.
-                StartAfter(
-                    simCluster,
-                    random,
-                    first,
-                    first.IsRunning ? waitUs - PollIntervalUs : waitUs - (PollIntervalUs / 4)
-                );
-                return;
-            }
+            // The outage counts down slowly until the first OSD is back, so that this OSD usually runs alone for a
+            // while.
+            long elapsedUs = first.IsRunning ? PollIntervalUs : PollIntervalUs / 4;
+            simCluster.Events.Schedule(PollIntervalUs, () => PollOutage(simCluster, first, remainingUs - elapsedUs));
+            return;
+        }
 
-            foreach (SimOsd osd in simCluster.Osds.Where(o => o != first))
-            {
-                osd.Start();
-            }
-        });
+        foreach (SimOsd osd in simCluster.Osds.Where(o => o != first))
+        {
+            osd.Start();
+        }
+    }
 
-    // The worst case is losing a primary that still has to recover its replicas.
+    /// <summary>
+    /// Waits for the worst case, which is losing a primary that still has to recover its replicas. If no PG starts to
+    /// recover in time, a random OSD loses its disk.
+    /// </summary>
     private void LoseDiskDuringRecovery(SimCluster simCluster, SeededRandom random, int pollsLeft)
     {
-        PgStats? recovering = simCluster.Stats.Values.FirstOrDefault(static s =>
-            s.State.Contains("recovering", StringComparison.Ordinal)
+        PgStats? recovering = simCluster.Stats.Values.FirstOrDefault(IsRecovering);
+        if (recovering is not null)
+        {
+            SimOsd primary = simCluster.Osds[recovering.ReportedBy.Value];
+            LoseDisk(simCluster, random, primary);
+            return;
+        }
+
+        if (pollsLeft == 0)
+        {
+            SimOsd victim = random.Pick(simCluster.Osds);
+            LoseDisk(simCluster, random, victim);
+            return;
+        }
+
+        simCluster.Events.Schedule(TargetPollIntervalUs, () =>
+            LoseDiskDuringRecovery(simCluster, random, pollsLeft - 1)
         );
-        if (recovering is not null || pollsLeft == 0)
-        {
-            LoseDisk(
-                simCluster,
-                random,
-                recovering is null ? random.Pick(simCluster.Osds) : simCluster.Osds[recovering.ReportedBy.Value]
-            );
-        }
-        else
-        {
-            simCluster.Events.Schedule(TargetPollIntervalUs, () =>
-                LoseDiskDuringRecovery(simCluster, random, pollsLeft - 1)
-            );
-        }
     }
+
+    private static bool IsRecovering(PgStats stats) => stats.State.Contains("recovering", StringComparison.Ordinal);
 
     private void LoseDisk(SimCluster simCluster, SeededRandom random, SimOsd osd)
     {
@@ -121,13 +129,20 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
         _isReplacing = true;
         osd.LoseDisk();
         simCluster.Monitor.MarkDown(osd.Id, address, DownCause.ProcessGone);
-        simCluster.Events.Schedule(random.NextInRange(PollIntervalUs, 8_000_000), () => Replace(simCluster, osd));
+
+        long delayUs = random.NextInRange(PollIntervalUs, ReplacementDelayMaxUs);
+        simCluster.Events.Schedule(delayUs, () => Replace(simCluster, osd));
     }
 
+    /// <summary>
+    /// Takes the next step in replacing a lost disk, and repeats until the cluster is clean. The steps are to destroy
+    /// the OSD, to create it again with the new disk, and to start it.
+    /// </summary>
     private void Replace(SimCluster simCluster, SimOsd osd)
     {
         OsdState? state = simCluster.Monitor.Map.GetOsd(osd.Id);
-        if (state is { Destroyed: false } && state.Uuid == osd.DiskUuid)
+        bool isRecreated = state is { Destroyed: false } && state.Uuid == osd.DiskUuid;
+        if (isRecreated)
         {
             // The old certificate was revoked when the OSD was destroyed, so the new disk comes with a new one.
             osd.Generation = simCluster.Monitor.Map.GetNextCertGeneration(osd.Id.ToString());
@@ -144,7 +159,7 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
         }
         else
         {
-            // This is rejected while the map shows the OSD as up.
+            // The monitor rejects this command while the map shows the OSD as up.
             simCluster.Monitor.Submit(SimCommands.DestroyOsd(osd.Id));
         }
 

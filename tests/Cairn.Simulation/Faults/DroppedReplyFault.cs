@@ -10,23 +10,19 @@ namespace Cairn.Simulation.Faults;
 /// </summary>
 public sealed class DroppedReplyFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 1_000_000;
+
     public override void Heal(SimCluster simCluster) => simCluster.Network.UnblockAll();
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         Address client = random.Pick(simCluster.Clients).Address;
         simCluster.Trace($"network: replies to {client} are dropped");
-        foreach (SimOsd osd in simCluster.Osds)
-        {
-            simCluster.Network.Block(osd.Address, client);
-        }
 
-        simCluster.Events.Schedule(random.NextInRange(1_000_000, lengthMaxUs), () =>
-        {
-            foreach (SimOsd osd in simCluster.Osds)
-            {
-                simCluster.Network.Unblock(osd.Address, client);
-            }
-        });
+        List<DirectedLink> cut = [.. simCluster.Osds.Select(osd => new DirectedLink(osd.Address, client))];
+        simCluster.Network.Block(cut);
+
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, () => simCluster.Network.Unblock(cut));
     }
 }

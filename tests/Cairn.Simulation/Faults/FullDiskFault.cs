@@ -11,6 +11,7 @@ namespace Cairn.Simulation.Faults;
 public sealed class FullDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
     private const string Flag = "full";
+    private const long LengthMinUs = 500_000;
 
     public override void Heal(SimCluster simCluster)
     {
@@ -25,17 +26,20 @@ public sealed class FullDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFa
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         SimOsd osd = random.Pick(simCluster.Osds);
-        osd.SetFullness(random.NextBool(0.3) ? StoreFullness.BackfillFull : StoreFullness.Full);
-        bool all = random.NextBool(0.2);
-        if (all)
+        StoreFullness fullness = random.NextBool(0.3) ? StoreFullness.BackfillFull : StoreFullness.Full;
+        osd.SetFullness(fullness);
+
+        bool stopsAllWrites = random.NextBool(0.2);
+        if (stopsAllWrites)
         {
             simCluster.Monitor.Submit(SimCommands.SetFlag(Flag));
         }
 
-        simCluster.Events.Schedule(random.NextInRange(500_000, lengthMaxUs), () =>
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, () =>
         {
             osd.SetFullness(StoreFullness.Normal);
-            if (all)
+            if (stopsAllWrites)
             {
                 simCluster.Monitor.Submit(SimCommands.UnsetFlags(Flag));
             }

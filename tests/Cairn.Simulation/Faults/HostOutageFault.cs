@@ -9,6 +9,9 @@ namespace Cairn.Simulation.Faults;
 /// </summary>
 public sealed class HostOutageFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 1_000_000;
+    private const long ResumeJitterMaxUs = 500_000;
+
     public override void Heal(SimCluster simCluster)
     {
         foreach (SimOsd osd in simCluster.Osds)
@@ -19,13 +22,16 @@ public sealed class HostOutageFault(long meanGapUs, long lengthMaxUs) : Repeated
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        var victims = simCluster.Osds.ToList();
-        random.Shuffle(victims);
-        long length = random.NextInRange(1_000_000, lengthMaxUs);
-        foreach (SimOsd victim in victims.Take((int)random.NextInRange(2, victims.Count + 1)))
+        List<SimOsd> osds = [.. simCluster.Osds];
+        random.Shuffle(osds);
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        int victimCount = (int)random.NextInRange(2, osds.Count + 1);
+
+        foreach (SimOsd victim in osds.Take(victimCount))
         {
             victim.Pause();
-            simCluster.Events.Schedule(length + random.NextInRange(0, 500_000), victim.Resume);
+            long jitterUs = random.NextInRange(0, ResumeJitterMaxUs);
+            simCluster.Events.Schedule(lengthUs + jitterUs, victim.Resume);
         }
     }
 }

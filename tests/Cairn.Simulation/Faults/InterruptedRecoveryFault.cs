@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
@@ -12,9 +13,20 @@ public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : 
 {
     private const long PollIntervalUs = 4_000;
     private const int PollsMax = 1_000;
+    private const long PauseMinUs = 500_000;
+    private const long DowntimeMinUs = 10_000;
+    private const long DowntimeMaxUs = 1_500_000;
+    private const long PgNumMax = 12;
+
     private static readonly string[] Flags = ["norecover", "nobackfill"];
 
     private bool _isHealed;
+
+    private enum Interruption
+    {
+        KillOsd,
+        SplitPgs,
+    }
 
     public override void Heal(SimCluster simCluster)
     {
@@ -30,48 +42,90 @@ public sealed class InterruptedRecoveryFault(long meanGapUs, long pauseMaxUs) : 
     {
         if (random.NextBool(0.5))
         {
-            string flag = random.Pick(Flags);
-            simCluster.Monitor.Submit(SimCommands.SetFlag(flag));
-            simCluster.Events.Schedule(random.NextInRange(500_000, pauseMaxUs), () =>
-                simCluster.Monitor.Submit(SimCommands.UnsetFlags(flag))
-            );
+            PauseRecovery(simCluster, random);
         }
 
-        InterruptWhenBehind(simCluster, random, random.NextBool(0.4), PollsMax);
+        Interruption interruption = random.NextBool(0.4) ? Interruption.SplitPgs : Interruption.KillOsd;
+        InterruptWhenBehind(simCluster, random, interruption, PollsMax);
     }
 
-    private void InterruptWhenBehind(SimCluster simCluster, SeededRandom random, bool split, int pollsLeft)
+    private void PauseRecovery(SimCluster simCluster, SeededRandom random)
     {
-        var behind = simCluster
-            .Osds.Where(o => !o.IsPaused && o.Process?.Pgs.Any(p => IsBehind(p.Group.Core, split)) == true)
-            .ToList();
+        string flag = random.Pick(Flags);
+        simCluster.Monitor.Submit(SimCommands.SetFlag(flag));
+
+        long pauseUs = random.NextInRange(PauseMinUs, pauseMaxUs);
+        simCluster.Events.Schedule(pauseUs, () => simCluster.Monitor.Submit(SimCommands.UnsetFlags(flag)));
+    }
+
+    /// <summary>Polls until some OSD has a replica that is behind, and then interrupts its recovery.</summary>
+    private void InterruptWhenBehind(
+        SimCluster simCluster,
+        SeededRandom random,
+        Interruption interruption,
+        int pollsLeft
+    )
+    {
         if (_isHealed || pollsLeft == 0)
         {
             return;
         }
 
+        List<SimOsd> behind = [.. simCluster.Osds.Where(osd => HasReplicaBehind(osd, interruption))];
         if (behind.Count == 0)
         {
             simCluster.Events.Schedule(PollIntervalUs, () =>
-                InterruptWhenBehind(simCluster, random, split, pollsLeft - 1)
+                InterruptWhenBehind(simCluster, random, interruption, pollsLeft - 1)
             );
+            return;
         }
-        else if (split && simCluster.Monitor.Map.Pools.GetValueOrDefault(Simulation.PoolId) is { } pool)
+
+        Pool? pool = simCluster.Monitor.Map.Pools.GetValueOrDefault(Simulation.PoolId);
+        if (interruption == Interruption.SplitPgs && pool is not null)
         {
-            simCluster.Coverage.Count("fault", "split while objects are missing");
-            simCluster.Monitor.Submit(
-                SimCommands.SetPool(pool.Name, "pg_num", Math.Min(12, pool.PgNum + random.NextInRange(1, 3)))
-            );
+            Split(simCluster, random, pool);
+            return;
         }
-        else
-        {
-            SimOsd victim = random.Pick(behind);
-            simCluster.Coverage.Count("fault", "killed while recovering");
-            victim.Kill();
-            simCluster.Events.Schedule(random.NextInRange(10_000, 1_500_000), victim.Start);
-        }
+
+        SimOsd victim = random.Pick(behind);
+        KillAndRestart(simCluster, random, victim);
     }
 
-    private static bool IsBehind(PgCore pg, bool split) =>
-        !pg.Missing.IsEmpty || (!split && pg.LastBackfill is { IsComplete: false, IsAtStart: false });
+    private static void Split(SimCluster simCluster, SeededRandom random, Pool pool)
+    {
+        simCluster.Coverage.Count("fault", "split while objects are missing");
+        long addedPgs = random.NextInRange(1, 3);
+        long pgNum = Math.Min(PgNumMax, pool.PgNum + addedPgs);
+        simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pg_num", pgNum));
+    }
+
+    private static void KillAndRestart(SimCluster simCluster, SeededRandom random, SimOsd victim)
+    {
+        simCluster.Coverage.Count("fault", "killed while recovering");
+        victim.Kill();
+
+        long downtimeUs = random.NextInRange(DowntimeMinUs, DowntimeMaxUs);
+        simCluster.Events.Schedule(downtimeUs, victim.Start);
+    }
+
+    private static bool HasReplicaBehind(SimOsd osd, Interruption interruption)
+    {
+        if (osd.IsPaused || osd.Process is null)
+        {
+            return false;
+        }
+
+        return osd.Process.Pgs.Any(host => IsBehind(host.Group.Core, interruption));
+    }
+
+    /// <summary>A split waits for missing objects, while a kill also accepts a partially backfilled replica.</summary>
+    private static bool IsBehind(PgCore pg, Interruption interruption)
+    {
+        if (!pg.Missing.IsEmpty)
+        {
+            return true;
+        }
+
+        return interruption == Interruption.KillOsd && pg.LastBackfill is { IsComplete: false, IsAtStart: false };
+    }
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Workloads;
@@ -9,6 +10,7 @@ namespace Cairn.Simulation.Faults;
 public sealed class KeyRevocationFault(long meanGapUs) : RepeatedFault(meanGapUs)
 {
     private const string Entity = "client.revoked";
+    private const long RestartDelayMaxUs = 1_000_000;
 
     private Tenant? _tenant;
 
@@ -19,20 +21,27 @@ public sealed class KeyRevocationFault(long meanGapUs) : RepeatedFault(meanGapUs
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        if (_tenant is not { } tenant)
+        if (_tenant is null)
         {
+            // The first injection only starts the client whose keys the later ones revoke.
             _tenant = new Tenant(simCluster, random.Fork(), Entity, untilUs);
             return;
         }
 
-        simCluster.Monitor.Submit(SimCommands.Revoke(Entity), result =>
+        simCluster.Monitor.Submit(SimCommands.Revoke(Entity), OnRevoked);
+
+        void OnRevoked(ChangeResult result)
         {
-            if (result.Status == CommandStatus.Ok)
+            if (result.Status != CommandStatus.Ok)
             {
-                simCluster.Coverage.Count("fault", "key revoked");
-                simCluster.Trace($"mon: keys of {Entity} are valid from generation {result.Generation}");
-                simCluster.Events.Schedule(random.NextInRange(0, 1_000_000), () => tenant.Restart(result.Generation));
+                return;
             }
-        });
+
+            simCluster.Coverage.Count("fault", "key revoked");
+            simCluster.Trace($"mon: keys of {Entity} are valid from generation {result.Generation}");
+
+            long delayUs = random.NextInRange(0, RestartDelayMaxUs);
+            simCluster.Events.Schedule(delayUs, () => _tenant.Restart(result.Generation));
+        }
     }
 }

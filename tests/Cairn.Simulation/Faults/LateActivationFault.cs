@@ -39,9 +39,10 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
 
         void Poll()
         {
-            if (FindNextActivation(simCluster) is (SimOsd primary, SimOsd member))
+            Activation? activation = FindNextActivation(simCluster);
+            if (activation is not null)
             {
-                DelayLink(simCluster, primary, member, delayUs);
+                DelayLink(simCluster, activation.Primary, activation.Member, delayUs);
                 simCluster.Events.Schedule(splitAfterUs, MoveBackAndSplit);
             }
             else if (simCluster.Events.NowUs < deadlineUs)
@@ -62,16 +63,22 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
     }
 
     /// <summary>Finds a primary that is about to activate a PG on a member that does not have it.</summary>
-    private static (SimOsd Primary, SimOsd Member)? FindNextActivation(SimCluster simCluster)
+    private static Activation? FindNextActivation(SimCluster simCluster)
     {
         foreach (SimOsd primary in simCluster.Osds)
         {
             foreach (PgHost host in primary.Process?.Pgs ?? [])
             {
                 PgCore pg = host.Group.Core;
-                if (pg.State is WaitUpThru && FindNewMember(simCluster, pg) is { } member)
+                if (pg.State is not WaitUpThru)
                 {
-                    return (primary, member);
+                    continue;
+                }
+
+                SimOsd? member = FindNewMember(simCluster, pg);
+                if (member is not null)
+                {
+                    return new Activation(primary, member);
                 }
             }
         }
@@ -84,7 +91,8 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
         foreach (PeerId peer in pg.Interval.Acting.Where(static peer => peer.IsValid))
         {
             SimOsd member = simCluster.Osds[peer.Osd.Value];
-            if (member.Process is { HasMap: true } process && process.Find(pg.Id with { Shard = peer.Shard }) is null)
+            PgId replica = pg.Id with { Shard = peer.Shard };
+            if (member.Process is { HasMap: true } process && process.Find(replica) is null)
             {
                 return member;
             }
@@ -112,4 +120,6 @@ public sealed class LateActivationFault(long meanGapUs) : RepeatedFault(meanGapU
         simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pg_num", pgNum));
         simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pgp_num", pgNum));
     }
+
+    private sealed record Activation(SimOsd Primary, SimOsd Member);
 }

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
@@ -21,20 +22,27 @@ public sealed class MarkUnfoundLostFault : IFault
 
     private static void Poll(SimCluster simCluster, SeededRandom random)
     {
-        foreach (PgStats stats in simCluster.Stats.Values.Where(static s => s.Unfound > 0).ToList())
+        List<PgStats> pgsWithUnfound = [.. simCluster.Stats.Values.Where(static stats => stats.Unfound > 0)];
+        foreach (PgStats stats in pgsWithUnfound)
         {
             SimOsd osd = simCluster.Osds[stats.ReportedBy.Value];
             bool delete = random.NextBool(0.5);
-            osd.Run(() =>
-            {
-                if (osd.Process!.Find(stats.Pg) is { } host && host.Group.IsPrimary)
-                {
-                    simCluster.Coverage.Count("fault", delete ? "unfound deleted" : "unfound reverted");
-                    osd.Process.Post(stats.Pg, new MarkUnfoundLost(delete));
-                }
-            });
+            osd.Run(() => MarkLost(simCluster, osd.Process!, stats.Pg, delete));
         }
 
         simCluster.Events.Schedule(PollIntervalUs, () => Poll(simCluster, random));
+    }
+
+    /// <summary>Sends the command to a PG, provided that the process is still its primary.</summary>
+    private static void MarkLost(SimCluster simCluster, SimOsdProcess process, PgId pg, bool delete)
+    {
+        PgHost? host = process.Find(pg);
+        if (host is null || !host.Group.IsPrimary)
+        {
+            return;
+        }
+
+        simCluster.Coverage.Count("fault", delete ? "unfound deleted" : "unfound reverted");
+        process.Post(pg, new MarkUnfoundLost(delete));
     }
 }

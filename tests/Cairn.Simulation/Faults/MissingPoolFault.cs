@@ -10,6 +10,9 @@ namespace Cairn.Simulation.Faults;
 /// </summary>
 public sealed class MissingPoolFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 50_000;
+
+    /// <summary>The action that restores the pool, or null if the pool is not hidden.</summary>
     private Action? _restore;
 
     public override void Heal(SimCluster simCluster)
@@ -20,14 +23,18 @@ public sealed class MissingPoolFault(long meanGapUs, long lengthMaxUs) : Repeate
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        if (
-            _restore is null
-            && !simCluster.Monitor.HasLostHistory
-            && simCluster.Monitor.Map.Pools.TryGetValue(Simulation.PoolId, out Pool? pool)
-        )
+        if (_restore is not null || simCluster.Monitor.HasLostHistory)
         {
-            _restore = simCluster.Monitor.HidePool(pool);
-            simCluster.Events.Schedule(random.NextInRange(50_000, lengthMaxUs), () => Heal(simCluster));
+            return;
         }
+
+        if (!simCluster.Monitor.Map.Pools.TryGetValue(Simulation.PoolId, out Pool? pool))
+        {
+            return;
+        }
+
+        _restore = simCluster.Monitor.HidePool(pool);
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, () => Heal(simCluster));
     }
 }

@@ -12,6 +12,9 @@ namespace Cairn.Simulation.Faults;
 /// </summary>
 public sealed class MonitorRollbackFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 500_000;
+    private const int LostEpochsMax = 30;
+
     public override void Heal(SimCluster simCluster) => simCluster.Monitor.RestoreHistory();
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
@@ -21,28 +24,34 @@ public sealed class MonitorRollbackFault(long meanGapUs, long lengthMaxUs) : Rep
             return;
         }
 
-        int lost = (int)random.NextInRange(1, 30);
-        simCluster.Monitor.RollBackHistory(
-            lost,
-            Enumerable
-                .Range(0, (int)random.NextInRange(1, 2 * lost))
-                .Select(i => CreateRandomCommand(simCluster, random, i))
-                .ToList()
-        );
-        simCluster.Events.Schedule(random.NextInRange(500_000, lengthMaxUs), simCluster.Monitor.RestoreHistory);
+        int lostEpochs = (int)random.NextInRange(1, LostEpochsMax);
+        int commandCount = (int)random.NextInRange(1, 2 * lostEpochs);
+        List<Command> commands = [];
+        for (int number = 0; number < commandCount; number++)
+        {
+            commands.Add(CreateRandomCommand(simCluster, random, number));
+        }
+
+        simCluster.Monitor.RollBackHistory(lostEpochs, commands);
+
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, simCluster.Monitor.RestoreHistory);
     }
 
-    private static Command CreateRandomCommand(SimCluster simCluster, SeededRandom random, int number) =>
-        random.NextInRange(0, 5) switch
+    private static Command CreateRandomCommand(SimCluster simCluster, SeededRandom random, int number)
+    {
+        switch (random.NextBelow(6))
         {
-            0 => SimCommands.RemovePool("sim"),
-            1 => SimCommands.CreatePool(
-                string.Create(CultureInfo.InvariantCulture, $"other-{number}"),
-                pgNum: 4,
-                size: 3,
-                minSize: 2
-            ),
-            2 => SimCommands.MarkOut(new OsdId((int)random.NextInRange(0, simCluster.Osds.Count - 1))),
-            _ => number % 2 == 0 ? SimCommands.SetFlag("noscrub") : SimCommands.UnsetFlags("noscrub"),
-        };
+            case 0:
+                return SimCommands.RemovePool("sim");
+            case 1:
+                string name = string.Create(CultureInfo.InvariantCulture, $"other-{number}");
+                return SimCommands.CreatePool(name, pgNum: 4, size: 3, minSize: 2);
+            case 2:
+                OsdId osd = random.Pick(simCluster.Osds).Id;
+                return SimCommands.MarkOut(osd);
+            default:
+                return number % 2 == 0 ? SimCommands.SetFlag("noscrub") : SimCommands.UnsetFlags("noscrub");
+        }
+    }
 }

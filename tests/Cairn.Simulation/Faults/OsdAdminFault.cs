@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
 
@@ -14,9 +15,10 @@ public sealed class OsdAdminFault(long meanGapUs) : RepeatedFault(meanGapUs)
     {
         foreach (SimOsd osd in simCluster.Osds)
         {
-            // Use a separate command for each OSD, because a destroyed OSD would cause the entire command to be
+            // Each OSD gets a separate command, because a destroyed OSD would cause the entire command to be
             // rejected.
             simCluster.Monitor.Submit(SimCommands.MarkIn(osd.Id));
+
             // Marking an OSD in does not reset its weight, and CRUSH might then find too few OSDs for a PG.
             simCluster.Monitor.Submit(SimCommands.Reweight(osd.Id, 1));
             simCluster.Monitor.Submit(SimCommands.SetPrimaryAffinity(osd.Id, 1));
@@ -26,15 +28,14 @@ public sealed class OsdAdminFault(long meanGapUs) : RepeatedFault(meanGapUs)
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
         OsdId osd = random.Pick(simCluster.Osds).Id;
-        simCluster.Monitor.Submit(
-            random.NextBelow(10) switch
-            {
-                0 or 1 => SimCommands.MarkDown(osd),
-                2 => SimCommands.Reweight(osd, 0.5),
-                3 => SimCommands.SetPrimaryAffinity(osd, random.NextBool(0.5) ? 0 : 1),
-                4 or 5 or 6 => SimCommands.MarkOut(osd),
-                _ => SimCommands.MarkIn(osd),
-            }
-        );
+        Command command = random.NextBelow(10) switch
+        {
+            0 or 1 => SimCommands.MarkDown(osd),
+            2 => SimCommands.Reweight(osd, 0.5),
+            3 => SimCommands.SetPrimaryAffinity(osd, random.NextBool(0.5) ? 0 : 1),
+            4 or 5 or 6 => SimCommands.MarkOut(osd),
+            _ => SimCommands.MarkIn(osd),
+        };
+        simCluster.Monitor.Submit(command);
     }
 }

@@ -13,6 +13,12 @@ public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allS
     /// <summary>The time from announcing a shutdown to the process exit.</summary>
     private const long StopUs = 300_000;
 
+    private const double CleanStopShare = 0.2;
+    private const long DowntimeMinUs = 10_000;
+    private const long ShortDowntimeMaxUs = 2_000_000;
+    private const long ReportDelayMinUs = 1_000;
+    private const long ReportDelayMaxUs = 500_000;
+
     private bool _isHealed;
 
     public override void Heal(SimCluster simCluster)
@@ -26,20 +32,15 @@ public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allS
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        bool all = random.NextBool(allShare);
-        int count =
-            all ? simCluster.Osds.Count
-            : random.NextBool(0.7) ? 1
-            : random.NextInRange(1, simCluster.Osds.Count) is var many ? (int)many
-            : 1;
-        var victims = simCluster.Osds.ToList();
-        random.Shuffle(victims);
-        foreach (SimOsd victim in victims.Take(count))
+        int victimCount = PickVictimCount(random, simCluster.Osds.Count);
+        List<SimOsd> osds = [.. simCluster.Osds];
+        random.Shuffle(osds);
+
+        foreach (SimOsd victim in osds.Take(victimCount))
         {
-            long downtimeUs = random.NextBool(0.5)
-                ? random.NextInRange(10_000, 2_000_000)
-                : random.NextInRange(10_000, downtimeMaxUs);
-            if (random.NextBool(0.2))
+            long longestUs = random.NextBool(0.5) ? ShortDowntimeMaxUs : downtimeMaxUs;
+            long downtimeUs = random.NextInRange(DowntimeMinUs, longestUs);
+            if (random.NextBool(CleanStopShare))
             {
                 Stop(simCluster, victim);
                 downtimeUs += StopUs;
@@ -53,32 +54,55 @@ public sealed class OsdKillFault(long meanGapUs, long downtimeMaxUs, double allS
         }
     }
 
+    private int PickVictimCount(SeededRandom random, int osdCount)
+    {
+        if (random.NextBool(allShare))
+        {
+            return osdCount;
+        }
+
+        if (random.NextBool(0.7))
+        {
+            return 1;
+        }
+
+        return (int)random.NextInRange(1, osdCount);
+    }
+
     private static void Kill(SimCluster simCluster, SeededRandom random, SimOsd victim)
     {
         string? address = victim.Process is { HasMap: true } process ? process.NetworkAddress : null;
         victim.Kill();
         if (address is not null && random.NextBool(0.5))
         {
-            // Connections are refused, so its peers report it to the monitor immediately.
-            simCluster.Events.Schedule(random.NextInRange(1_000, 500_000), () =>
+            // Connections are refused, so the victim's peers report it to the monitor immediately.
+            long delayUs = random.NextInRange(ReportDelayMinUs, ReportDelayMaxUs);
+            simCluster.Events.Schedule(delayUs, () =>
                 simCluster.Monitor.MarkDown(victim.Id, address, DownCause.ProcessGone)
             );
         }
     }
 
+    /// <summary>Shuts an OSD down cleanly: it notifies the monitor, and exits a moment later.</summary>
     private void Stop(SimCluster simCluster, SimOsd victim)
     {
-        if (victim is { Process.HasMap: true, IsPaused: false })
+        if (victim.IsPaused || victim.Process is not { HasMap: true } process)
         {
-            victim.Process.AnnounceStop();
-            simCluster.Events.Schedule(StopUs, () =>
-            {
-                victim.Kill();
-                if (_isHealed)
-                {
-                    victim.Start(); // An OSD that stops after the faults have ended restarts immediately.
-                }
-            });
+            return;
+        }
+
+        process.AnnounceStop();
+        simCluster.Events.Schedule(StopUs, () => FinishStop(victim));
+    }
+
+    private void FinishStop(SimOsd victim)
+    {
+        victim.Kill();
+
+        // An OSD that stops after the faults have ended restarts immediately.
+        if (_isHealed)
+        {
+            victim.Start();
         }
     }
 }

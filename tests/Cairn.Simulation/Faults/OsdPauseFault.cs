@@ -8,6 +8,8 @@ namespace Cairn.Simulation.Faults;
 /// </summary>
 public sealed class OsdPauseFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 10_000;
+
     public override void Heal(SimCluster simCluster)
     {
         foreach (SimOsd osd in simCluster.Osds)
@@ -20,6 +22,8 @@ public sealed class OsdPauseFault(long meanGapUs, long lengthMaxUs) : RepeatedFa
     {
         SimOsd victim = random.Pick(simCluster.Osds);
         victim.Pause();
-        simCluster.Events.Schedule(random.NextInRange(10_000, lengthMaxUs), victim.Resume);
+
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, victim.Resume);
     }
 }

@@ -16,11 +16,17 @@ public sealed class PgSplitFault(long meanGapUs, uint pgNumMax) : RepeatedFault(
             return;
         }
 
-        uint more = (uint)random.NextInRange(1, 4);
-        simCluster.Monitor.Submit(
-            random.NextBool(0.5)
-                ? SimCommands.SetPool(pool.Name, "pgp_num", pool.PgNum)
-                : SimCommands.SetPool(pool.Name, "pg_num", Math.Max(pool.PgNum, Math.Min(pgNumMax, pool.PgNum + more)))
-        );
+        uint addedPgs = (uint)random.NextInRange(1, 4);
+        bool raisesPgpNum = random.NextBool(0.5);
+        if (raisesPgpNum)
+        {
+            simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pgp_num", pool.PgNum));
+            return;
+        }
+
+        // The pool may already have more PGs than this fault's limit, in which case it keeps them.
+        uint wantedPgNum = Math.Min(pgNumMax, pool.PgNum + addedPgs);
+        uint pgNum = Math.Max(pool.PgNum, wantedPgNum);
+        simCluster.Monitor.Submit(SimCommands.SetPool(pool.Name, "pg_num", pgNum));
     }
 }

@@ -13,13 +13,20 @@ public abstract class RepeatedFault(long meanGapUs) : IFault
 
     protected abstract void Inject(SimCluster simCluster, SeededRandom random, long untilUs);
 
-    private void ScheduleNext(SimCluster simCluster, SeededRandom random, long untilUs) =>
-        simCluster.Events.Schedule(random.NextInRange(0, 2 * meanGapUs), () =>
+    private void ScheduleNext(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        long gapUs = random.NextInRange(0, 2 * meanGapUs);
+        simCluster.Events.Schedule(gapUs, () => InjectAndRepeat(simCluster, random, untilUs));
+    }
+
+    private void InjectAndRepeat(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        if (simCluster.Events.NowUs >= untilUs)
         {
-            if (simCluster.Events.NowUs < untilUs)
-            {
-                Inject(simCluster, random, untilUs);
-                ScheduleNext(simCluster, random, untilUs);
-            }
-        });
+            return;
+        }
+
+        Inject(simCluster, random, untilUs);
+        ScheduleNext(simCluster, random, untilUs);
+    }
 }

@@ -6,6 +6,8 @@ namespace Cairn.Simulation.Faults;
 /// <summary>Slows down a disk by a large factor for a while.</summary>
 public sealed class SlowDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
+    private const long LengthMinUs = 100_000;
+
     public override void Heal(SimCluster simCluster)
     {
         foreach (SimOsd osd in simCluster.Osds)
@@ -18,6 +20,8 @@ public sealed class SlowDiskFault(long meanGapUs, long lengthMaxUs) : RepeatedFa
     {
         SimOsd osd = random.Pick(simCluster.Osds);
         osd.Disk.SlowdownFactor = (int)random.NextInRange(5, 100);
-        simCluster.Events.Schedule(random.NextInRange(100_000, lengthMaxUs), () => osd.Disk.SlowdownFactor = 1);
+
+        long lengthUs = random.NextInRange(LengthMinUs, lengthMaxUs);
+        simCluster.Events.Schedule(lengthUs, () => osd.Disk.SlowdownFactor = 1);
     }
 }

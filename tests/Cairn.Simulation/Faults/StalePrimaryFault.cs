@@ -13,6 +13,9 @@ namespace Cairn.Simulation.Faults;
 public sealed class StalePrimaryFault(long meanGapUs, long lengthMaxUs) : RepeatedFault(meanGapUs)
 {
     private const long LengthMinUs = 1_500_000;
+    private const long MarkDownDelayMaxUs = 800_000;
+    private const long PeerDelayMinUs = 100_000;
+    private const long PeerDelayMaxUs = 700_000;
 
     public override void Heal(SimCluster simCluster)
     {
@@ -22,51 +25,58 @@ public sealed class StalePrimaryFault(long meanGapUs, long lengthMaxUs) : Repeat
 
     protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
     {
-        var primaries = simCluster
-            .Osds.Where(static o => o.Process?.Pgs.Any(static p => p.Group.IsPrimary) == true)
-            .ToList();
+        List<SimOsd> primaries = [.. simCluster.Osds.Where(IsPrimaryOfAnyPg)];
         if (primaries.Count == 0)
         {
             return;
         }
 
-        SimOsd osd = random.Pick(primaries);
-        var stale = simCluster
-            .Clients.Where(_ => random.NextBool(0.6))
-            .Select(static c => c.Address)
-            .Append(osd.Address)
-            .ToList();
+        SimOsd primary = random.Pick(primaries);
+        IEnumerable<Address> clients = simCluster.Clients.Select(static client => client.Address);
+        List<Address> stale = random.PickSome(clients, probability: 0.6);
+        stale.Add(primary.Address);
+
         bool isIsolated = random.NextBool(0.4);
-        var others = simCluster
-            .Subscribers.Append(Address.Monitor)
-            .Except(stale)
-            .Where(o => isIsolated || o.Role == Role.Monitor)
-            .ToList();
-        var cut = stale.SelectMany(b => others.SelectMany(o => new[] { (b, o), (o, b) })).ToList();
-        simCluster.Trace(
-            $"network: [{string.Join(' ', stale)}] are cut off from {(isIsolated ? "everything else" : "the monitor")}"
-        );
-        simCluster.Coverage.Count(
-            "fault",
-            isIsolated ? "primary isolated with its clients" : "primary unaware of being replaced"
-        );
-        cut.ForEach(c => simCluster.Network.Block(c.Item1, c.Item2));
-        if (!isIsolated && random.NextBool(0.5))
+        List<Address> others = [Address.Monitor];
+        if (isIsolated)
         {
-            long extraUs = random.NextInRange(100_000, 700_000);
-            simCluster
-                .Osds.Where(o => o != osd)
-                .ToList()
-                .ForEach(o => simCluster.Network.Delay(o.Address, osd.Address, extraUs));
+            others.AddRange(simCluster.Subscribers.Except(stale));
+            simCluster.Trace($"network: [{string.Join(' ', stale)}] are cut off from everything else");
+            simCluster.Coverage.Count("fault", "primary isolated with its clients");
+        }
+        else
+        {
+            simCluster.Trace($"network: [{string.Join(' ', stale)}] are cut off from the monitor");
+            simCluster.Coverage.Count("fault", "primary unaware of being replaced");
         }
 
-        simCluster.Events.Schedule(random.NextInRange(0, 800_000), () =>
-            simCluster.Monitor.Submit(SimCommands.MarkDown(osd.Id))
-        );
-        simCluster.Events.Schedule(random.NextInRange(LengthMinUs, Math.Max(LengthMinUs, lengthMaxUs)), () =>
+        List<DirectedLink> cut = [.. DirectedLink.ListAll(stale, others), .. DirectedLink.ListAll(others, stale)];
+        simCluster.Network.Block(cut);
+        if (!isIsolated && random.NextBool(0.5))
         {
-            cut.ForEach(c => simCluster.Network.Unblock(c.Item1, c.Item2));
+            DelayMessagesFromPeers(simCluster, random, primary);
+        }
+
+        long markDownDelayUs = random.NextInRange(0, MarkDownDelayMaxUs);
+        simCluster.Events.Schedule(markDownDelayUs, () => simCluster.Monitor.Submit(SimCommands.MarkDown(primary.Id)));
+
+        long lengthUs = random.NextInRange(LengthMinUs, Math.Max(LengthMinUs, lengthMaxUs));
+        simCluster.Events.Schedule(lengthUs, () =>
+        {
+            simCluster.Network.Unblock(cut);
             simCluster.Network.ClearDelays();
         });
+    }
+
+    private static bool IsPrimaryOfAnyPg(SimOsd osd) =>
+        osd.Process is not null && osd.Process.Pgs.Any(static host => host.Group.IsPrimary);
+
+    private static void DelayMessagesFromPeers(SimCluster simCluster, SeededRandom random, SimOsd primary)
+    {
+        long extraUs = random.NextInRange(PeerDelayMinUs, PeerDelayMaxUs);
+        foreach (SimOsd peer in simCluster.Osds.Where(osd => osd != primary))
+        {
+            simCluster.Network.Delay(peer.Address, primary.Address, extraUs);
+        }
     }
 }

@@ -10,9 +10,12 @@ namespace Cairn.Simulation.Network;
 /// </summary>
 public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOptions options)
 {
-    private readonly Dictionary<(Address From, Address To), Link> _links = [];
+    private const long LossNoticeMinUs = 1_000;
+    private const long LossNoticeMaxUs = 1_000_000;
+
+    private readonly Dictionary<DirectedLink, LinkState> _links = [];
     private readonly Dictionary<Address, INetworkNode> _nodes = [];
-    private readonly HashSet<(Address From, Address To)> _blocked = [];
+    private readonly HashSet<DirectedLink> _blocked = [];
 
     /// <summary>The number of messages delivered so far.</summary>
     public long Delivered { get; private set; }
@@ -25,40 +28,35 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
     /// <param name="onLost">Runs instead if the message is lost.</param>
     public void Send(Address from, Address to, Action deliver, Action? onLost = null)
     {
-        Link link = GetLink(from, to);
-        if (_blocked.Contains((from, to)) || !_nodes[to].IsRunning)
+        LinkState link = GetLink(from, to);
+        if (IsBlocked(from, to) || !_nodes[to].IsRunning)
         {
-            NotifyLoss(from, to);
-            onLost?.Invoke();
+            LoseMessage(from, to, onLost);
             return;
         }
 
-        long delay = random.NextBool(options.SlowShare)
-            ? random.NextInRange(options.DelayMaxUs, options.SlowDelayMaxUs)
-            : random.NextInRange(options.DelayMinUs, options.DelayMaxUs);
-        long arrival = Math.Max(events.NowUs + delay + link.ExtraUs, link.LastArrivalUs);
-        link.LastArrivalUs = arrival;
+        // A message cannot overtake an earlier one on the same link.
+        long latencyUs = PickLatencyUs() + link.ExtraUs;
+        long arrivalUs = Math.Max(events.NowUs + latencyUs, link.LastArrivalUs);
+        link.LastArrivalUs = arrivalUs;
+
         int session = link.Session;
         int processNumber = _nodes[to].ProcessNumber;
-        events.Schedule(arrival - events.NowUs, () =>
+        events.Schedule(arrivalUs - events.NowUs, Arrive);
+
+        void Arrive()
         {
-            // A message in flight is lost if the link is cut, the connection breaks, or the receiver dies.
-            if (
-                link.Session == session
-                && _nodes[to].ProcessNumber == processNumber
-                && _nodes[to].IsRunning
-                && !_blocked.Contains((from, to))
-            )
+            // A message in flight is lost if the connection breaks, the receiver dies, or the link is cut.
+            bool isSameConnection = link.Session == session;
+            if (!isSameConnection || !IsStillRunning(to, processNumber) || IsBlocked(from, to))
             {
-                Delivered++;
-                deliver();
+                LoseMessage(from, to, onLost);
+                return;
             }
-            else
-            {
-                NotifyLoss(from, to);
-                onLost?.Invoke();
-            }
-        });
+
+            Delivered++;
+            deliver();
+        }
     }
 
     /// <summary>Breaks the connection between two nodes. Both are notified within a second.</summary>
@@ -71,9 +69,13 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
     }
 
     /// <summary>Blocks all messages from one node to another. The opposite direction is unaffected.</summary>
-    public void Block(Address from, Address to) => _blocked.Add((from, to));
+    public void Block(Address from, Address to) => _blocked.Add(new DirectedLink(from, to));
 
-    public void Unblock(Address from, Address to) => _blocked.Remove((from, to));
+    public void Block(IEnumerable<DirectedLink> links) => _blocked.UnionWith(links);
+
+    public void Unblock(Address from, Address to) => _blocked.Remove(new DirectedLink(from, to));
+
+    public void Unblock(IEnumerable<DirectedLink> links) => _blocked.ExceptWith(links);
 
     public void UnblockAll() => _blocked.Clear();
 
@@ -82,13 +84,13 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
 
     public void ClearDelays()
     {
-        foreach (Link link in _links.Values)
+        foreach (LinkState link in _links.Values)
         {
             link.ExtraUs = 0;
         }
     }
 
-    public bool IsBlocked(Address from, Address to) => _blocked.Contains((from, to));
+    public bool IsBlocked(Address from, Address to) => _blocked.Contains(new DirectedLink(from, to));
 
     /// <summary>Breaks all connections of a node that died, as its peers would see them refused or reset.</summary>
     public void BreakAll(Address address)
@@ -99,46 +101,75 @@ public sealed class SimNetwork(EventQueue events, SeededRandom random, NetworkOp
         }
     }
 
-    // A sender is notified of losses late and at a limited rate, as by a TCP stack after its retries.
-    private void NotifyLoss(Address at, Address other)
+    private long PickLatencyUs()
     {
-        Link link = GetLink(at, other);
-        if (link.NoticePending)
+        if (random.NextBool(options.SlowShare))
+        {
+            return random.NextInRange(options.DelayMaxUs, options.SlowDelayMaxUs);
+        }
+
+        return random.NextInRange(options.DelayMinUs, options.DelayMaxUs);
+    }
+
+    private bool IsStillRunning(Address address, int processNumber)
+    {
+        INetworkNode node = _nodes[address];
+        return node.ProcessNumber == processNumber && node.IsRunning;
+    }
+
+    private void LoseMessage(Address from, Address to, Action? onLost)
+    {
+        NotifyLoss(from, to);
+        onLost?.Invoke();
+    }
+
+    /// <summary>
+    /// Notifies a sender of losses late and at a limited rate, as a TCP stack does after its retries.
+    /// </summary>
+    private void NotifyLoss(Address sender, Address receiver)
+    {
+        LinkState link = GetLink(sender, receiver);
+        if (link.IsNoticePending)
         {
             return;
         }
 
-        link.NoticePending = true;
-        int processNumber = _nodes[at].ProcessNumber;
-        events.Schedule(random.NextInRange(1_000, 1_000_000), () =>
+        link.IsNoticePending = true;
+        int processNumber = _nodes[sender].ProcessNumber;
+        long delayUs = random.NextInRange(LossNoticeMinUs, LossNoticeMaxUs);
+        events.Schedule(delayUs, () =>
         {
-            link.NoticePending = false;
-            if (_nodes[at].ProcessNumber == processNumber && _nodes[at].IsRunning)
+            link.IsNoticePending = false;
+            if (IsStillRunning(sender, processNumber))
             {
-                _nodes[at].OnConnectionLost(other);
+                _nodes[sender].OnConnectionLost(receiver);
             }
         });
     }
 
-    private Link GetLink(Address from, Address to)
+    private LinkState GetLink(Address from, Address to)
     {
-        if (!_links.TryGetValue((from, to), out Link? link))
+        var key = new DirectedLink(from, to);
+        if (!_links.TryGetValue(key, out LinkState? link))
         {
-            _links[(from, to)] = link = new Link();
+            link = new LinkState();
+            _links[key] = link;
         }
 
         return link;
     }
 
-    private sealed class Link
+    private sealed class LinkState
     {
         public long LastArrivalUs { get; set; }
 
+        /// <summary>The delay that a fault adds to every message.</summary>
         public long ExtraUs { get; set; }
 
-        /// <summary>Grows when the connection breaks.</summary>
+        /// <summary>The number of times that the connection has been broken.</summary>
         public int Session { get; set; }
 
-        public bool NoticePending { get; set; }
+        /// <summary>Whether the sender is about to be notified of a loss.</summary>
+        public bool IsNoticePending { get; set; }
     }
 }

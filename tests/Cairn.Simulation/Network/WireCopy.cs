@@ -21,7 +21,14 @@ public static class WireCopy
         return PgMessageCodec.Decode(header.WrittenSpan, Join(payload));
     }
 
-    public static OsdOp Create(OsdOpFrame request) => ((OsdOpFrame)Encode(request).Decode()).Op;
+    public static OsdOp Create(OsdOpFrame request)
+    {
+        var copy = (OsdOpFrame)Clone(request);
+        return copy.Op;
+    }
+
+    /// <summary>Returns a frame that shares no memory with the given one.</summary>
+    public static Frame Clone(Frame frame) => Encode(frame).Decode();
 
     public static EncodedFrame Encode(Frame frame)
     {
@@ -33,17 +40,15 @@ public static class WireCopy
 
     private static byte[] Join(List<ReadOnlyMemory<byte>> payload)
     {
-        byte[] data = GC.AllocateUninitializedArray<byte>(payload.Sum(static p => p.Length));
-        int at = 0;
+        int length = payload.Sum(static part => part.Length);
+        byte[] data = GC.AllocateUninitializedArray<byte>(length);
+        int offset = 0;
         foreach (ReadOnlyMemory<byte> part in payload)
         {
-            part.CopyTo(data.AsMemory(at));
-            at += part.Length;
+            part.CopyTo(data.AsMemory(offset));
+            offset += part.Length;
         }
 
         return data;
     }
-
-    /// <summary>Returns a frame that shares no memory with the given one.</summary>
-    public static Frame Clone(Frame frame) => Encode(frame).Decode();
 }

@@ -20,11 +20,12 @@ public sealed record ModelCollection
     public ImmutableSortedDictionary<Eversion, byte[]> Log { get; init; } =
         ImmutableSortedDictionary<Eversion, byte[]>.Empty;
 
-    public ModelCollection Update(ObjectId id, Func<ModelObject, ModelObject> update) =>
-        this with
-        {
-            Objects = Objects.SetItem(id, update(Objects.GetValueOrDefault(id, ModelObject.Empty))),
-        };
+    /// <summary>Changes an object. If the object does not exist, the change is applied to an empty one.</summary>
+    public ModelCollection Update(ObjectId id, Func<ModelObject, ModelObject> update)
+    {
+        ModelObject current = Objects.GetValueOrDefault(id, ModelObject.Empty);
+        return this with { Objects = Objects.SetItem(id, update(current)) };
+    }
 
     /// <summary>
     /// Creates a snapshot clone of an object. Like the real store, it first removes an existing clone with that ID.
@@ -50,17 +51,28 @@ public sealed record ModelCollection
         }
 
         ModelCollection rest = this with { Objects = Objects.Remove(id) };
-        return id.IsPending ? rest
-            : id.Snapshot != ObjectId.Head ? rest.Update(GetNextNewer(id), o => o with { Older = removed.Older })
-            : removed.Older == 0 ? rest
-            : rest with
-            {
-                Objects = rest.Objects.RemoveRange(
-                    rest.Objects.Keys.Where(o => o.HeadId.Equals(id) && !o.IsPending).ToList()
-                ),
-            };
+        if (id.IsPending)
+        {
+            return rest;
+        }
+
+        if (id.Snapshot != ObjectId.Head)
+        {
+            // Each version links to the next older clone, so the next newer version must now skip the removed one.
+            return rest.Update(GetNextNewer(id), newer => newer with { Older = removed.Older });
+        }
+
+        bool hasClones = removed.Older != 0;
+        if (!hasClones)
+        {
+            return rest;
+        }
+
+        List<ObjectId> clones = [.. rest.Objects.Keys.Where(other => other.HeadId.Equals(id) && !other.IsPending)];
+        return rest with { Objects = rest.Objects.RemoveRange(clones) };
     }
 
+    /// <summary>Returns the next newer clone of a snapshot clone, or the head if there is none.</summary>
     public ObjectId GetNextNewer(ObjectId clone)
     {
         ObjectId id = clone.HeadId;
@@ -75,4 +87,11 @@ public sealed record ModelCollection
     /// <summary>Like <see cref="Update"/>, but does nothing if the object does not exist.</summary>
     public ModelCollection UpdateExisting(ObjectId id, Func<ModelObject, ModelObject> update) =>
         Objects.ContainsKey(id) ? Update(id, update) : this;
+
+    /// <summary>
+    /// Lists the metadata from the key <paramref name="from"/> up to, but excluding, <paramref name="to"/>.
+    /// </summary>
+    public IEnumerable<KeyValuePair<string, byte[]>> ListMeta(string from, string to) =>
+        Meta.SkipWhile(entry => string.CompareOrdinal(entry.Key, from) < 0)
+            .TakeWhile(entry => string.CompareOrdinal(entry.Key, to) < 0);
 }

@@ -14,7 +14,7 @@ public sealed record ModelObject
 
     public byte[] Data { get; init; } = [];
 
-    /// <summary>Which of its bytes are allocated. All others are holes and read as zeros.</summary>
+    /// <summary>Which bytes of the data are allocated. All others are holes and read as zeros.</summary>
     public bool[] IsStored { get; init; } = [];
 
     public Eversion Version { get; init; }
@@ -73,16 +73,21 @@ public sealed record ModelObject
     {
         byte[] data = new byte[checked((int)size)];
         bool[] stored = new bool[data.Length];
-        Data.AsSpan(0, Math.Min(Data.Length, data.Length)).CopyTo(data);
-        IsStored.AsSpan(0, Math.Min(Data.Length, data.Length)).CopyTo(stored);
+        int keptLength = Math.Min(Data.Length, data.Length);
+        Data.AsSpan(0, keptLength).CopyTo(data);
+        IsStored.AsSpan(0, keptLength).CopyTo(stored);
         return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
     }
 
     /// <summary>
     /// Counts the bytes at the start that have the same value and the same allocation in both objects.
     /// </summary>
-    public int CountEqualLeadingBytes(ModelObject other) =>
-        Math.Min(Data.AsSpan().CommonPrefixLength(other.Data), IsStored.AsSpan().CommonPrefixLength(other.IsStored));
+    public int CountEqualLeadingBytes(ModelObject other)
+    {
+        int equalData = Data.AsSpan().CommonPrefixLength(other.Data);
+        int equalAllocation = IsStored.AsSpan().CommonPrefixLength(other.IsStored);
+        return Math.Min(equalData, equalAllocation);
+    }
 
     /// <summary>Counts the allocated bytes that differ from those of the next newer clone or the head.</summary>
     public long CountBytesNotSharedWith(ModelObject newer)
@@ -90,8 +95,10 @@ public sealed record ModelObject
         long count = 0;
         for (int at = CountEqualLeadingBytes(newer); at < Data.Length; at++)
         {
-            count +=
-                IsStored[at] && !(at < newer.Data.Length && newer.IsStored[at] && newer.Data[at] == Data[at]) ? 1 : 0;
+            if (IsStored[at] && !newer.StoresByte(at, Data[at]))
+            {
+                count++;
+            }
         }
 
         return count;
@@ -116,6 +123,9 @@ public sealed record ModelObject
         return Crc32C.Append(crc, BitConverter.GetBytes(Xattrs.Count));
     }
 
+    private bool StoresByte(int offset, byte value) =>
+        offset < Data.Length && IsStored[offset] && Data[offset] == value;
+
     /// <summary>Copies the object except for the data in a range, which the caller must fill.</summary>
     private ModelObject CopyAround(int start, int count, bool isStored)
     {
@@ -131,7 +141,8 @@ public sealed record ModelObject
 
         // Both objects share the allocation array if it does not change.
         bool[] stored = IsStored;
-        if (stored.Length != data.Length || stored.AsSpan(start, count).Contains(!isStored))
+        bool changesAllocation = stored.Length != data.Length || stored.AsSpan(start, count).Contains(!isStored);
+        if (changesAllocation)
         {
             stored = new bool[data.Length];
             IsStored.CopyTo(stored, 0);
@@ -139,7 +150,7 @@ public sealed record ModelObject
         }
 
         // Only a complete overwrite clears the corruption.
-        bool isComplete = start == 0 && count >= Data.Length;
-        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !isComplete };
+        bool isCompleteOverwrite = start == 0 && count >= Data.Length;
+        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !isCompleteOverwrite };
     }
 }

@@ -1,7 +1,10 @@
-using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using StoreContent = System.Collections.Immutable.ImmutableSortedDictionary<
+    Cairn.Maps.PgId,
+    Cairn.Simulation.Stores.ModelCollection
+>;
 
 namespace Cairn.Simulation.Stores;
 
@@ -11,32 +14,34 @@ namespace Cairn.Simulation.Stores;
 /// </summary>
 public sealed class ModelStore : IObjectCatalog
 {
-    private readonly Queue<(ulong Ticket, ImmutableSortedDictionary<PgId, ModelCollection> Content)> _unflushed = new();
+    private static readonly Comparer<ObjectId> NamespaceOrder = Comparer<ObjectId>.Create(CompareByNamespace);
+
+    private readonly Queue<UnflushedState> _unflushed = new();
     private readonly Dictionary<(byte[] Older, byte[] Newer), long> _unsharedBytes = [];
-    private ImmutableSortedDictionary<PgId, ModelCollection> _durable = ImmutableSortedDictionary<
-        PgId,
-        ModelCollection
-    >.Empty;
+    private StoreContent _durable = StoreContent.Empty;
     private ulong _lastTicket;
 
     /// <summary>The state that readers see, which includes everything submitted.</summary>
-    public ImmutableSortedDictionary<PgId, ModelCollection> Content { get; private set; } =
-        ImmutableSortedDictionary<PgId, ModelCollection>.Empty;
+    public StoreContent Content { get; private set; } = StoreContent.Empty;
 
     public int UnflushedCount => _unflushed.Count;
+
+    /// <summary>The number of objects that <see cref="ListByNamespace"/> has returned.</summary>
+    public long ListedByNamespace { get; private set; }
 
     /// <returns>A sequential ticket to pass to <see cref="Flush"/>.</returns>
     public ulong Submit(PgId pg, StoreTransaction transaction)
     {
         Content = TransactionApplier.Apply(Content, pg, transaction);
-        _unflushed.Enqueue((++_lastTicket, Content));
+        _lastTicket++;
+        _unflushed.Enqueue(new UnflushedState(_lastTicket, Content));
         return _lastTicket;
     }
 
     /// <summary>Makes everything up to a ticket durable.</summary>
     public void Flush(ulong ticket)
     {
-        while (_unflushed.TryPeek(out var first) && first.Ticket <= ticket)
+        while (_unflushed.TryPeek(out UnflushedState first) && first.Ticket <= ticket)
         {
             _durable = first.Content;
             _unflushed.Dequeue();
@@ -48,9 +53,9 @@ public sealed class ModelStore : IObjectCatalog
     /// </summary>
     public void Crash(int survivors)
     {
-        for (int i = 0; i < survivors && _unflushed.TryDequeue(out var next); i++)
+        foreach (UnflushedState survivor in _unflushed.Take(survivors))
         {
-            _durable = next.Content;
+            _durable = survivor.Content;
         }
 
         _unflushed.Clear();
@@ -60,25 +65,36 @@ public sealed class ModelStore : IObjectCatalog
     /// <summary>
     /// Returns to an earlier state, like a disk that ignores flushes or a store whose WAL was truncated.
     /// </summary>
-    public void LoseWritesSince(ImmutableSortedDictionary<PgId, ModelCollection> earlier) =>
-        Content = _durable = earlier;
+    public void LoseWritesSince(StoreContent earlier)
+    {
+        _durable = earlier;
+        Content = earlier;
+    }
 
     /// <summary>Silently corrupts an object's data on disk.</summary>
-    /// <returns>False if the object does not exist, has no data, or has unflushed changes.</returns>
+    /// <returns>False if the object does not exist or has no data, or if the store has unflushed changes.</returns>
     public bool Corrupt(PgId pg, ObjectId id)
     {
-        if (
-            _unflushed.Count > 0
-            || !Content.TryGetValue(pg, out ModelCollection? collection)
-            || !collection.Objects.TryGetValue(id, out ModelObject? found)
-            || found.Data.Length == 0
-            || (id.Snapshot != ObjectId.Head && ListChangedRanges(pg, id).Count == 0)
-        )
+        if (_unflushed.Count > 0)
         {
-            return false; // A snapshot clone with no data of its own has nothing to corrupt.
+            return false;
         }
 
-        Content = _durable = Content.SetItem(pg, collection.Update(id, static o => o with { Corrupt = true }));
+        ModelObject? found = Find(pg, id);
+        if (found is null || found.Data.Length == 0)
+        {
+            return false;
+        }
+
+        // A snapshot clone with no data of its own has nothing to corrupt.
+        if (id.Snapshot != ObjectId.Head && ListChangedRanges(pg, id).Count == 0)
+        {
+            return false;
+        }
+
+        ModelCollection corrupted = Content[pg].Update(id, static o => o with { Corrupt = true });
+        Content = Content.SetItem(pg, corrupted);
+        _durable = Content;
         return true;
     }
 
@@ -86,7 +102,8 @@ public sealed class ModelStore : IObjectCatalog
     /// <exception cref="ModelReadException">The data does not match its checksum.</exception>
     public ReadOnlyMemory<byte>? Read(PgId pg, ObjectId id, ulong offset, ulong length)
     {
-        if (Find(pg, id) is not { } found)
+        ModelObject? found = Find(pg, id);
+        if (found is null)
         {
             return null;
         }
@@ -96,17 +113,25 @@ public sealed class ModelStore : IObjectCatalog
             throw new ModelReadException($"object {id} of pg {pg}: the data does not match its checksum");
         }
 
-        int from = (int)Math.Min(offset, (ulong)found.Data.Length);
-        return found.Data.AsMemory(from, (int)Math.Min(length, (ulong)(found.Data.Length - from)));
+        int start = (int)Math.Min(offset, (ulong)found.Data.Length);
+        int count = (int)Math.Min(length, (ulong)(found.Data.Length - start));
+        return found.Data.AsMemory(start, count);
     }
 
     /// <summary>
     /// Whether the log entry exists but could be lost in a crash. After a split, it may still be stored in the parent
     /// PG.
     /// </summary>
-    public bool IsVolatile(PgId pg, Eversion version) =>
-        Content.GetValueOrDefault(pg)?.Log.ContainsKey(version) == true
-        && !_durable.Any(c => c.Key.Pool == pg.Pool && c.Value.Log.ContainsKey(version));
+    public bool IsVolatile(PgId pg, Eversion version)
+    {
+        if (!GetCollection(pg).Log.ContainsKey(version))
+        {
+            return false;
+        }
+
+        bool isDurable = _durable.Any(stored => stored.Key.Pool == pg.Pool && stored.Value.Log.ContainsKey(version));
+        return !isDurable;
+    }
 
     public bool CollectionExists(PgId pg) => Content.ContainsKey(pg);
 
@@ -122,66 +147,79 @@ public sealed class ModelStore : IObjectCatalog
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
         bool[] stored = Find(pg, id)?.IsStored ?? [];
-        ulong end = Math.Min((ulong)stored.Length, offset + Math.Min(length, ulong.MaxValue - offset));
-        List<StoredRange> found = [];
-        for (ulong at = offset; at < end; )
+        ulong requestedEnd = offset + Math.Min(length, ulong.MaxValue - offset);
+        ulong end = Math.Min((ulong)stored.Length, requestedEnd);
+
+        // Each iteration covers a run of bytes that are either all allocated or all holes.
+        List<StoredRange> ranges = [];
+        ulong runStart = offset;
+        while (runStart < end)
         {
-            int run = stored.AsSpan((int)at..(int)end).IndexOf(!stored[at]);
-            ulong next = run < 0 ? end : at + (ulong)run;
-            if (stored[at])
+            bool isAllocated = stored[runStart];
+            int runLength = stored.AsSpan((int)runStart..(int)end).IndexOf(!isAllocated);
+            ulong runEnd = runLength < 0 ? end : runStart + (ulong)runLength;
+            if (isAllocated)
             {
-                StoredRange.Append(found, at, next);
+                StoredRange.Append(ranges, runStart, runEnd);
             }
 
-            at = next;
+            runStart = runEnd;
         }
 
-        return found;
+        return ranges;
     }
 
     /// <remarks>
-    /// Returns exactly the ranges that differ or are allocated in only one of the two. A real store reports everything
-    /// that was written, so code that relies on more is caught.
+    /// Returns exactly the ranges in which the clone and its next newer version differ in data or allocation. A real
+    /// store reports everything that was written, so code that relies on more is caught.
     /// </remarks>
     public IReadOnlyList<StoredRange> ListChangedRanges(PgId pg, ObjectId clone)
     {
         ModelCollection collection = Content[pg];
-        if (collection.Objects[clone] is { Corrupt: true } corrupt)
+        ModelObject older = collection.Objects[clone];
+        if (older.Corrupt)
         {
             // The corrupt data belonged to this clone, and still does regardless of what happens to newer versions.
-            return [new StoredRange(0, (ulong)corrupt.Data.Length)];
+            return [new StoredRange(0, (ulong)older.Data.Length)];
         }
 
-        ModelObject older = collection.Objects[clone],
-            later = collection.Objects[collection.GetNextNewer(clone)];
-        List<StoredRange> found = [];
-        bool Differs(int at) =>
-            at < later.Data.Length
-                ? older.Data[at] != later.Data[at] || older.IsStored[at] != later.IsStored[at]
-                : older.IsStored[at];
-        for (int at = older.CountEqualLeadingBytes(later); at < older.Data.Length; at++)
+        ModelObject newer = collection.Objects[collection.GetNextNewer(clone)];
+        List<StoredRange> ranges = [];
+        int at = older.CountEqualLeadingBytes(newer);
+        while (at < older.Data.Length)
         {
+            if (!DiffersAt(older, newer, at))
+            {
+                at++;
+                continue;
+            }
+
             int start = at;
-            while (at < older.Data.Length && Differs(at))
+            while (at < older.Data.Length && DiffersAt(older, newer, at))
             {
                 at++;
             }
 
-            if (at > start)
-            {
-                StoredRange.Append(found, (ulong)start, (ulong)at);
-            }
+            StoredRange.Append(ranges, (ulong)start, (ulong)at);
         }
 
-        return found;
+        return ranges;
     }
 
     public long GetCloneBytes(PgId pg)
     {
-        ModelCollection collection = Content.GetValueOrDefault(pg) ?? ModelCollection.Empty;
-        return collection
-            .Objects.Where(static o => o.Value.Older != 0)
-            .Sum(o => CountUnsharedBytes(collection.Objects[o.Key.AtSnapshot(o.Value.Older)], o.Value));
+        ModelCollection collection = GetCollection(pg);
+        long bytes = 0;
+        foreach ((ObjectId id, ModelObject newer) in collection.Objects)
+        {
+            if (newer.Older != 0)
+            {
+                ModelObject clone = collection.Objects[id.AtSnapshot(newer.Older)];
+                bytes += CountUnsharedBytes(clone, newer);
+            }
+        }
+
+        return bytes;
     }
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Find(pg, id)?.Xattrs.GetValueOrDefault(name);
@@ -191,63 +229,106 @@ public sealed class ModelStore : IObjectCatalog
 
     public byte[]? GetOmap(PgId pg, ObjectId id, string key) => Find(pg, id)?.Omap.GetValueOrDefault(key);
 
-    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max) =>
-        (Find(pg, id)?.Omap ?? ModelObject.Empty.Omap).Where(e => range.Contains(e.Key)) is var entries
-        && range.IsReverse
-            ? [.. entries.Reverse().Take(max)]
-            : [.. entries.Take(max)];
+    public IReadOnlyList<KeyValuePair<string, byte[]>> ListOmap(PgId pg, ObjectId id, OmapRange range, int max)
+    {
+        ModelObject found = Find(pg, id) ?? ModelObject.Empty;
+        IEnumerable<KeyValuePair<string, byte[]>> entries = found.Omap.Where(entry => range.Contains(entry.Key));
+        if (range.IsReverse)
+        {
+            entries = entries.Reverse();
+        }
 
-    public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max) =>
-        [
-            .. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty)
-                .Objects.SkipWhile(o => after is not null && o.Key.CompareTo(after) <= 0)
-                .Where(static o => o.Key.Snapshot == ObjectId.Head)
-                .Take(max)
-                .Select(static o => (o.Key, o.Value.Stat)),
-        ];
+        return [.. entries.Take(max)];
+    }
 
-    /// <summary>The number of objects that <see cref="ListByNamespace"/> has returned.</summary>
-    public long ListedByNamespace { get; private set; }
+    public IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListObjects(PgId pg, ObjectId? after, int max)
+    {
+        IEnumerable<KeyValuePair<ObjectId, ModelObject>> objects = GetCollection(pg).Objects;
+        if (after is not null)
+        {
+            objects = objects.SkipWhile(entry => entry.Key.CompareTo(after) <= 0);
+        }
+
+        var heads = objects.Where(static entry => entry.Key.Snapshot == ObjectId.Head);
+        return [.. heads.Take(max).Select(static head => (head.Key, head.Value.Stat))];
+    }
 
     public IReadOnlyList<ObjectId> ListByNamespace(PgId pg, ObjectId? after, int max, Func<ObjectId, bool> isSkipped)
     {
-        Comparer<ObjectId> order = Comparer<ObjectId>.Create(
-            static (a, b) =>
-                string.CompareOrdinal(a.Namespace, b.Namespace) is not 0 and var byNamespace ? byNamespace
-                : a.Snapshot != b.Snapshot ? a.Snapshot.CompareTo(b.Snapshot)
-                : a.CompareTo(b)
-        );
-        ObjectId[] listed =
-        [
-            .. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty)
-                .Objects.Keys.Where(id => (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0) && !isSkipped(id))
-                .Where(id => after is null || order.Compare(id, after) > 0)
-                .Order(order)
-                .Take(max),
-        ];
+        List<ObjectId> candidates = [];
+        foreach (ObjectId id in GetCollection(pg).Objects.Keys)
+        {
+            bool isHeadInDefaultNamespace = id.Snapshot == ObjectId.Head && id.Namespace.Length == 0;
+            if (isHeadInDefaultNamespace || isSkipped(id))
+            {
+                continue;
+            }
+
+            if (after is null || NamespaceOrder.Compare(id, after) > 0)
+            {
+                candidates.Add(id);
+            }
+        }
+
+        ObjectId[] listed = [.. candidates.Order(NamespaceOrder).Take(max)];
         ListedByNamespace += listed.Length;
         return listed;
     }
 
-    public byte[]? GetMeta(PgId pg, string key) => Content.GetValueOrDefault(pg)?.Meta.GetValueOrDefault(key);
+    public byte[]? GetMeta(PgId pg, string key) => GetCollection(pg).Meta.GetValueOrDefault(key);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> ListMeta(PgId pg, string from, string to) =>
-        [
-            .. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty)
-                .Meta.SkipWhile(e => string.CompareOrdinal(e.Key, from) < 0)
-                .TakeWhile(e => string.CompareOrdinal(e.Key, to) < 0),
-        ];
+        [.. GetCollection(pg).ListMeta(from, to)];
 
-    public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) =>
-        [.. (Content.GetValueOrDefault(pg) ?? ModelCollection.Empty).Log];
+    public IReadOnlyList<KeyValuePair<Eversion, byte[]>> ListLog(PgId pg) => [.. GetCollection(pg).Log];
+
+    private static int CompareByNamespace(ObjectId a, ObjectId b)
+    {
+        int byNamespace = string.CompareOrdinal(a.Namespace, b.Namespace);
+        if (byNamespace != 0)
+        {
+            return byNamespace;
+        }
+
+        if (a.Snapshot != b.Snapshot)
+        {
+            return a.Snapshot.CompareTo(b.Snapshot);
+        }
+
+        return a.CompareTo(b);
+    }
+
+    private static bool DiffersAt(ModelObject older, ModelObject newer, int offset)
+    {
+        if (offset >= newer.Data.Length)
+        {
+            return older.IsStored[offset];
+        }
+
+        return older.Data[offset] != newer.Data[offset] || older.IsStored[offset] != newer.IsStored[offset];
+    }
 
     /// <summary>
-    /// Every report of a PG asks for this, so it is cached by the identity of the data, which is immutable.
+    /// Counts the bytes that a clone does not share with its next newer version. Every report of a PG needs the count,
+    /// so it is cached by the identity of the data arrays, which are immutable.
     /// </summary>
-    private long CountUnsharedBytes(ModelObject older, ModelObject newer) =>
-        _unsharedBytes.TryGetValue((older.Data, newer.Data), out long known)
-            ? known
-            : _unsharedBytes[(older.Data, newer.Data)] = older.CountBytesNotSharedWith(newer);
+    private long CountUnsharedBytes(ModelObject older, ModelObject newer)
+    {
+        var key = (older.Data, newer.Data);
+        if (!_unsharedBytes.TryGetValue(key, out long count))
+        {
+            count = older.CountBytesNotSharedWith(newer);
+            _unsharedBytes[key] = count;
+        }
+
+        return count;
+    }
+
+    /// <summary>Returns a PG's collection, or an empty one if it does not exist.</summary>
+    private ModelCollection GetCollection(PgId pg) => Content.GetValueOrDefault(pg) ?? ModelCollection.Empty;
 
     private ModelObject? Find(PgId pg, ObjectId id) => Content.GetValueOrDefault(pg)?.Objects.GetValueOrDefault(id);
+
+    /// <summary>The contents of the store right after a transaction that has not been flushed.</summary>
+    private readonly record struct UnflushedState(ulong Ticket, StoreContent Content);
 }

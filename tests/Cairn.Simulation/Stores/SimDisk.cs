@@ -12,9 +12,13 @@ namespace Cairn.Simulation.Stores;
 /// </summary>
 public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions options)
 {
-    private readonly List<(ulong Ticket, Action Durable)> _waiting = [];
-    private bool _flushing;
-    private int _processNumber;
+    private const long ReadMinUs = 20;
+
+    private readonly List<PendingWrite> _waiting = [];
+    private bool _isFlushing;
+
+    /// <summary>The number of crashes so far. An operation that was started before a crash never completes.</summary>
+    private int _crashCount;
 
     public ModelStore Store { get; } = new();
 
@@ -25,24 +29,27 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
 
     public void Submit(PgId pg, StoreTransaction transaction, Action durable)
     {
-        _waiting.Add((Store.Submit(pg, transaction), durable));
-        if (!_flushing)
+        ulong ticket = Store.Submit(pg, transaction);
+        _waiting.Add(new PendingWrite(ticket, durable));
+        if (!_isFlushing)
         {
             StartFlush();
         }
     }
 
-    /// <summary>Reads the state at some point between now and the completion.</summary>
+    /// <summary>Reads the state that the object has either now or when the read completes.</summary>
     public void Read(PgId pg, ObjectId id, ulong offset, ulong length, Action<ReadOnlyMemory<byte>?, string?> onRead)
     {
-        int processNumber = _processNumber;
-        bool early = random.NextBool(0.5);
-        (ReadOnlyMemory<byte>? Data, string? Error) result = early ? TryRead(pg, id, offset, length) : default;
-        events.Schedule(random.NextInRange(20, options.ReadMaxUs) * SlowdownFactor, () =>
+        int crashCount = _crashCount;
+        bool readsEarly = random.NextBool(0.5);
+        ReadResult? earlyResult = readsEarly ? TryRead(pg, id, offset, length) : null;
+
+        long durationUs = random.NextInRange(ReadMinUs, options.ReadMaxUs) * SlowdownFactor;
+        events.Schedule(durationUs, () =>
         {
-            if (processNumber == _processNumber)
+            if (crashCount == _crashCount)
             {
-                result = early ? result : TryRead(pg, id, offset, length);
+                ReadResult result = earlyResult ?? TryRead(pg, id, offset, length);
                 onRead(result.Data, result.Error);
             }
         });
@@ -51,64 +58,85 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
     /// <summary>Simulates a process crash, possibly with a power loss. Pending operations never complete.</summary>
     public void Crash()
     {
-        _processNumber++;
-        _flushing = false;
+        _crashCount++;
+        _isFlushing = false;
         _waiting.Clear();
-        Store.Crash(random.NextBelow(Store.UnflushedCount + 1));
+
+        int survivors = random.NextBelow(Store.UnflushedCount + 1);
+        Store.Crash(survivors);
     }
 
-    private (ReadOnlyMemory<byte>? Data, string? Error) TryRead(PgId pg, ObjectId id, ulong offset, ulong length)
+    private ReadResult TryRead(PgId pg, ObjectId id, ulong offset, ulong length)
     {
         try
         {
-            return (Store.Read(pg, id, offset, length), null);
+            return new ReadResult(Store.Read(pg, id, offset, length), Error: null);
         }
         catch (ModelReadException e)
         {
-            return (null, e.Message);
+            return new ReadResult(Data: null, e.Message);
         }
     }
 
     private void StartFlush()
     {
-        _flushing = true;
-        int processNumber = _processNumber;
-        int covered = _waiting.Count;
-        long durationUs = random.NextBool(options.SlowShare)
-            ? random.NextInRange(options.FlushMaxUs, options.SlowFlushMaxUs)
-            : random.NextInRange(options.FlushMinUs, options.FlushMaxUs);
-        ScheduleStep(done: 0);
+        _isFlushing = true;
+        int crashCount = _crashCount;
+        int writeCount = _waiting.Count;
 
-        // Wait in steps, so that a disk that has recovered speeds up immediately.
-        void ScheduleStep(int done) => events.Schedule(durationUs, () =>
+        // A slow disk waits for the normal duration several times, so that it speeds up as soon as it has recovered.
+        long stepUs = PickFlushDurationUs();
+        int stepsDone = 0;
+        events.Schedule(stepUs, OnStepDone);
+
+        void OnStepDone()
+        {
+            if (crashCount != _crashCount)
             {
-                if (processNumber != _processNumber)
-                {
-                    return;
-                }
+                return;
+            }
 
-                if (done + 1 < SlowdownFactor)
-                {
-                    ScheduleStep(done + 1);
-                }
-                else
-                {
-                    EndFlush(covered);
-                }
-            });
+            stepsDone++;
+            if (stepsDone < SlowdownFactor)
+            {
+                events.Schedule(stepUs, OnStepDone);
+            }
+            else
+            {
+                EndFlush(writeCount);
+            }
+        }
     }
 
-    private void EndFlush(int covered)
+    private long PickFlushDurationUs()
     {
-        List<(ulong Ticket, Action Durable)> done = _waiting.GetRange(0, covered);
-        _waiting.RemoveRange(0, covered);
-        Store.Flush(done[^1].Ticket);
-        _flushing = false;
+        if (random.NextBool(options.SlowShare))
+        {
+            return random.NextInRange(options.FlushMaxUs, options.SlowFlushMaxUs);
+        }
+
+        return random.NextInRange(options.FlushMinUs, options.FlushMaxUs);
+    }
+
+    private void EndFlush(int writeCount)
+    {
+        List<PendingWrite> flushed = _waiting.GetRange(0, writeCount);
+        _waiting.RemoveRange(0, writeCount);
+        Store.Flush(flushed[^1].Ticket);
+
+        _isFlushing = false;
         if (_waiting.Count > 0)
         {
             StartFlush();
         }
 
-        done.ForEach(static d => d.Durable());
+        foreach (PendingWrite write in flushed)
+        {
+            write.OnDurable();
+        }
     }
+
+    private readonly record struct PendingWrite(ulong Ticket, Action OnDurable);
+
+    private readonly record struct ReadResult(ReadOnlyMemory<byte>? Data, string? Error);
 }

@@ -1,8 +1,11 @@
-using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using StoreContent = System.Collections.Immutable.ImmutableSortedDictionary<
+    Cairn.Maps.PgId,
+    Cairn.Simulation.Stores.ModelCollection
+>;
 
 namespace Cairn.Simulation.Stores;
 
@@ -12,27 +15,35 @@ namespace Cairn.Simulation.Stores;
 /// </summary>
 public static class TransactionApplier
 {
-    public static ImmutableSortedDictionary<PgId, ModelCollection> Apply(
-        ImmutableSortedDictionary<PgId, ModelCollection> content,
-        PgId pg,
-        StoreTransaction transaction
-    )
+    public static StoreContent Apply(StoreContent content, PgId pg, StoreTransaction transaction)
     {
         foreach (StoreOp op in transaction.Ops)
         {
             content = op switch
             {
-                CreateCollection => content.ContainsKey(pg) ? content : content.Add(pg, ModelCollection.Empty),
+                CreateCollection => Create(content, pg),
                 RemoveCollection => content.Remove(pg),
                 SplitCollection split => Split(content, pg, split),
-                _ => content.SetItem(pg, Apply(Require(content, pg), op)),
+                _ => Modify(content, pg, op),
             };
         }
 
         return content;
     }
 
-    private static ModelCollection Require(ImmutableSortedDictionary<PgId, ModelCollection> content, PgId pg)
+    private static StoreContent Create(StoreContent content, PgId pg) =>
+        content.ContainsKey(pg) ? content : content.Add(pg, ModelCollection.Empty);
+
+    private static StoreContent Modify(StoreContent content, PgId pg, StoreOp op)
+    {
+        ModelCollection collection = GetCollection(content, pg);
+        ModelCollection modified = op is PerObjectStoreOp objectOp
+            ? ApplyToObject(collection, objectOp)
+            : ApplyToMetaOrLog(collection, op);
+        return content.SetItem(pg, modified);
+    }
+
+    private static ModelCollection GetCollection(StoreContent content, PgId pg)
     {
         Invariant.Require(
             content.TryGetValue(pg, out ModelCollection? collection),
@@ -41,56 +52,85 @@ public static class TransactionApplier
         return collection;
     }
 
-    private static ModelCollection Apply(ModelCollection c, StoreOp op) =>
+    private static ModelCollection ApplyToObject(ModelCollection collection, PerObjectStoreOp op) =>
         op switch
         {
-            TouchObject s => c.Update(s.Object, static o => o),
-            WriteData s => c.Update(s.Object, o => o.Write(s.Offset, s.Data.Span)),
-            MoveData s => c.Update(s.Object, o =>
-                o.Write(s.Offset, c.Objects[s.Source].Data.AsSpan((int)s.Offset, (int)s.Length))
+            RemoveObject => collection.Remove(op.Object),
+            CloneObject clone => collection.CreateClone(op.Object, clone.Target),
+            MoveData move => Move(collection, move),
+
+            // Removing xattrs or omap entries does not create the object, but all remaining operations do.
+            RemoveXattr or ClearXattrs or RemoveOmap or ClearOmap => collection.UpdateExisting(op.Object, current =>
+                Change(current, op)
             ),
-            ZeroData s => c.Update(s.Object, o => o.Zero(s.Offset, s.Length)),
-            TruncateData s => c.Update(s.Object, o => o.Truncate(s.Size)),
-            RemoveObject s => c.Remove(s.Object),
-            CloneObject s => c.CreateClone(s.Object, s.Target),
-            SetSnapshotInfo s => c.Update(s.Object, o => o with { Since = s.Since, IsWhiteout = s.IsWhiteout }),
-            SetVersion s => c.Update(s.Object, o => o with { Version = s.Version, ModifiedUnixMs = s.ModifiedUnixMs }),
-            SetXattr s => c.Update(s.Object, o => o with { Xattrs = o.Xattrs.SetItem(s.Name, s.Value.ToArray()) }),
-            RemoveXattr s => c.UpdateExisting(s.Object, o => o with { Xattrs = o.Xattrs.Remove(s.Name) }),
-            ClearXattrs s => c.UpdateExisting(s.Object, static o => o with { Xattrs = o.Xattrs.Clear() }),
-            SetOmap s => c.Update(s.Object, o => o with { Omap = o.Omap.SetItem(s.Key, s.Value.ToArray()) }),
-            RemoveOmap s => c.UpdateExisting(s.Object, o => o with { Omap = o.Omap.Remove(s.Key) }),
-            ClearOmap s => c.UpdateExisting(s.Object, static o => o with { Omap = o.Omap.Clear() }),
-            SetMeta s => c with { Meta = c.Meta.SetItem(s.Key, s.Value.ToArray()) },
-            RemoveMeta s => c with { Meta = c.Meta.Remove(s.Key) },
-            RemoveMetaRange s => c with { Meta = c.Meta.RemoveRange(GetMetaKeys(c, s.From, s.To)) },
-            SetLog s => c with { Log = c.Log.SetItem(s.Version, s.Value.ToArray()) },
-            RemoveLog s => c with { Log = c.Log.Remove(s.Version) },
-            TrimLog s => c with { Log = c.Log.RemoveRange(c.Log.Keys.TakeWhile(v => v <= s.Through)) },
-            ClearLog => c with { Log = c.Log.Clear() },
-            _ => throw new InvariantException($"the model store does not support {op.GetType().Name}"),
+            _ => collection.Update(op.Object, current => Change(current, op)),
         };
 
-    private static List<string> GetMetaKeys(ModelCollection c, string from, string to) =>
-        c
-            .Meta.Keys.SkipWhile(k => string.CompareOrdinal(k, from) < 0)
-            .TakeWhile(k => string.CompareOrdinal(k, to) < 0)
-            .ToList();
+    private static ModelObject Change(ModelObject current, PerObjectStoreOp op) =>
+        op switch
+        {
+            TouchObject => current,
+            WriteData write => current.Write(write.Offset, write.Data.Span),
+            ZeroData zero => current.Zero(zero.Offset, zero.Length),
+            TruncateData truncate => current.Truncate(truncate.Size),
+            SetSnapshotInfo set => current with { Since = set.Since, IsWhiteout = set.IsWhiteout },
+            SetVersion set => current with { Version = set.Version, ModifiedUnixMs = set.ModifiedUnixMs },
+            SetXattr set => current with { Xattrs = current.Xattrs.SetItem(set.Name, set.Value.ToArray()) },
+            RemoveXattr remove => current with { Xattrs = current.Xattrs.Remove(remove.Name) },
+            ClearXattrs => current with { Xattrs = current.Xattrs.Clear() },
+            SetOmap set => current with { Omap = current.Omap.SetItem(set.Key, set.Value.ToArray()) },
+            RemoveOmap remove => current with { Omap = current.Omap.Remove(remove.Key) },
+            ClearOmap => current with { Omap = current.Omap.Clear() },
+            _ => throw CreateUnsupportedError(op),
+        };
 
-    private static ImmutableSortedDictionary<PgId, ModelCollection> Split(
-        ImmutableSortedDictionary<PgId, ModelCollection> content,
-        PgId pg,
-        SplitCollection split
-    )
+    private static ModelCollection Move(ModelCollection collection, MoveData move)
     {
-        ModelCollection parent = Require(content, pg);
-        ModelCollection child = content.GetValueOrDefault(split.Child, ModelCollection.Empty);
-        uint mask = ObjectHash.GetPgNumMask(split.PgNum);
-        var moved = parent
-            .Objects.Where(o => ObjectHash.StableMod(o.Key.Hash, split.PgNum, mask) == split.Child.Seed)
-            .ToList();
-        return content
-            .SetItem(pg, parent with { Objects = parent.Objects.RemoveRange(moved.Select(static o => o.Key)) })
-            .SetItem(split.Child, child with { Objects = child.Objects.SetItems(moved) });
+        ModelObject source = collection.Objects[move.Source];
+        ReadOnlyMemory<byte> data = source.Data.AsMemory((int)move.Offset, (int)move.Length);
+        return collection.Update(move.Object, target => target.Write(move.Offset, data.Span));
     }
+
+    private static ModelCollection ApplyToMetaOrLog(ModelCollection collection, StoreOp op) =>
+        op switch
+        {
+            SetMeta set => collection with { Meta = collection.Meta.SetItem(set.Key, set.Value.ToArray()) },
+            RemoveMeta remove => collection with { Meta = collection.Meta.Remove(remove.Key) },
+            RemoveMetaRange range => RemoveRange(collection, range),
+            SetLog set => collection with { Log = collection.Log.SetItem(set.Version, set.Value.ToArray()) },
+            RemoveLog remove => collection with { Log = collection.Log.Remove(remove.Version) },
+            TrimLog trim => Trim(collection, trim),
+            ClearLog => collection with { Log = collection.Log.Clear() },
+            _ => throw CreateUnsupportedError(op),
+        };
+
+    private static ModelCollection RemoveRange(ModelCollection collection, RemoveMetaRange range)
+    {
+        IEnumerable<string> keys = collection.ListMeta(range.From, range.To).Select(static entry => entry.Key);
+        return collection with { Meta = collection.Meta.RemoveRange(keys) };
+    }
+
+    private static ModelCollection Trim(ModelCollection collection, TrimLog trim)
+    {
+        IEnumerable<Eversion> versions = collection.Log.Keys.TakeWhile(version => version <= trim.Through);
+        return collection with { Log = collection.Log.RemoveRange(versions) };
+    }
+
+    private static StoreContent Split(StoreContent content, PgId pg, SplitCollection split)
+    {
+        ModelCollection parent = GetCollection(content, pg);
+        ModelCollection child = content.GetValueOrDefault(split.Child, ModelCollection.Empty);
+
+        uint mask = ObjectHash.GetPgNumMask(split.PgNum);
+        bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, split.PgNum, mask) == split.Child.Seed;
+        var moved = parent.Objects.Where(entry => BelongsToChild(entry.Key)).ToList();
+        IEnumerable<ObjectId> movedIds = moved.Select(static entry => entry.Key);
+
+        parent = parent with { Objects = parent.Objects.RemoveRange(movedIds) };
+        child = child with { Objects = child.Objects.SetItems(moved) };
+        return content.SetItem(pg, parent).SetItem(split.Child, child);
+    }
+
+    private static InvariantException CreateUnsupportedError(StoreOp op) =>
+        new($"the model store does not support {op.GetType().Name}");
 }

@@ -12,8 +12,10 @@ public sealed class EventQueue
 
     private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly PriorityQueue<Action, (long AtUs, ulong Order)> _events = new();
-    private ulong _order;
-    private volatile string? _foreignCall;
+    private ulong _nextOrder;
+
+    /// <summary>The stack trace of the first call from another thread, if there was one.</summary>
+    private volatile string? _foreignCallStack;
 
     /// <summary>Microseconds since the simulation started.</summary>
     public long NowUs { get; private set; }
@@ -30,7 +32,8 @@ public sealed class EventQueue
         Invariant.Require(delayUs >= 0, "an event cannot be scheduled in the past");
         if (CheckThread())
         {
-            _events.Enqueue(action, (NowUs + delayUs, _order++));
+            _events.Enqueue(action, (NowUs + delayUs, _nextOrder));
+            _nextOrder++;
         }
     }
 
@@ -45,22 +48,27 @@ public sealed class EventQueue
             return true;
         }
 
-        _foreignCall ??= Environment.StackTrace;
+        _foreignCallStack ??= Environment.StackTrace;
         return false;
     }
 
     /// <summary>Runs all events up to the given time.</summary>
     public void RunUntil(long untilUs)
     {
-        while (RunNext(untilUs)) { }
+        while (RunNext(untilUs))
+        {
+            // Each call runs one event, which may schedule further ones.
+        }
 
         NowUs = Math.Max(NowUs, untilUs);
     }
 
-    /// <returns>False if no event is scheduled before that time.</returns>
+    /// <summary>Advances the clock to the next event and runs it.</summary>
+    /// <returns>False if no event is scheduled up to the given time.</returns>
     public bool RunNext(long untilUs)
     {
-        if (_foreignCall is { } stack)
+        string? stack = _foreignCallStack;
+        if (stack is not null)
         {
             throw new InvariantException($"simulated code ran on another thread:\n{stack}");
         }
