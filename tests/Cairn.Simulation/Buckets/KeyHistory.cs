@@ -1,3 +1,5 @@
+using System.Numerics;
+
 namespace Cairn.Simulation.Buckets;
 
 /// <summary>What a request asks of a key. Values are the numbers of the writes, and 0 stands for no object.</summary>
@@ -30,14 +32,19 @@ public sealed class KeyRequest(KeyAction action, int value, long started, int ex
     /// <summary>Whether the write was refused because of its condition.</summary>
     public bool IsRefused { get; set; }
 
-    public override string ToString() =>
-        $"{started}..{(Ended == long.MaxValue ? "?" : Ended)} {action} {value}"
-        + $"{(action == KeyAction.Swap ? $" if {expected}" : "")}{(IsRefused ? " refused" : "")}";
+    public override string ToString()
+    {
+        string ended = Ended == long.MaxValue ? "?" : $"{Ended}";
+        string condition = action == KeyAction.Swap ? $" if {expected}" : "";
+        string refusal = IsRefused ? " refused" : "";
+        return $"{started}..{ended} {action} {value}{condition}{refusal}";
+    }
 }
 
 /// <summary>
-/// Checks that the requests for one key are linearizable. The state is the stack of its versions, with 0 for a delete
-/// marker.
+/// Checks that the requests for one key are linearizable. A depth-first search applies them one at a time, in every
+/// order that their times permit, until all answered requests are explained. The state of the key is the stack of its
+/// versions, with 0 for a delete marker.
 /// </summary>
 /// <remarks>Source: Wing and Gong 1993, with Lowe's memoization of visited states.</remarks>
 public static class KeyHistory
@@ -45,36 +52,32 @@ public static class KeyHistory
     public static bool IsLinearizable(IEnumerable<KeyRequest> history, bool isVersioned)
     {
         KeyRequest[] requests = [.. history.OrderBy(static r => r.Started)];
-        Stack<(System.Numerics.BigInteger Done, string Versions)> open = new([(0, "")]);
-        HashSet<(System.Numerics.BigInteger, string)> seen = [];
-        while (open.TryPop(out var state))
+        var initial = new SearchState(Applied: 0, Versions: "");
+        Stack<SearchState> open = new([initial]);
+        HashSet<SearchState> seen = [];
+        while (open.TryPop(out SearchState state))
         {
-            List<int> ready = [];
-            long deadline = long.MaxValue;
-            for (int i = 0; i < requests.Length && requests[i].Started <= deadline; i++)
-            {
-                if ((state.Done >> i).IsEven)
-                {
-                    ready.Add(i);
-                    deadline = Math.Min(deadline, requests[i].Ended);
-                }
-            }
-
+            (List<int> ready, long deadline) = FindReady(requests, state);
             if (deadline == long.MaxValue)
             {
+                // Only unanswered requests remain, and they need not take effect.
                 return true;
             }
 
-            // The most urgent request is tried first.
-            foreach (
-                int i in ready.Where(i => requests[i].Started <= deadline).OrderByDescending(i => requests[i].Ended)
-            )
+            // The most urgent request is pushed last, so it is tried first.
+            IEnumerable<int> candidates = ready
+                .Where(i => requests[i].Started <= deadline)
+                .OrderByDescending(i => requests[i].Ended);
+            foreach (int i in candidates)
             {
-                if (
-                    Apply(state.Versions, requests[i], isVersioned) is { } versions
-                    && (state.Done | (System.Numerics.BigInteger.One << i), versions) is var next
-                    && seen.Add(next)
-                )
+                string? versions = Apply(state.Versions, requests[i], isVersioned);
+                if (versions is null)
+                {
+                    continue;
+                }
+
+                var next = new SearchState(state.Applied | (BigInteger.One << i), versions);
+                if (seen.Add(next))
                 {
                     open.Push(next);
                 }
@@ -84,22 +87,69 @@ public static class KeyHistory
         return false;
     }
 
-    /// <returns>Null if the request cannot have had its result in this state.</returns>
+    /// <summary>
+    /// Returns the indexes of the requests that may be applied next, and the time at which the first of them ended. A
+    /// request that started after that deadline must be applied later.
+    /// </summary>
+    private static (List<int> Ready, long Deadline) FindReady(KeyRequest[] requests, SearchState state)
+    {
+        List<int> ready = [];
+        long deadline = long.MaxValue;
+        for (int i = 0; i < requests.Length && requests[i].Started <= deadline; i++)
+        {
+            if (!state.IsApplied(i))
+            {
+                ready.Add(i);
+                deadline = Math.Min(deadline, requests[i].Ended);
+            }
+        }
+
+        return (ready, deadline);
+    }
+
+    /// <returns>The resulting versions, or null if the request cannot have had its result in this state.</returns>
     private static string? Apply(string versions, KeyRequest request, bool isVersioned)
     {
         int current = versions.Length == 0 ? 0 : versions[0];
-        string Push(int value) =>
-            isVersioned ? (char)value + versions
-            : value == 0 ? ""
-            : $"{(char)value}";
-        return request.Action switch
+        switch (request.Action)
         {
-            KeyAction.Read => current == request.Value ? versions : null,
-            KeyAction.Swap when request.IsRefused => current != request.Expected ? versions : null,
-            KeyAction.Swap => current == request.Expected ? Push(request.Value) : null,
-            KeyAction.Write => Push(request.Value),
-            KeyAction.Delete => Push(0),
-            _ => versions.Replace($"{(char)request.Value}", "", StringComparison.Ordinal),
-        };
+            case KeyAction.Read:
+                return current == request.Value ? versions : null;
+            case KeyAction.Swap:
+                bool isConditionMet = current == request.Expected;
+                if (request.IsRefused)
+                {
+                    return isConditionMet ? null : versions;
+                }
+
+                return isConditionMet ? Push(versions, request.Value, isVersioned) : null;
+            case KeyAction.Write:
+                return Push(versions, request.Value, isVersioned);
+            case KeyAction.Delete:
+                return Push(versions, 0, isVersioned);
+            case KeyAction.DeleteVersion:
+            default:
+                return versions.Replace($"{(char)request.Value}", "", StringComparison.Ordinal);
+        }
+    }
+
+    /// <summary>
+    /// Makes a value the current one. A bucket without versioning keeps no other, and no delete marker.
+    /// </summary>
+    private static string Push(string versions, int value, bool isVersioned)
+    {
+        if (isVersioned)
+        {
+            return (char)value + versions;
+        }
+
+        return value == 0 ? "" : $"{(char)value}";
+    }
+
+    /// <param name="Applied">One bit for each request, which is set if the request has been applied.</param>
+    /// <param name="Versions">One character for the value of each version, newest first.</param>
+    private readonly record struct SearchState(BigInteger Applied, string Versions)
+    {
+        public bool IsApplied(int request) => !(Applied >> request).IsEven;
     }
 }
