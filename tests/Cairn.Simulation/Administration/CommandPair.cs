@@ -20,14 +20,7 @@ public sealed record CommandPair(
     int? FailedOsd
 )
 {
-    private static readonly (DestructiveCommand A, DestructiveCommand B, bool IsSameOsd, bool IsStaggered)[] Cases =
-    [
-        .. from a in DestructiveCommand.All.Index()
-        from b in DestructiveCommand.All.Skip(a.Index)
-        from isSameOsd in (bool[])[true, false]
-        from isStaggered in (bool[])[true, false]
-        select (a.Item, b, isSameOsd, isStaggered),
-    ];
+    private static readonly Case[] Cases = ListCases();
 
     /// <summary>
     /// This many consecutive seeds run every pair on the same OSD and on different ones, both at once and staggered.
@@ -39,27 +32,72 @@ public sealed record CommandPair(
     public static CommandPair FromSeed(ulong seed)
     {
         var random = new SeededRandom(seed ^ 0x9a125);
-        (DestructiveCommand a, DestructiveCommand b, bool isSameOsd, bool isStaggered) = Cases[
-            seed % (ulong)Cases.Length
-        ];
-        (a, b) = random.NextBool(0.5) ? (a, b) : (b, a);
+        Case chosen = Cases[seed % (ulong)Cases.Length];
+        bool keepsOrder = random.NextBool(0.5);
+        DestructiveCommand first = keepsOrder ? chosen.A : chosen.B;
+        DestructiveCommand second = keepsOrder ? chosen.B : chosen.A;
         ClusterOptions cluster = CreateCluster(random);
-        int first = random.NextBelow(cluster.OsdCount);
-        int second = isSameOsd ? first : (first + 1 + random.NextBelow(cluster.OsdCount - 1)) % cluster.OsdCount;
-        long gapUs = isStaggered ? random.NextInRange(1, random.Pick([100_000, 500_000, 2_000_000])) : 0;
 
-        // These two commands apply only to an OSD that is down.
-        int? failed =
-            a.Name is "osd rm" or "osd destroy" && random.NextBool(0.7) ? first
-            : b.Name is "osd rm" or "osd destroy" && random.NextBool(0.7) ? second
-            : random.NextBool(0.2) ? random.NextBelow(cluster.OsdCount)
-            : null;
-        return new CommandPair(cluster, a, first, b, second, gapUs, failed);
+        int firstOsd = random.NextBelow(cluster.OsdCount);
+        int secondOsd = firstOsd;
+        if (!chosen.IsSameOsd)
+        {
+            int distance = 1 + random.NextBelow(cluster.OsdCount - 1);
+            secondOsd = (firstOsd + distance) % cluster.OsdCount;
+        }
+
+        long gapUs = 0;
+        if (chosen.IsStaggered)
+        {
+            int maxGapUs = random.Pick([100_000, 500_000, 2_000_000]);
+            gapUs = random.NextInRange(1, maxGapUs);
+        }
+
+        var pair = new CommandPair(cluster, first, firstOsd, second, secondOsd, gapUs, FailedOsd: null);
+        return pair with { FailedOsd = pair.PickFailedOsd(random) };
     }
 
-    public override string ToString() =>
-        $"'{First.Name}' for osd.{FirstOsd} and, {GapUs} us later, '{Second.Name}' for osd.{SecondOsd}; {Cluster.OsdCount} OSDs, "
-        + $"{Cluster.OsdsPerHost} per host, size {Cluster.PoolSize}{(FailedOsd is { } osd ? $", osd.{osd} has failed" : "")}";
+    public override string ToString()
+    {
+        string failure = FailedOsd is null ? "" : $", osd.{FailedOsd} has failed";
+        return $"'{First.Name}' for osd.{FirstOsd} and, {GapUs} us later, '{Second.Name}' for osd.{SecondOsd}; "
+            + $"{Cluster.OsdCount} OSDs, {Cluster.OsdsPerHost} per host, size {Cluster.PoolSize}{failure}";
+    }
+
+    private static Case[] ListCases()
+    {
+        IReadOnlyList<DestructiveCommand> commands = DestructiveCommand.All;
+        List<Case> cases = [];
+        for (int i = 0; i < commands.Count; i++)
+        {
+            for (int j = i; j < commands.Count; j++)
+            {
+                cases.Add(new Case(commands[i], commands[j], IsSameOsd: true, IsStaggered: true));
+                cases.Add(new Case(commands[i], commands[j], IsSameOsd: true, IsStaggered: false));
+                cases.Add(new Case(commands[i], commands[j], IsSameOsd: false, IsStaggered: true));
+                cases.Add(new Case(commands[i], commands[j], IsSameOsd: false, IsStaggered: false));
+            }
+        }
+
+        return [.. cases];
+    }
+
+    private int? PickFailedOsd(SeededRandom random)
+    {
+        if (AppliesOnlyToDownOsd(First) && random.NextBool(0.7))
+        {
+            return FirstOsd;
+        }
+
+        if (AppliesOnlyToDownOsd(Second) && random.NextBool(0.7))
+        {
+            return SecondOsd;
+        }
+
+        return random.NextBool(0.2) ? random.NextBelow(Cluster.OsdCount) : null;
+    }
+
+    private static bool AppliesOnlyToDownOsd(DestructiveCommand command) => command.Name is "osd rm" or "osd destroy";
 
     // Recovery is slow, so that the second command often arrives while the first is still moving data.
     private static ClusterOptions CreateCluster(SeededRandom random)
@@ -88,4 +126,6 @@ public sealed record CommandPair(
             },
         };
     }
+
+    private readonly record struct Case(DestructiveCommand A, DestructiveCommand B, bool IsSameOsd, bool IsStaggered);
 }

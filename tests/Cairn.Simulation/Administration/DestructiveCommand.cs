@@ -9,82 +9,149 @@ public sealed record DestructiveCommand(string Name, Func<DestructiveCommand.Tar
 {
     public const string PoolName = "sim";
 
-    public static IReadOnlyList<DestructiveCommand> All { get; } = [new("osd down", static t => new()
+    public static IReadOnlyList<DestructiveCommand> All { get; } =
+    [
+        new("osd down", MarkDown),
+        new("osd out", MarkOut),
+        new("osd reweight", ReweightOsd),
+        new("osd destroy", DestroyOsd),
+        new("osd rm", RemoveOsd),
+        new("osd drain", DrainOsd),
+        new("osd retire", RetireOsd),
+        new("osd replace", ReplaceOsd),
+        new("osd replace --now", ReplaceOsdNow),
+        new("host rm", RemoveHost),
+        new("maintenance enter", EnterMaintenance),
+        new("crush reweight", ReweightCrushItem),
+        new("crush rm", RemoveCrushItem),
+        new("crush move", MoveCrushItem),
+        new("pool set min_size", RaiseMinSize),
+        new("pool set size +1", RaiseSize),
+        new("pool set size -1", LowerSize),
+    ];
+
+    private static Command MarkDown(Target target) =>
+        new()
+        {
+            OsdDown = new() { Osds = { target.Osd }, Force = target.Force },
+        };
+
+    private static Command MarkOut(Target target) =>
+        new()
+        {
+            OsdOut = new() { Osds = { target.Osd }, Force = target.Force },
+        };
+
+    private static Command ReweightOsd(Target target) =>
+        new()
+        {
+            OsdReweight = new()
             {
-                OsdDown = new() { Osds = { t.Osd }, Force = t.Force },
-            }), new("osd out", static t => new()
+                Osd = target.Osd,
+                Weight = 0,
+                Force = target.Force,
+            },
+        };
+
+    private static Command DestroyOsd(Target target) =>
+        new()
+        {
+            OsdDestroy = new() { Osd = target.Osd, Confirm = target.Force },
+        };
+
+    private static Command RemoveOsd(Target target) =>
+        new()
+        {
+            OsdRemove = new() { Osd = target.Osd, Confirm = target.Force },
+        };
+
+    private static Command DrainOsd(Target target) =>
+        new()
+        {
+            OperationStart = new()
             {
-                OsdOut = new() { Osds = { t.Osd }, Force = t.Force },
-            }), new("osd reweight", static t => new()
+                Kind = OperationKind.Drain,
+                Osds = { target.Osd },
+                Force = target.Force,
+            },
+        };
+
+    private static Command RetireOsd(Target target) =>
+        new()
+        {
+            OperationStart = new() { Kind = OperationKind.Retire, Osds = { target.Osd } },
+        };
+
+    private static Command ReplaceOsd(Target target) =>
+        new()
+        {
+            OperationStart = new() { Kind = OperationKind.Replace, Osds = { target.Osd } },
+        };
+
+    private static Command ReplaceOsdNow(Target target) =>
+        new()
+        {
+            OperationStart = new()
             {
-                OsdReweight = new()
+                Kind = OperationKind.Replace,
+                Osds = { target.Osd },
+                SkipDrain = true,
+            },
+        };
+
+    private static Command RemoveHost(Target target) =>
+        new()
+        {
+            OperationStart = new() { Kind = OperationKind.RemoveHost, Host = target.Host },
+        };
+
+    private static Command EnterMaintenance(Target target) =>
+        new()
+        {
+            OsdMaintenance = new()
+            {
+                Osds = { target.HostOsds },
+                Maintenance = true,
+                Force = target.Force,
+            },
+        };
+
+    private static Command ReweightCrushItem(Target target) =>
+        new()
+        {
+            CrushReweight = new()
+            {
+                Item = target.Item,
+                Weight = 0,
+                Force = target.Force,
+            },
+        };
+
+    private static Command RemoveCrushItem(Target target) =>
+        new()
+        {
+            CrushRemove = new() { Item = target.Item, Force = target.Force },
+        };
+
+    private static Command MoveCrushItem(Target target) =>
+        new()
+        {
+            CrushMove = new()
+            {
+                Item = target.Item,
+                Location =
                 {
-                    Osd = t.Osd,
-                    Weight = 0,
-                    Force = t.Force,
+                    new CrushLocation { Type = "host", Name = target.NextHost },
                 },
-            }), new("osd destroy", static t => new()
-            {
-                OsdDestroy = new() { Osd = t.Osd, Confirm = t.Force },
-            }), new("osd rm", static t => new()
-            {
-                OsdRemove = new() { Osd = t.Osd, Confirm = t.Force },
-            }), new("osd drain", static t => new()
-            {
-                OperationStart = new()
-                {
-                    Kind = OperationKind.Drain,
-                    Osds = { t.Osd },
-                    Force = t.Force,
-                },
-            }), new("osd retire", static t => new()
-            {
-                OperationStart = new() { Kind = OperationKind.Retire, Osds = { t.Osd } },
-            }), new("osd replace", static t => new()
-            {
-                OperationStart = new() { Kind = OperationKind.Replace, Osds = { t.Osd } },
-            }), new("osd replace --now", static t => new()
-            {
-                OperationStart = new()
-                {
-                    Kind = OperationKind.Replace,
-                    Osds = { t.Osd },
-                    SkipDrain = true,
-                },
-            }), new("host rm", static t => new()
-            {
-                OperationStart = new() { Kind = OperationKind.RemoveHost, Host = t.Host },
-            }), new("maintenance enter", static t => new()
-            {
-                OsdMaintenance = new()
-                {
-                    Osds = { t.HostOsds },
-                    Maintenance = true,
-                    Force = t.Force,
-                },
-            }), new("crush reweight", static t => new()
-            {
-                CrushReweight = new()
-                {
-                    Item = t.Item,
-                    Weight = 0,
-                    Force = t.Force,
-                },
-            }), new("crush rm", static t => new()
-            {
-                CrushRemove = new() { Item = t.Item, Force = t.Force },
-            }), new("crush move", static t => new()
-            {
-                CrushMove = new()
-                {
-                    Item = t.Item,
-                    Location =
-                    {
-                        new CrushLocation { Type = "host", Name = t.NextHost },
-                    },
-                    Force = t.Force,
-                },
-            }), new("pool set min_size", static t => SetPool("min_size", t.Cluster.PoolSize, t.Force)), new("pool set size +1", static t => SetPool("size", t.Cluster.PoolSize + 1, t.Force)), new("pool set size -1", static t => SetPool("size", t.Cluster.PoolSize - 1, t.Force))];
+                Force = target.Force,
+            },
+        };
+
+    private static Command RaiseMinSize(Target target) => SetPool("min_size", target.Cluster.PoolSize, target.Force);
+
+    private static Command RaiseSize(Target target) => SetPool("size", target.Cluster.PoolSize + 1, target.Force);
+
+    private static Command LowerSize(Target target) => SetPool("size", target.Cluster.PoolSize - 1, target.Force);
 
     private static Command SetPool(string variable, int value, bool force) =>
         new()

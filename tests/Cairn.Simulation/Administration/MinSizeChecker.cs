@@ -1,7 +1,9 @@
+using System.Globalization;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Administration;
 
@@ -17,7 +19,11 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
 {
     public const string Property = "no PG is below min_size";
 
-    private readonly List<(PgId Pg, List<ObjectId> Objects)> _groups = [];
+    private readonly List<ObjectGroup> _groups = [];
+
+    /// <summary>
+    /// The map and the disk contents of the last check. They are immutable, and compared by reference.
+    /// </summary>
     private object?[] _lastSeen = [];
     private Violation? _violation;
 
@@ -28,13 +34,15 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
     public void Add(params IEnumerable<ObjectId> objects)
     {
         uint pgNum = simCluster.Options.PgCount;
-        _groups.AddRange(
-            objects
-                .GroupBy(o => new PgId(o.Pool, ObjectHash.StableMod(o.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum))))
-                .Select(static g => (g.Key, g.ToList()))
-        );
+        uint mask = ObjectHash.GetPgNumMask(pgNum);
+        var objectsByPg = objects.GroupBy(id => new PgId(id.Pool, ObjectHash.StableMod(id.Hash, pgNum, mask)));
+        foreach (IGrouping<PgId, ObjectId> group in objectsByPg)
+        {
+            _groups.Add(new ObjectGroup(group.Key, [.. group]));
+        }
     }
 
+    /// <summary>Checks every PG, unless nothing has changed since the last call.</summary>
     public void Observe()
     {
         OsdMap map = simCluster.Monitor.Map;
@@ -44,21 +52,19 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
             return;
         }
 
-        (_lastSeen, LastChangeUs) = (seen, simCluster.Events.NowUs);
-        foreach ((PgId pg, List<ObjectId> objects) in _groups)
+        _lastSeen = seen;
+        LastChangeUs = simCluster.Events.NowUs;
+        foreach (ObjectGroup group in _groups)
         {
-            int complete = simCluster.Osds.Count(o =>
-                o.IsRunning
-                && map.IsUp(o.Id)
-                && o.Disk.Store.Content.TryGetValue(pg, out var replica)
-                && objects.TrueForAll(replica.Objects.ContainsKey)
-            );
-            if (complete < map.Pools[pg.Pool].MinSize)
+            int complete = simCluster.Osds.Count(osd => osd.IsRunning && map.IsUp(osd.Id) && group.IsStoredOn(osd));
+            if (complete < map.Pools[group.Pg.Pool].MinSize)
             {
                 _violation ??= new Violation(
                     Property,
-                    FormattableString.Invariant(
-                        $"after {LastChangeUs / 1e6} s, in {map.Epoch}, only {complete} OSD(s) have {string.Join(", ", objects)} of pg {pg}"
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"after {LastChangeUs / 1e6} s, in {map.Epoch}, only {complete} OSD(s) have "
+                            + $"{string.Join(", ", group.Objects)} of pg {group.Pg}"
                     )
                 );
             }
@@ -67,13 +73,35 @@ public sealed class MinSizeChecker(SimCluster simCluster) : IChecker
 
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
+        if (_violation is not null)
+        {
+            yield return _violation;
+        }
+
         // A PG can stay active on OSDs that it is leaving. It must also have somewhere to go once hosts and replaced
         // disks are back.
-        OsdMap map = simCluster.Monitor.Map;
-        map = map with { Osds = [.. map.Osds.Select(static o => o is null ? null : o with { Up = true })] };
-        IEnumerable<Violation> unplaced = map.EnumeratePgs()
-            .Where(pg => map.MapPg(pg).Up.Count(static o => o.IsValid) < map.Pools[pg.Pool].MinSize)
-            .Select(static pg => new Violation(Property, $"CRUSH maps pg {pg} to too few OSDs"));
-        return _violation is null ? unplaced : unplaced.Prepend(_violation);
+        OsdMap map = WithAllOsdsUp(simCluster.Monitor.Map);
+        foreach (PgId pg in map.EnumeratePgs())
+        {
+            int mappedOsds = map.MapPg(pg).Up.Count(static osd => osd.IsValid);
+            if (mappedOsds < map.Pools[pg.Pool].MinSize)
+            {
+                yield return new Violation(Property, $"CRUSH maps pg {pg} to too few OSDs");
+            }
+        }
+    }
+
+    private static OsdMap WithAllOsdsUp(OsdMap map)
+    {
+        IEnumerable<OsdState?> osds = map.Osds.Select(static osd => osd is null ? null : osd with { Up = true });
+        return map with { Osds = [.. osds] };
+    }
+
+    /// <summary>Objects of one PG that must be stored together.</summary>
+    private readonly record struct ObjectGroup(PgId Pg, List<ObjectId> Objects)
+    {
+        public bool IsStoredOn(SimOsd osd) =>
+            osd.Disk.Store.Content.TryGetValue(Pg, out ModelCollection? replica)
+            && Objects.TrueForAll(replica.Objects.ContainsKey);
     }
 }

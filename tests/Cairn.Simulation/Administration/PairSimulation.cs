@@ -35,7 +35,7 @@ public sealed class PairSimulation
     private readonly MinSizeChecker _minSize;
     private readonly List<Violation> _violations = [];
     private readonly List<ObjectId> _acknowledged = [];
-    private int _answered;
+    private int _answeredCommands;
 
     private PairSimulation(ulong seed, CommandPair pair, EventTrace trace)
     {
@@ -83,40 +83,45 @@ public sealed class PairSimulation
         ClientProcess client = Prepare();
         _simCluster.Monitor.Committed += (_, _, _) => _minSize.Observe();
         _simCluster.Monitor.RunOperations();
-        client.Start(async () =>
-        {
-            for (int i = 0; i < LaterObjects; i++)
-            {
-                await client.DelayAsync(_random.NextInRange(0, 1_000_000));
-                _minSize.Add(await WriteAsync(client, InitialObjects + i));
-            }
-        });
+        client.Start(() => WriteLaterObjectsAsync(client));
 
         long startUs = _random.NextInRange(0, 500_000);
         _simCluster.Events.Schedule(startUs, () => Submit(_pair.First, _pair.FirstOsd));
         _simCluster.Events.Schedule(startUs + _pair.GapUs, () => Submit(_pair.Second, _pair.SecondOsd));
-        RunUntil("the commands and writes are answered", () => _answered == 2 && client.UnfinishedTasks == 0);
-        long answeredUs = _simCluster.Events.NowUs;
-        RunUntil("the cluster settles", () =>
-            _simCluster.Events.NowUs > Math.Max(answeredUs, _minSize.LastChangeUs) + QuietUs
-        );
+        RunUntil("the commands and writes are answered", () => _answeredCommands == 2 && client.UnfinishedTasks == 0);
 
-        _acknowledged.ForEach(id => client.Start(() => VerifyAsync(client, id)));
+        long answeredUs = _simCluster.Events.NowUs;
+        RunUntil("the cluster settles", () => IsQuietAfter(answeredUs));
+
+        foreach (ObjectId id in _acknowledged)
+        {
+            client.Start(() => VerifyAsync(client, id));
+        }
+
         RunUntil("the final reads are answered", () => client.UnfinishedTasks == 0);
+
         foreach (OperationRecord operation in _simCluster.Monitor.State.Operations.Records.Values)
         {
             _simCluster.Coverage.Count("operation", $"{operation.Kind} {operation.Phase}");
         }
     }
 
+    private bool IsQuietAfter(long startUs) =>
+        _simCluster.Events.NowUs > Math.Max(startUs, _minSize.LastChangeUs) + QuietUs;
+
+    /// <summary>
+    /// Brings the cluster to the state in which the commands race, and returns the client that writes.
+    /// </summary>
     private ClientProcess Prepare()
     {
-        (ClusterOptions options, SimMonitor monitor) = (_pair.Cluster, _simCluster.Monitor);
+        ClusterOptions options = _pair.Cluster;
+        SimMonitor monitor = _simCluster.Monitor;
         RunUntil("the OSDs boot", () => _simCluster.Osds.All(o => monitor.Map.IsUp(o.Id)));
         monitor.Submit(
             SimCommands.CreatePool(DestructiveCommand.PoolName, options.PgCount, options.PoolSize, options.PoolMinSize)
         );
         RunUntil("the pool is clean", () => monitor.Map.Pools.Count > 0 && _simCluster.IsClean);
+
         ClientProcess client = _simCluster.AddClient();
         foreach (int index in Enumerable.Range(0, InitialObjects))
         {
@@ -125,17 +130,25 @@ public sealed class PairSimulation
 
         RunUntil("the initial writes are answered", () => client.UnfinishedTasks == 0);
         _minSize.Add(_acknowledged);
-        if (_pair.FailedOsd is { } failed)
+
+        if (_pair.FailedOsd is not null)
         {
-            _simCluster.Osds[failed].Stop();
-            monitor.Submit(SimCommands.MarkOut(new OsdId(failed)));
-            long untilUs = _simCluster.Events.NowUs + _random.NextInRange(0, _random.Pick([1, 4_000_000]));
-            RunUntil("the failure is known", () =>
-                !monitor.Map.IsUp(new OsdId(failed)) && _simCluster.Events.NowUs >= untilUs
-            );
+            FailOsd(new OsdId(_pair.FailedOsd.Value));
         }
 
         return client;
+    }
+
+    /// <summary>Stops an OSD, marks it out, and waits until it is down and a random time has passed.</summary>
+    private void FailOsd(OsdId osd)
+    {
+        SimMonitor monitor = _simCluster.Monitor;
+        _simCluster.Osds[osd.Value].Stop();
+        monitor.Submit(SimCommands.MarkOut(osd));
+
+        int maxWaitUs = _random.Pick([1, 4_000_000]);
+        long untilUs = _simCluster.Events.NowUs + _random.NextInRange(0, maxWaitUs);
+        RunUntil("the failure is known", () => !monitor.Map.IsUp(osd) && _simCluster.Events.NowUs >= untilUs);
     }
 
     private void Submit(DestructiveCommand destructive, int osd)
@@ -144,25 +157,50 @@ public sealed class PairSimulation
         _simCluster.Trace($"admin: '{destructive.Name}' for osd.{osd}");
         _simCluster.Monitor.SubmitChecked(command, result =>
         {
-            _answered++;
+            _answeredCommands++;
             _simCluster.Trace($"admin: '{destructive.Name}' for osd.{osd}: {result.Status}: {result.Message}");
-            _simCluster.Coverage.Count(result.Status == CommandStatus.Ok ? "accepted" : "refused", destructive.Name);
-            if (result.Status == CommandStatus.Ok && command.OsdMaintenance is { } maintenance)
+
+            bool isAccepted = result.Status == CommandStatus.Ok;
+            _simCluster.Coverage.Count(isAccepted ? "accepted" : "refused", destructive.Name);
+            if (isAccepted && command.OsdMaintenance is not null)
             {
-                _simCluster.Events.Schedule(_random.NextInRange(0, 2_000_000), () =>
-                    maintenance.Osds.ToList().ForEach(o => _simCluster.Osds[o].Stop())
-                );
+                ScheduleStop(command.OsdMaintenance.Osds);
             }
         });
+    }
+
+    private void ScheduleStop(IEnumerable<int> osds)
+    {
+        long delayUs = _random.NextInRange(0, 2_000_000);
+        _simCluster.Events.Schedule(delayUs, () =>
+        {
+            foreach (int osd in osds)
+            {
+                _simCluster.Osds[osd].Stop();
+            }
+        });
+    }
+
+    private async Task WriteLaterObjectsAsync(ClientProcess client)
+    {
+        for (int i = 0; i < LaterObjects; i++)
+        {
+            await client.DelayAsync(_random.NextInRange(0, 1_000_000));
+            ObjectId written = await WriteAsync(client, InitialObjects + i);
+            _minSize.Add(written);
+        }
     }
 
     private async Task<ObjectId> WriteAsync(ClientProcess client, int index)
     {
         var id = new ObjectId(Simulation.PoolId, "", FormattableString.Invariant($"object-{index}"));
         OsdOpReply reply = await client.ApplyAsync(id, [new WriteFullOp(GetContent(id))]);
-        _acknowledged.Add(
-            reply.Status == OpStatus.Ok ? id : throw new InvalidOperationException($"cannot write {id}: {reply.Status}")
-        );
+        if (reply.Status != OpStatus.Ok)
+        {
+            throw new InvalidOperationException($"cannot write {id}: {reply.Status}");
+        }
+
+        _acknowledged.Add(id);
         return id;
     }
 

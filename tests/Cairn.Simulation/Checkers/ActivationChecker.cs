@@ -39,11 +39,13 @@ public sealed class ActivationChecker : IChecker
         {
             _first ??= new Violation(
                 "peering keeps every acknowledged write",
-                $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} at {primary.Log.Head}, before {acknowledged}"
+                $"{primary.Whoami} activates pg {primary.Id} in {primary.Interval.Since} "
+                    + $"at {primary.Log.Head}, before {acknowledged}"
             );
         }
     }
 
+    /// <param name="Version">The version in the reply.</param>
     /// <param name="Interval">
     /// The first epoch of the interval in which the reply was sent. For a resent request, this may be later than the
     /// write's own interval.

@@ -23,6 +23,7 @@ public sealed class AuthorizationChecker : IChecker
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
 
+    /// <summary>Checks the client writes that a primary has logged while it handled one input.</summary>
     /// <param name="map">The map of the PG's shard.</param>
     /// <param name="head">The log head before the PG handled its input as the primary.</param>
     internal void OnHandled(SimCluster simCluster, OsdMap map, PgCore pg, Eversion head)
@@ -32,12 +33,17 @@ public sealed class AuthorizationChecker : IChecker
             return;
         }
 
-        foreach (
-            LogEntry entry in pg.Log.GetEntriesAfter(head).Where(static e => e.ChangesObject && e.Request != default)
-        )
+        foreach (LogEntry entry in pg.Log.GetEntriesAfter(head))
         {
+            bool isClientWrite = entry.ChangesObject && entry.Request != default;
+            if (!isClientWrite)
+            {
+                continue;
+            }
+
             ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
-            if (FindViolatedProperty(map, client, isWrite: true) is { } property)
+            string? property = FindViolatedProperty(map, client, isWrite: true);
+            if (property is not null)
             {
                 _violations.Add(
                     new Violation(
@@ -66,16 +72,16 @@ public sealed class AuthorizationChecker : IChecker
         }
 
         string? property = FindViolatedProperty(map, client, isWrite: false);
-        if (
-            property is null
-                ? reply.Status == OpStatus.PermissionDenied
-                : reply.Status is OpStatus.Ok or OpStatus.NotFound
-        )
+        bool isAuthorized = property is null;
+        bool isWronglyRejected = isAuthorized && reply.Status == OpStatus.PermissionDenied;
+        bool isWronglyServed = !isAuthorized && reply.Status is (OpStatus.Ok or OpStatus.NotFound);
+        if (isWronglyRejected || isWronglyServed)
         {
             _violations.Add(
                 new Violation(
                     property ?? "authorized reads are not rejected",
-                    $"{osd} has map {map.Epoch}, but replied to read {reply.Id} of client.{client.Number} with {reply.Status}"
+                    $"{osd} has map {map.Epoch}, but replied to read {reply.Id} "
+                        + $"of client.{client.Number} with {reply.Status}"
                 )
             );
         }
@@ -91,12 +97,13 @@ public sealed class AuthorizationChecker : IChecker
             return "a revoked key grants no access";
         }
 
+        if (client.Entity == ClientCaps.Administrator)
+        {
+            return null;
+        }
+
         string? capability = map.Auth.GetValueOrDefault(client.Entity)?.Osd;
-        return
-            client.Entity == ClientCaps.Administrator
-            || capability == ReadAndWrite
-            || (capability == ReadOnly && !isWrite)
-            ? null
-            : "a removed capability grants no access";
+        bool isPermitted = capability == ReadAndWrite || (capability == ReadOnly && !isWrite);
+        return isPermitted ? null : "a removed capability grants no access";
     }
 }

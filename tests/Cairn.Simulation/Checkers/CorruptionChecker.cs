@@ -1,38 +1,51 @@
 using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Checkers;
 
 /// <summary>Checks that after a repair, no replica is corrupt and no PG is reported as inconsistent.</summary>
 public sealed class CorruptionChecker : IChecker
 {
+    private const string Property = "corruption is repaired";
+
     public IEnumerable<Violation> Check(SimCluster simCluster) =>
-        FindCorruptReplicas(simCluster)
-            .Concat(
-                simCluster
-                    .Stats.Values.Where(s =>
-                        s.State.Contains("inconsistent", StringComparison.Ordinal)
-                        && simCluster.Monitor.Map.Pools.ContainsKey(s.Pg.Pool)
-                    )
-                    .Select(static s => new Violation(
-                        "corruption is repaired",
-                        $"pg {s.Pg} is {s.State} after a repair"
-                    ))
-            );
+        FindCorruptReplicas(simCluster).Concat(FindInconsistentPgs(simCluster));
 
     private static IEnumerable<Violation> FindCorruptReplicas(SimCluster simCluster)
     {
         OsdMap map = simCluster.Monitor.Map;
-        return from osd in simCluster.Osds
-            from collection in osd.Disk.Store.Content
-            where
-                map.Pools.ContainsKey(collection.Key.Pool)
-                && simCluster.PlacementCache.GetActing(map, collection.Key).Contains((osd.Id, collection.Key))
-            from copy in collection.Value.Objects
-            where copy.Value.Corrupt
-            select new Violation(
-                "corruption is repaired",
-                $"{osd.Id} still has a corrupt replica of {copy.Key} in pg {collection.Key}"
-            );
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            foreach ((PgId pg, ModelCollection collection) in osd.Disk.Store.Content)
+            {
+                bool isActing =
+                    map.Pools.ContainsKey(pg.Pool)
+                    && simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg));
+                if (!isActing)
+                {
+                    continue;
+                }
+
+                foreach ((ObjectId id, _) in collection.Objects.Where(static stored => stored.Value.Corrupt))
+                {
+                    yield return new Violation(Property, $"{osd.Id} still has a corrupt replica of {id} in pg {pg}");
+                }
+            }
+        }
+    }
+
+    private static IEnumerable<Violation> FindInconsistentPgs(SimCluster simCluster)
+    {
+        foreach (PgStats stats in simCluster.Stats.Values)
+        {
+            bool isInconsistent = stats.State.Contains("inconsistent", StringComparison.Ordinal);
+            if (isInconsistent && simCluster.Monitor.Map.Pools.ContainsKey(stats.Pg.Pool))
+            {
+                yield return new Violation(Property, $"pg {stats.Pg} is {stats.State} after a repair");
+            }
+        }
     }
 }

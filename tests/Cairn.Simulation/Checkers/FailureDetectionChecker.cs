@@ -10,52 +10,56 @@ public sealed class FailureDetectionChecker : IChecker
 {
     private const long PollIntervalUs = 500_000;
 
-    private readonly Dictionary<OsdId, (Epoch UpFrom, long SinceUs)> _silent = [];
+    private readonly Dictionary<OsdId, Silence> _silent = [];
     private readonly List<Violation> _violations = [];
 
-    public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () =>
-        {
-            foreach (SimOsd osd in simCluster.Osds)
-            {
-                CheckOsd(simCluster, osd);
-            }
-
-            Start(simCluster);
-        });
+    public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () => Poll(simCluster));
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
 
+    private void Poll(SimCluster simCluster)
+    {
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            CheckOsd(simCluster, osd);
+        }
+
+        Start(simCluster);
+    }
+
     private void CheckOsd(SimCluster simCluster, SimOsd osd)
     {
-        // Without a quorum, no OSD can be marked down.
-        if (
-            simCluster.Monitor.Map.GetOsd(osd.Id) is not { Up: true } state
-            || !simCluster.Monitor.HasQuorum
-            || simCluster.Monitor.HasLostHistory
-            || osd is { IsRunning: true, IsPaused: false }
-        )
+        SimMonitor monitor = simCluster.Monitor;
+        OsdState? state = monitor.Map.GetOsd(osd.Id);
+        bool canMarkDown = monitor.HasQuorum && !monitor.HasLostHistory;
+        bool isResponsive = osd.IsRunning && !osd.IsPaused;
+        if (state is not { Up: true } || !canMarkDown || isResponsive)
         {
             _silent.Remove(osd.Id);
             return;
         }
 
-        if (!_silent.TryGetValue(osd.Id, out var silent) || silent.UpFrom != state.UpFrom)
+        long nowUs = simCluster.Events.NowUs;
+        if (!_silent.TryGetValue(osd.Id, out Silence silence) || silence.UpFrom != state.UpFrom)
         {
-            _silent[osd.Id] = silent = (state.UpFrom, simCluster.Events.NowUs);
+            silence = new Silence(state.UpFrom, nowUs);
+            _silent[osd.Id] = silence;
         }
 
-        if (
-            simCluster.Events.NowUs - silent.SinceUs > SimMonitor.GetDetectionTimeoutUs(simCluster.Options)
-            && _violations.Count == 0
-        )
+        bool isOverdue = nowUs - silence.SinceUs > SimMonitor.GetDetectionTimeoutUs(simCluster.Options);
+        if (isOverdue && _violations.Count == 0)
         {
             _violations.Add(
                 new Violation(
                     "unresponsive OSDs are marked down",
-                    $"{osd.Id} has been unresponsive since {silent.SinceUs / 1_000_000.0:0.0} s, "
-                        + $"but is still up at {simCluster.Events.NowUs / 1_000_000.0:0.0} s"
+                    $"{osd.Id} has been unresponsive since {silence.SinceUs / 1_000_000.0:0.0} s, "
+                        + $"but is still up at {nowUs / 1_000_000.0:0.0} s"
                 )
             );
         }
     }
+
+    /// <param name="UpFrom">The epoch in which the OSD was marked up. A new boot starts a new silence.</param>
+    /// <param name="SinceUs">When the OSD was first found unresponsive while the monitors could mark it down.</param>
+    private readonly record struct Silence(Epoch UpFrom, long SinceUs);
 }

@@ -16,43 +16,59 @@ public sealed class FencingChecker : IChecker
 {
     private readonly List<Violation> _violations = [];
 
+    public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
+
+    /// <summary>Checks the client writes that a primary has logged while it handled one input.</summary>
     /// <param name="map">The map of the PG's shard.</param>
     /// <param name="head">The log head before the PG handled its input as the primary.</param>
     internal void OnHandled(SimCluster simCluster, OsdMap map, PgCore pg, Eversion head)
     {
-        if ((map.Blocklist.IsEmpty && map.Namespaces.IsEmpty) || !pg.IsPrimary || !pg.IsActive || pg.Log.Head == head)
+        bool fencesNoClient = map.Blocklist.IsEmpty && map.Namespaces.IsEmpty;
+        if (fencesNoClient || !pg.IsPrimary || !pg.IsActive || pg.Log.Head == head)
         {
             return;
         }
 
-        foreach (LogEntry entry in pg.Log.GetEntriesAfter(head).Where(e => e.ChangesObject && e.Request != default))
+        foreach (LogEntry entry in pg.Log.GetEntriesAfter(head))
         {
-            ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
-            if (map.Blocklist.ContainsKey(client.BlocklistKey))
+            bool isClientWrite = entry.ChangesObject && entry.Request != default;
+            if (isClientWrite)
             {
-                _violations.Add(
-                    new Violation(
-                        "a blocklisted client cannot write",
-                        $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, which blocklists {client.BlocklistKey}, but wrote {entry}"
-                    )
-                );
-            }
-
-            NamespaceState? state = map.FindNamespace(entry.Object.Pool, entry.Object.Namespace);
-            if (
-                VolumeNamespace.IsVolume(entry.Object.Namespace)
-                && state?.Writers.Any(w => w.Incarnation == client.Client.Id) != true
-            )
-            {
-                _violations.Add(
-                    new Violation(
-                        "only the lock owner can write to a volume",
-                        $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, in which client.{client.Number} is not a writer, but wrote {entry}"
-                    )
-                );
+                ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
+                CheckWrite(map, pg, entry, client);
             }
         }
     }
 
-    public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
+    private void CheckWrite(OsdMap map, PgCore pg, LogEntry entry, ClientProcess client)
+    {
+        if (map.Blocklist.ContainsKey(client.BlocklistKey))
+        {
+            _violations.Add(
+                new Violation(
+                    "a blocklisted client cannot write",
+                    $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, which blocklists {client.BlocklistKey}, "
+                        + $"but wrote {entry}"
+                )
+            );
+        }
+
+        if (VolumeNamespace.IsVolume(entry.Object.Namespace) && !IsWriter(map, entry.Object, client))
+        {
+            _violations.Add(
+                new Violation(
+                    "only the lock owner can write to a volume",
+                    $"{pg.Whoami} pg {pg.Id} has map {map.Epoch}, in which client.{client.Number} is not a writer, "
+                        + $"but wrote {entry}"
+                )
+            );
+        }
+    }
+
+    /// <summary>Whether the map lists the client as a writer of the object's namespace.</summary>
+    private static bool IsWriter(OsdMap map, ObjectId id, ClientProcess client)
+    {
+        NamespaceState? state = map.FindNamespace(id.Pool, id.Namespace);
+        return state is not null && state.Writers.Any(writer => writer.Incarnation == client.Client.Id);
+    }
 }

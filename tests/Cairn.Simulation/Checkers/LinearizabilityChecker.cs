@@ -18,14 +18,14 @@ public sealed class LinearizabilityChecker : IChecker
         foreach (var (id, operations) in simCluster.Operations.ByObject)
         {
             var search = new LinearizabilitySearch(operations);
-            switch (search.Run(StepsMax))
+            bool? isLinearizable = search.Run(StepsMax);
+            if (isLinearizable is null)
             {
-                case false:
-                    yield return new Violation("linearizable", FormatViolation(id, operations, search.LongestPrefix));
-                    break;
-                case null:
-                    simCluster.Coverage.Count("checker", "linearizability search abandoned");
-                    break;
+                simCluster.Coverage.Count("checker", "linearizability search abandoned");
+            }
+            else if (!isLinearizable.Value)
+            {
+                yield return new Violation("linearizable", FormatViolation(id, operations, search.LongestPrefix));
             }
         }
     }
@@ -33,16 +33,14 @@ public sealed class LinearizabilityChecker : IChecker
     private static string FormatViolation(ObjectId id, List<Operation> operations, int explained)
     {
         var text = new StringBuilder(
-            $"object {id}: no order of its {operations.Count} operations explains the replies (longest valid prefix: {explained}):\n"
+            $"object {id}: no order of its {operations.Count} operations explains the replies "
+                + $"(longest valid prefix: {explained}):\n"
         );
         foreach (Operation operation in operations.OrderBy(static o => o.AnsweredUs))
         {
-            text.Append("    client.")
-                .Append(operation.Client)
-                .Append(' ')
-                .Append(operation.Id.Sequence)
-                .Append(' ')
-                .AppendLine(OperationFormatter.Format(operation));
+            text.AppendLine(
+                $"    client.{operation.Client} {operation.Id.Sequence} {OperationFormatter.Format(operation)}"
+            );
         }
 
         return text.ToString();

@@ -6,6 +6,12 @@ namespace Cairn.Simulation.Checkers;
 /// Searches for an order of one object's operations in which each takes effect between its invocation and its response,
 /// and which is valid for the sequential model. An operation without a response may take effect at any time after its
 /// invocation, or never; some only before a deadline.
+/// <para>
+/// All calls and responses form a linked list in the order of time. The search walks the list from its head. At a call,
+/// it tries to linearize that operation next; if that works, it lifts the call and its response out of the list and
+/// starts again from the head. At a response, it has run out of operations that can come next, so it undoes its last
+/// choice. A configuration that has been visited before is not explored again.
+/// </para>
 /// </summary>
 /// <remarks>
 /// Source: Wing and Gong 1993, with Lowe's memoization of visited states ("Testing for linearizability", 2016), as in
@@ -15,8 +21,11 @@ public sealed class LinearizabilitySearch
 {
     private readonly IReadOnlyList<Operation> _operations;
     private readonly Node _head = new(-1, isCall: false);
+
+    /// <summary>One bit for each operation, which is set if it has been linearized or omitted.</summary>
     private readonly ulong[] _done;
-    private readonly Dictionary<Configuration, bool> _seen = [];
+
+    private readonly HashSet<Configuration> _seen = [];
     private readonly Stack<Choice> _choices = [];
     private ObjectValue _state = ObjectValue.Absent;
 
@@ -47,7 +56,7 @@ public sealed class LinearizabilitySearch
 
             if (at is { IsCall: true })
             {
-                at = TryLinearize(at) || TryOmit(at) ? _head.Next : at.Next;
+                at = Advance(at);
                 continue;
             }
 
@@ -58,24 +67,60 @@ public sealed class LinearizabilitySearch
                 return false;
             }
 
-            _state = last.Before;
-            Unlift(last.Call);
-            at = !last.IsOmitted && TryOmit(last.Call) ? _head.Next : last.Call.Next;
+            at = Backtrack(last);
         }
 
         return true;
     }
 
-    private bool TryLinearize(Node call) =>
-        SequentialObject.Apply(_state, _operations[call.Operation]) is { } after
-        && TryChoose(call, after, isOmitted: false);
+    /// <summary>Tries to make an operation the next one, and returns the node at which the search continues.</summary>
+    private Node? Advance(Node call)
+    {
+        if (TryLinearize(call))
+        {
+            return _head.Next;
+        }
+
+        return TryOmit(call) ? _head.Next : call.Next;
+    }
+
+    /// <summary>Undoes a choice, tries its alternative, and returns the node at which the search continues.</summary>
+    private Node? Backtrack(Choice choice)
+    {
+        _state = choice.Before;
+        Unlift(choice.Call);
+        if (choice.IsOmitted)
+        {
+            return choice.Call.Next;
+        }
+
+        return TryOmit(choice.Call) ? _head.Next : choice.Call.Next;
+    }
+
+    private bool TryLinearize(Node call)
+    {
+        ObjectValue? after = SequentialObject.Apply(_state, _operations[call.Operation]);
+        if (after is null)
+        {
+            return false;
+        }
+
+        return TryChoose(call, after, isOmitted: false);
+    }
 
     /// <summary>For an operation that took effect either before a deadline or never, chooses never.</summary>
-    private bool TryOmit(Node call) =>
-        call.Response is not null
-        && !_operations[call.Operation].IsAnswered
-        && TryChoose(call, _state, isOmitted: true);
+    private bool TryOmit(Node call)
+    {
+        bool isUnansweredWithDeadline = call.Response is not null && !_operations[call.Operation].IsAnswered;
+        if (!isUnansweredWithDeadline)
+        {
+            return false;
+        }
 
+        return TryChoose(call, _state, isOmitted: true);
+    }
+
+    /// <returns>False if the choice leads to a configuration that has been visited before.</returns>
     private bool TryChoose(Node call, ObjectValue after, bool isOmitted)
     {
         if (!TryVisit(call.Operation, after))
@@ -92,20 +137,23 @@ public sealed class LinearizabilitySearch
 
     private void LinkEvents()
     {
-        var events = new List<(long AtUs, bool IsAnswer, Node Node)>();
+        var events = new List<(long AtUs, Node Node)>();
         for (int i = 0; i < _operations.Count; i++)
         {
+            Operation operation = _operations[i];
             var call = new Node(i, isCall: true);
-            events.Add((_operations[i].InvokedUs, false, call));
-            if (_operations[i].AnsweredUs is var endUs and < long.MaxValue)
+            events.Add((operation.InvokedUs, call));
+            if (operation.AnsweredUs < long.MaxValue)
             {
                 call.Response = new Node(i, isCall: false);
-                events.Add((endUs, true, call.Response));
+                events.Add((operation.AnsweredUs, call.Response));
             }
         }
 
+        // Calls come before the responses of the same time, so that those operations count as concurrent.
+        var ordered = events.OrderBy(static e => e.AtUs).ThenByDescending(static e => e.Node.IsCall);
         Node last = _head;
-        foreach (var (_, _, node) in events.OrderBy(static e => e.AtUs).ThenBy(static e => e.IsAnswer))
+        foreach ((_, Node node) in ordered)
         {
             last.Next = node;
             node.Previous = last;
@@ -117,25 +165,27 @@ public sealed class LinearizabilitySearch
     {
         ulong[] done = [.. _done];
         done[operation / 64] |= 1UL << (operation % 64);
-        return _seen.TryAdd(new Configuration(done, after), true);
+        return _seen.Add(new Configuration(done, after));
     }
 
+    /// <summary>Marks an operation as done, and removes its call and response from the list.</summary>
     private void Lift(Node call)
     {
         _done[call.Operation / 64] |= 1UL << (call.Operation % 64);
         Unlink(call);
-        if (call.Response is { } response)
+        if (call.Response is not null)
         {
-            Unlink(response);
+            Unlink(call.Response);
             _boundedRemaining--;
         }
     }
 
+    /// <summary>Reverses the most recent <see cref="Lift"/>. An unlinked node still knows its neighbors.</summary>
     private void Unlift(Node call)
     {
-        if (call.Response is { } response)
+        if (call.Response is not null)
         {
-            Relink(response);
+            Relink(call.Response);
             _boundedRemaining++;
         }
 
@@ -146,23 +196,24 @@ public sealed class LinearizabilitySearch
     private static void Unlink(Node node)
     {
         node.Previous!.Next = node.Next;
-        if (node.Next is { } next)
+        if (node.Next is not null)
         {
-            next.Previous = node.Previous;
+            node.Next.Previous = node.Previous;
         }
     }
 
     private static void Relink(Node node)
     {
         node.Previous!.Next = node;
-        if (node.Next is { } next)
+        if (node.Next is not null)
         {
-            next.Previous = node;
+            node.Next.Previous = node;
         }
     }
 
     private readonly record struct Choice(Node Call, ObjectValue Before, bool IsOmitted);
 
+    /// <summary>The call or the response of the operation with this index.</summary>
     private sealed class Node(int operation, bool isCall)
     {
         public int Operation => operation;

@@ -25,16 +25,17 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
         OsdMap map = simCluster.Monitor.Map;
-        var acknowledged = simCluster
-            .Operations.ByObject.SelectMany(static o => o.Value)
-            .Where(static o => o.Reply is { Status: OpStatus.Ok } && o.Steps.Any(static s => s.IsWrite))
+        IEnumerable<Operation> operations = simCluster.Operations.ByObject.SelectMany(static o => o.Value);
+        ILookup<PgId?, Operation> writesByPg = operations
+            .Where(IsAcknowledgedWrite)
             .ToLookup(o => GetPg(map, o.Object));
         foreach (Pool pool in map.Pools.Values)
         {
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
                 var pg = new PgId(pool.Id, seed);
-                foreach (string problem in CheckPg(simCluster, map, pg, checksAcknowledged ? acknowledged[pg] : []))
+                IEnumerable<Operation> acknowledged = checksAcknowledged ? writesByPg[pg] : [];
+                foreach (string problem in CheckPg(simCluster, map, pg, acknowledged))
                 {
                     yield return new Violation(Property, $"pg {pg}: {problem}");
                 }
@@ -42,87 +43,117 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
     }
 
-    private static PgId? GetPg(OsdMap map, ObjectId id) =>
-        map.Pools.TryGetValue(id.Pool, out Pool? pool)
-            ? new PgId(id.Pool, ObjectHash.StableMod(id.Hash, pool.PgNum, ObjectHash.GetPgNumMask(pool.PgNum)))
-            : null;
+    private static bool IsAcknowledgedWrite(Operation operation) =>
+        operation.Reply is { Status: OpStatus.Ok } && operation.Steps.Any(static step => step.IsWrite);
 
-    private IEnumerable<string> CheckPg(SimCluster simCluster, OsdMap map, PgId pg, IEnumerable<Operation> acknowledged)
+    /// <returns>The object's PG, or null if its pool has been removed.</returns>
+    private static PgId? GetPg(OsdMap map, ObjectId id)
     {
-        PgLog? first = null;
+        if (!map.Pools.TryGetValue(id.Pool, out Pool? pool))
+        {
+            return null;
+        }
+
+        uint mask = ObjectHash.GetPgNumMask(pool.PgNum);
+        return new PgId(id.Pool, ObjectHash.StableMod(id.Hash, pool.PgNum, mask));
+    }
+
+    private static List<string> CheckPg(SimCluster simCluster, OsdMap map, PgId pg, IEnumerable<Operation> acknowledged)
+    {
+        List<string> problems = [];
+        PgLog? firstLog = null;
         foreach ((OsdId osd, PgId copy) in simCluster.PlacementCache.GetActing(map, pg))
         {
-            ModelStore store = simCluster.Osds[osd.Value].Disk.Store;
+            SimOsd simOsd = simCluster.Osds[osd.Value];
+            ModelStore store = simOsd.Disk.Store;
             if (!store.CollectionExists(copy))
             {
-                continue; // The replica checker reports this.
+                // ReplicaChecker reports a missing replica.
+                continue;
             }
 
             StoredPg stored = PgStorage.Read(store, copy);
-            IEnumerable<string> differences = first is null ? [] : Compare(first, stored.Log);
-            List<string> problems = [.. CheckReplica(store, copy, stored), .. differences];
-            if (simCluster.Osds[osd.Value].Process?.Find(copy) is { } running)
+            List<string> ofReplica = [];
+            ofReplica.AddRange(FindRepeatedRequests(stored.Log));
+            ofReplica.AddRange(CheckObjects(store, copy, stored));
+            ofReplica.AddRange(CheckStatistics(store, copy, stored));
+            if (firstLog is not null)
             {
-                problems.AddRange(FindUnstoredDups(running.Group.Core.Log, stored.Log));
-                problems.AddRange(FindImpossibleAges(running.Group.Core.Log, simCluster.Events.NowMs));
+                ofReplica.AddRange(Compare(firstLog, stored.Log));
             }
 
-            foreach (string problem in problems)
+            PgHost? running = simOsd.Process?.Find(copy);
+            if (running is not null)
             {
-                yield return $"{osd}: {problem}";
+                ofReplica.AddRange(FindUnstoredDups(running.Group.Core.Log, stored.Log));
+                ofReplica.AddRange(FindImpossibleAges(running.Group.Core.Log, simCluster.Events.NowMs));
             }
 
-            first ??= stored.Log;
+            problems.AddRange(ofReplica.Select(problem => $"{osd}: {problem}"));
+            firstLog ??= stored.Log;
         }
 
-        if (first is null)
+        if (firstLog is not null)
         {
-            yield break;
+            problems.AddRange(FindUnloggedWrites(firstLog, acknowledged));
         }
 
+        return problems;
+    }
+
+    /// <summary>Finds the acknowledged writes that are newer than the log's tail, but are not in the log.</summary>
+    private static IEnumerable<string> FindUnloggedWrites(PgLog log, IEnumerable<Operation> acknowledged)
+    {
         // The history has the ids as the clients sent them, which is without a sender.
-        HashSet<RequestId> logged = [.. GetEntries(first).Select(static entry => entry.Request with { Sender = 0 })];
+        HashSet<RequestId> logged = [.. GetEntries(log).Select(static entry => entry.Request with { Sender = 0 })];
         foreach (Operation operation in acknowledged)
         {
-            if (!logged.Contains(operation.Id) && operation.Reply!.Version > first.Tail)
+            if (!logged.Contains(operation.Id) && operation.Reply!.Version > log.Tail)
             {
                 yield return $"the log does not contain {OperationFormatter.Format(operation)}";
             }
         }
     }
 
-    private IEnumerable<string> CheckReplica(ModelStore store, PgId pg, StoredPg stored)
+    private static IEnumerable<string> FindRepeatedRequests(PgLog log)
     {
         var requests = new HashSet<RequestId>();
-        var latest = new Dictionary<ObjectId, LogEntry>();
-        for (int i = 0; i < stored.Log.Count; i++)
+        foreach (LogEntry entry in GetEntries(log).Where(static entry => entry.Request != default))
         {
-            LogEntry entry = stored.Log[i];
-            if (entry.Request != default && !requests.Add(entry.Request))
+            if (!requests.Add(entry.Request))
             {
                 yield return $"request {entry.Request} was executed twice, the second time as {entry}";
             }
-
-            if (entry.ChangesObject)
-            {
-                latest[entry.Object] = entry;
-            }
         }
+    }
 
+    /// <summary>Checks that no object is missing, and that each is in the state of its latest log entry.</summary>
+    private static IEnumerable<string> CheckObjects(ModelStore store, PgId pg, StoredPg stored)
+    {
         if (!stored.Missing.IsEmpty)
         {
             yield return $"{stored.Missing.Count} objects are missing in a clean PG";
         }
 
+        var latest = new Dictionary<ObjectId, LogEntry>();
+        foreach (LogEntry entry in GetEntries(stored.Log).Where(static entry => entry.ChangesObject))
+        {
+            latest[entry.Object] = entry;
+        }
+
         foreach (LogEntry entry in latest.Values)
         {
             Eversion? storedVersion = store.TryStat(pg, entry.Object, out ObjectStat stat) ? stat.Version : null;
-            if (storedVersion != (entry.IsDelete ? null : entry.Version))
+            Eversion? loggedVersion = entry.IsDelete ? null : entry.Version;
+            if (storedVersion != loggedVersion)
             {
                 yield return $"{entry.Object} is {storedVersion?.ToString() ?? "absent"}, after {entry}";
             }
         }
+    }
 
+    private static IEnumerable<string> CheckStatistics(ModelStore store, PgId pg, StoredPg stored)
+    {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects = store.ListObjects(pg, null, int.MaxValue);
         long bytes = objects.Sum(static o => (long)o.Stat.Size);
         int count = objects.Count(static o => !o.Stat.IsWhiteout);
@@ -152,16 +183,18 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     }
 
     /// <summary>
-    /// A request that seems older than it is may be executed twice. Wall clocks would produce such ages.
+    /// Finds request ages that exceed the length of the run, as ages taken from wall clocks would. A request that seems
+    /// older than it is may be executed twice.
     /// </summary>
     private static IEnumerable<string> FindImpossibleAges(PgLog running, long runMs)
     {
-        long mostDriftMs = runMs / PgTime.DriftDivisor;
+        long maxDriftMs = runMs / PgTime.DriftDivisor;
         foreach (RequestAge age in running.Ages)
         {
-            if (age.AgeMs > runMs + mostDriftMs)
+            if (age.AgeMs > runMs + maxDriftMs)
             {
-                yield return $"the requests up to version {age.UpTo} seem {age.AgeMs} ms old, but the run began {runMs} ms ago";
+                yield return $"the requests up to version {age.UpTo} seem {age.AgeMs} ms old, "
+                    + $"but the run began {runMs} ms ago";
             }
         }
     }
@@ -174,9 +207,9 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
         }
 
         Eversion tail = first.Tail > other.Tail ? first.Tail : other.Tail;
-        var left = GetEntries(first).Where(e => e.Version > tail);
-        var right = GetEntries(other).Where(e => e.Version > tail);
-        if (!left.SequenceEqual(right))
+        IEnumerable<LogEntry> firstEntries = GetEntries(first).Where(e => e.Version > tail);
+        IEnumerable<LogEntry> otherEntries = GetEntries(other).Where(e => e.Version > tail);
+        if (!firstEntries.SequenceEqual(otherEntries))
         {
             yield return $"its log differs from the primary's after {tail}";
         }

@@ -13,10 +13,13 @@ public sealed class ObjectValue : IEquatable<ObjectValue>
         Exists = exists;
         Data = data;
         Mark = mark;
-        _hash = Crc32C.Append(exists ? 1u : 0u, data) ^ (mark is null ? 0 : ObjectHash.Compute("", mark));
+
+        uint dataHash = Crc32C.Append(exists ? 1u : 0u, data);
+        uint markHash = mark is null ? 0 : ObjectHash.Compute("", mark);
+        _hash = dataHash ^ markHash;
     }
 
-    public static ObjectValue Absent { get; } = new(false, [], null);
+    public static ObjectValue Absent { get; } = new(exists: false, [], mark: null);
 
     public bool Exists { get; }
 
@@ -25,7 +28,7 @@ public sealed class ObjectValue : IEquatable<ObjectValue>
     /// <summary>The only xattr that workloads use, or null if it is not set.</summary>
     public string? Mark { get; }
 
-    public ObjectValue WithData(byte[] data) => new(true, data, Mark);
+    public ObjectValue WithData(byte[] data) => new(exists: true, data, Mark);
 
     public bool Equals(ObjectValue? other) =>
         other is not null

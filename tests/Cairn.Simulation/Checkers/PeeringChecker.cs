@@ -19,15 +19,12 @@ public sealed class PeeringChecker : IChecker
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
 
+    /// <param name="before">The name of the PG's previous state, or an empty string if it had none.</param>
     public void OnState(SimCluster simCluster, SimOsd simOsd, PlacementGroup pg, string before)
     {
         PgCore core = pg.Core;
-        if (
-            before is "" or nameof(Reset)
-            && core.State is not Reset
-            && core.Log.Count > 0
-            && simOsd.Disk.Store.IsVolatile(pg.Id, core.Log.Head)
-        )
+        bool startsPeering = before is ("" or nameof(Reset)) && core.State is not Reset;
+        if (startsPeering && core.Log.Count > 0 && simOsd.Disk.Store.IsVolatile(pg.Id, core.Log.Head))
         {
             Add(
                 simCluster,
@@ -38,17 +35,24 @@ public sealed class PeeringChecker : IChecker
         }
 
         // If the pool was removed, some members may already know and have deleted their replica.
-        if (core.IsActive && before is not nameof(Active) && simCluster.Monitor.Map.Pools.ContainsKey(pg.Id.Pool))
+        bool becomesActive = core.IsActive && before is not nameof(Active);
+        if (becomesActive && simCluster.Monitor.Map.Pools.ContainsKey(pg.Id.Pool))
         {
-            foreach (
-                PgCore member in GetMembers(simCluster, core)
-                    .Where(m => m.Interval.Since == core.Interval.Since && m.State is not ReplicaActive)
-            )
+            CheckMembersAreActive(simCluster, simOsd, pg);
+        }
+    }
+
+    private void CheckMembersAreActive(SimCluster simCluster, SimOsd simOsd, PlacementGroup pg)
+    {
+        foreach (PgCore member in GetMembers(simCluster, pg.Core))
+        {
+            if (member.Interval.Since == pg.Core.Interval.Since && member.State is not ReplicaActive)
             {
                 Add(
                     simCluster,
                     "a PG becomes active only after its members",
-                    $"{simOsd.Id} pg {pg.Id} is active in {pg.Interval.Since}, but {member.Whoami} is {member.State.GetType().Name}"
+                    $"{simOsd.Id} pg {pg.Id} is active in {pg.Interval.Since}, "
+                        + $"but {member.Whoami} is {member.State.GetType().Name}"
                 );
             }
         }
@@ -62,20 +66,20 @@ public sealed class PeeringChecker : IChecker
             return;
         }
 
-        // Until a split has been applied, the objects are stored in an ancestor, which has a lower seed.
         uint mask = ObjectHash.GetPgNumMask(pool.PgNum);
+        bool BelongsToPg(ObjectId id) => ObjectHash.StableMod(id.Hash, pool.PgNum, mask) == pg.Seed;
+
         foreach ((PgId stored, ModelCollection collection) in simOsd.Disk.Store.Content)
         {
+            // Until a split has been applied, the objects are stored in an ancestor, which has a lower seed.
             bool mayContainPg = stored.Pool == pg.Pool && stored.Shard == pg.Shard && stored.Seed <= pg.Seed;
-            if (
-                mayContainPg
-                && collection.Objects.Keys.Any(id => ObjectHash.StableMod(id.Hash, pool.PgNum, mask) == pg.Seed)
-            )
+            if (mayContainPg && collection.Objects.Keys.Any(BelongsToPg))
             {
                 Add(
                     simCluster,
                     "an absent PG has no objects",
-                    $"{simOsd.Id} reported pg {pg} as absent in {map.Epoch}, but stores some of its objects in pg {stored}"
+                    $"{simOsd.Id} reported pg {pg} as absent in {map.Epoch}, "
+                        + $"but stores some of its objects in pg {stored}"
                 );
             }
         }
@@ -84,21 +88,36 @@ public sealed class PeeringChecker : IChecker
     public void OnRemoveRequested(SimCluster simCluster, SimOsd simOsd, PlacementGroup pg, OsdId stray)
     {
         PgCore core = pg.Core;
-        bool isFullyReplicated =
-            core.Missing.IsEmpty
-            && core.LastBackfill.IsComplete
-            && core.Interval.Acting.Count(static o => o.IsValid) == core.Pool.Size
-            && GetMembers(simCluster, core)
-                .All(m => m.LastBackfill.IsComplete && (m.Missing.IsEmpty || IsMissingOnlyInFlightWrites(m, core)));
-        if (!isFullyReplicated)
+        if (!IsFullyReplicated(simCluster, core))
         {
             Add(
                 simCluster,
                 "strays are kept until the PG is fully replicated",
-                $"{simOsd.Id} asked {stray} to remove its replica of pg {pg.Id}, acting [{string.Join(' ', core.Interval.Acting)}]"
+                $"{simOsd.Id} asked {stray} to remove its replica of pg {pg.Id}, "
+                    + $"acting [{string.Join(' ', core.Interval.Acting)}]"
             );
         }
     }
+
+    /// <summary>Whether the acting set is full, and all its members have every object.</summary>
+    private static bool IsFullyReplicated(SimCluster simCluster, PgCore primary)
+    {
+        if (!primary.Missing.IsEmpty || !primary.LastBackfill.IsComplete)
+        {
+            return false;
+        }
+
+        int actingCount = primary.Interval.Acting.Count(static member => member.IsValid);
+        if (actingCount != primary.Pool.Size)
+        {
+            return false;
+        }
+
+        return GetMembers(simCluster, primary).All(member => IsComplete(member, primary));
+    }
+
+    private static bool IsComplete(PgCore member, PgCore primary) =>
+        member.LastBackfill.IsComplete && (member.Missing.IsEmpty || IsMissingOnlyInFlightWrites(member, primary));
 
     /// <summary>
     /// Whether the member is already in a later interval, which may have a write that this primary has not committed.
@@ -112,24 +131,27 @@ public sealed class PeeringChecker : IChecker
     {
         foreach ((OsdId osd, ShardId shard) in primary.Interval.Acting.Where(o => o.IsValid && o != primary.Whoami))
         {
-            if (
-                simCluster.Osds[osd.Value].Process is { HasMap: true } process
-                && process.NetworkAddress == primary.Map.GetOsd(osd)?.DataAddress
-                && process.Find(primary.Id with { Shard = shard }) is { } host
-            )
+            SimOsdProcess? process = simCluster.Osds[osd.Value].Process;
+            if (process is not { HasMap: true } || process.NetworkAddress != primary.Map.GetOsd(osd)?.DataAddress)
+            {
+                continue;
+            }
+
+            PgHost? host = process.Find(primary.Id with { Shard = shard });
+            if (host is not null)
             {
                 yield return host.Group.Core;
             }
         }
     }
 
+    /// <summary>Records a violation, unless one has been recorded already.</summary>
     private void Add(SimCluster simCluster, string property, string text)
     {
         if (_violations.Count == 0)
         {
-            _violations.Add(
-                new Violation(property, FormattableString.Invariant($"after {simCluster.Events.NowUs / 1e6} s {text}"))
-            );
+            string timedText = FormattableString.Invariant($"after {simCluster.Events.NowUs / 1e6} s {text}");
+            _violations.Add(new Violation(property, timedText));
         }
     }
 }

@@ -13,15 +13,7 @@ public sealed class QueueChecker : IChecker
 
     private readonly List<Violation> _violations = [];
 
-    public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () =>
-        {
-            foreach (var (osd, host) in GetHostedPgs(simCluster))
-            {
-                CheckBounds(osd, host.Group.Core);
-            }
-
-            Start(simCluster);
-        });
+    public void Start(SimCluster simCluster) => simCluster.Events.Schedule(PollIntervalUs, () => Poll(simCluster));
 
     public IEnumerable<Violation> Check(SimCluster simCluster)
     {
@@ -34,7 +26,8 @@ public sealed class QueueChecker : IChecker
                     new Violation(
                         "queues drain",
                         $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations are waiting, "
-                            + $"{pg.WriteReplicator.InFlightCount} writes and {pg.Recovery.Count} recoveries are in flight"
+                            + $"{pg.WriteReplicator.InFlightCount} writes "
+                            + $"and {pg.Recovery.Count} recoveries are in flight"
                     )
                 );
             }
@@ -43,25 +36,42 @@ public sealed class QueueChecker : IChecker
         return _violations;
     }
 
+    private void Poll(SimCluster simCluster)
+    {
+        foreach (var (osd, host) in GetHostedPgs(simCluster))
+        {
+            CheckBounds(osd, host.Group.Core);
+        }
+
+        Start(simCluster);
+    }
+
     private void CheckBounds(SimOsd osd, PgCore pg)
     {
         int dupsMax = pg.Options.DupsTracked + pg.Options.LogTrimBatch;
-        bool isBounded =
-            pg.Clients.WaitingCount < WaitingMax
-            && pg.Durability.Count < WaitingMax
-            && (pg.Log.DupCount <= dupsMax || pg.Log.Count + pg.Log.DupCount <= 2 * dupsMax);
+        bool areQueuesBounded = pg.Clients.WaitingCount < WaitingMax && pg.Durability.Count < WaitingMax;
+        bool areDupsBounded = pg.Log.DupCount <= dupsMax || pg.Log.Count + pg.Log.DupCount <= 2 * dupsMax;
+        bool isBounded = areQueuesBounded && areDupsBounded;
         if (!isBounded && _violations.Count == 0)
         {
             _violations.Add(
                 new Violation(
                     "queues are bounded",
-                    $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations, {pg.Durability.Count} transactions, {pg.Log.Count} log "
-                        + $"entries, {pg.Log.DupCount} dups"
+                    $"{osd.Id} pg {pg.Id}: {pg.Clients.WaitingCount} operations, "
+                        + $"{pg.Durability.Count} transactions, {pg.Log.Count} log entries, {pg.Log.DupCount} dups"
                 )
             );
         }
     }
 
-    private static IEnumerable<(SimOsd Osd, PgHost Host)> GetHostedPgs(SimCluster simCluster) =>
-        simCluster.Osds.SelectMany(static o => o.Process?.Pgs.Select(p => (o, p)) ?? []);
+    private static IEnumerable<(SimOsd Osd, PgHost Host)> GetHostedPgs(SimCluster simCluster)
+    {
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            foreach (PgHost host in osd.Process?.Pgs ?? [])
+            {
+                yield return (osd, host);
+            }
+        }
+    }
 }

@@ -24,105 +24,157 @@ public static class SequentialObject
         OsdOpReply? reply = operation.Reply;
         for (int i = 0; i < operation.Steps.Count; i++)
         {
-            (OpStatus status, ObjectValue after, ReadOnlyMemory<byte>? read) = Apply(state, operation.Steps[i]);
-            if (status != OpStatus.Ok)
+            StepOutcome outcome = ApplyStep(state, operation.Steps[i]);
+            if (outcome.Status != OpStatus.Ok)
             {
                 // The operation changes nothing. If it has a reply, the reply must have this status.
-                return reply is null || reply.Status == status ? before : null;
+                return reply is null || reply.Status == outcome.Status ? before : null;
             }
 
-            // A resend that is answered from the log has no results, only the status.
-            if (
-                read is { } bytes
-                && reply is { Status: OpStatus.Ok }
-                && reply.Results.Count > i
-                && !reply.Results[i].Data.Span.SequenceEqual(bytes.Span)
-            )
+            if (outcome.Read is not null && HasOtherData(reply, i, outcome.Read.Value))
             {
                 return null;
             }
 
-            state = after;
+            state = outcome.After;
         }
 
         return reply is null || reply.Status == OpStatus.Ok ? state : null;
     }
 
-    private static (OpStatus Status, ObjectValue After, ReadOnlyMemory<byte>? Read) Apply(ObjectValue v, ObjectOp step)
+    /// <summary>
+    /// Whether a successful reply has a result for this step, and that result is not the expected data.
+    /// </summary>
+    private static bool HasOtherData(OsdOpReply? reply, int step, ReadOnlyMemory<byte> expected)
     {
-        switch (step)
+        // A resend that is answered from the log has no results, only the status.
+        if (reply is not { Status: OpStatus.Ok } || step >= reply.Results.Count)
         {
-            case CreateOp s:
-                return s.Exclusive && v.Exists ? (OpStatus.Exists, v, null) : (OpStatus.Ok, v.WithData(v.Data), null);
-            case WriteFullOp s:
-                return (OpStatus.Ok, v.WithData(s.Data.ToArray()), null);
-            case AppendOp s:
-                return (OpStatus.Ok, v.WithData(Overwrite(v.Data, v.Data.Length, s.Data.Span)), null);
-            case WriteOp s:
-                return (OpStatus.Ok, v.WithData(Overwrite(v.Data, (int)s.Offset, s.Data.Span)), null);
-            case TruncateOp s:
-                return (OpStatus.Ok, v.Exists ? v.WithData(Resize(v.Data, (int)s.Size)) : v, null);
-            case ZeroOp s:
-                return (OpStatus.Ok, v.Exists ? v.WithData(Zero(v.Data, (int)s.Offset, (int)s.Length)) : v, null);
-            case AssertExistsOp:
-                return (v.Exists ? OpStatus.Ok : OpStatus.NotFound, v, null);
-            case RemoveOp:
-                return v.Exists ? (OpStatus.Ok, ObjectValue.Absent, null) : (OpStatus.NotFound, v, null);
-            case SetXattrOp s:
-                return (OpStatus.Ok, new ObjectValue(true, v.Data, Encoding.UTF8.GetString(s.Value.Span)), null);
-            case OmapSetOp or OmapRemoveKeysOp: // These follow a write. The replicas' omaps are compared with each other.
-                return (OpStatus.Ok, v, null);
-            case ReadOp s:
-                return v.Exists ? (OpStatus.Ok, v, Slice(v.Data, s)) : (OpStatus.NotFound, v, null);
-            case GetXattrOp:
-                return !v.Exists ? (OpStatus.NotFound, v, null)
-                    : v.Mark is null ? (OpStatus.NoData, v, null)
-                    : (OpStatus.Ok, v, Encoding.UTF8.GetBytes(v.Mark));
-            case CompareExtentOp s:
-                return (
-                    Resize(v.Data, Math.Max(v.Data.Length, s.Data.Length))
-                        .AsSpan(0, s.Data.Length)
-                        .SequenceEqual(s.Data.Span)
-                        ? OpStatus.Ok
-                        : OpStatus.CompareFailed,
-                    v,
-                    null
-                );
-            case CompareXattrOp s:
-                return !v.Exists
-                    ? (OpStatus.NotFound, v, null)
-                    : (
-                        (v.Mark ?? "") == Encoding.UTF8.GetString(s.Value.Span) ? OpStatus.Ok : OpStatus.CompareFailed,
-                        v,
-                        null
-                    );
-            default:
-                throw new NotSupportedException($"no workload uses {step.GetType().Name}");
+            return false;
         }
+
+        return !reply.Results[step].Data.Span.SequenceEqual(expected.Span);
     }
 
-    private static ReadOnlyMemory<byte> Slice(byte[] data, ReadOp read)
+    private static StepOutcome ApplyStep(ObjectValue state, ObjectOp step) =>
+        step switch
+        {
+            CreateOp create => Create(state, create),
+            WriteFullOp write => Ok(state.WithData(write.Data.ToArray())),
+            AppendOp append => Write(state, state.Data.Length, append.Data.Span),
+            WriteOp write => Write(state, (int)write.Offset, write.Data.Span),
+            TruncateOp truncate => Truncate(state, truncate),
+            ZeroOp zero => Zero(state, zero),
+            AssertExistsOp => state.Exists ? Ok(state) : Fail(OpStatus.NotFound, state),
+            RemoveOp => state.Exists ? Ok(ObjectValue.Absent) : Fail(OpStatus.NotFound, state),
+            SetXattrOp set => SetXattr(state, set),
+
+            // Omap steps always follow a write, so the object exists. The omap is not modeled; instead, the omaps of
+            // the replicas are compared with each other.
+            OmapSetOp or OmapRemoveKeysOp => Ok(state),
+
+            ReadOp read => Read(state, read),
+            GetXattrOp => GetXattr(state),
+            CompareExtentOp compare => CompareExtent(state, compare),
+            CompareXattrOp compare => CompareXattr(state, compare),
+            _ => throw new NotSupportedException($"no workload uses {step.GetType().Name}"),
+        };
+
+    private static StepOutcome Create(ObjectValue state, CreateOp create)
     {
-        int from = (int)Math.Min(read.Offset, (ulong)data.Length);
-        return data.AsMemory(
-            from,
-            read.Length == 0 ? data.Length - from : (int)Math.Min(read.Length, (ulong)(data.Length - from))
-        );
+        if (create.Exclusive && state.Exists)
+        {
+            return Fail(OpStatus.Exists, state);
+        }
+
+        return Ok(state.WithData(state.Data));
     }
 
-    private static byte[] Overwrite(byte[] data, int offset, ReadOnlySpan<byte> with)
+    private static StepOutcome Write(ObjectValue state, int offset, ReadOnlySpan<byte> bytes)
     {
-        byte[] after = Resize(data, with.IsEmpty ? data.Length : Math.Max(data.Length, offset + with.Length));
-        with.CopyTo(after.AsSpan(Math.Min(offset, after.Length)));
-        return after;
+        int size = bytes.IsEmpty ? state.Data.Length : Math.Max(state.Data.Length, offset + bytes.Length);
+        byte[] data = Resize(state.Data, size);
+        bytes.CopyTo(data.AsSpan(Math.Min(offset, size)));
+        return Ok(state.WithData(data));
     }
 
-    private static byte[] Zero(byte[] data, int offset, int length)
+    private static StepOutcome Truncate(ObjectValue state, TruncateOp truncate)
     {
-        byte[] after = [.. data];
-        int from = Math.Min(offset, after.Length);
-        after.AsSpan(from, Math.Min(length, after.Length - from)).Clear();
-        return after;
+        if (!state.Exists)
+        {
+            return Ok(state);
+        }
+
+        byte[] data = Resize(state.Data, (int)truncate.Size);
+        return Ok(state.WithData(data));
+    }
+
+    private static StepOutcome Zero(ObjectValue state, ZeroOp zero)
+    {
+        if (!state.Exists)
+        {
+            return Ok(state);
+        }
+
+        byte[] data = [.. state.Data];
+        int from = Math.Min((int)zero.Offset, data.Length);
+        int length = Math.Min((int)zero.Length, data.Length - from);
+        data.AsSpan(from, length).Clear();
+        return Ok(state.WithData(data));
+    }
+
+    private static StepOutcome SetXattr(ObjectValue state, SetXattrOp set)
+    {
+        string mark = Encoding.UTF8.GetString(set.Value.Span);
+        return Ok(new ObjectValue(exists: true, state.Data, mark));
+    }
+
+    private static StepOutcome Read(ObjectValue state, ReadOp read)
+    {
+        if (!state.Exists)
+        {
+            return Fail(OpStatus.NotFound, state);
+        }
+
+        // A length of zero reads to the end of the object.
+        int from = (int)Math.Min(read.Offset, (ulong)state.Data.Length);
+        int available = state.Data.Length - from;
+        int length = read.Length == 0 ? available : (int)Math.Min(read.Length, (ulong)available);
+        return OkWithData(state, state.Data.AsMemory(from, length));
+    }
+
+    private static StepOutcome GetXattr(ObjectValue state)
+    {
+        if (!state.Exists)
+        {
+            return Fail(OpStatus.NotFound, state);
+        }
+
+        if (state.Mark is null)
+        {
+            return Fail(OpStatus.NoData, state);
+        }
+
+        return OkWithData(state, Encoding.UTF8.GetBytes(state.Mark));
+    }
+
+    /// <summary>Compares from the start of the object, with zeros beyond its end.</summary>
+    private static StepOutcome CompareExtent(ObjectValue state, CompareExtentOp compare)
+    {
+        byte[] actual = Resize(state.Data, compare.Data.Length);
+        bool isEqual = actual.AsSpan().SequenceEqual(compare.Data.Span);
+        return isEqual ? Ok(state) : Fail(OpStatus.CompareFailed, state);
+    }
+
+    private static StepOutcome CompareXattr(ObjectValue state, CompareXattrOp compare)
+    {
+        if (!state.Exists)
+        {
+            return Fail(OpStatus.NotFound, state);
+        }
+
+        bool isEqual = (state.Mark ?? "") == Encoding.UTF8.GetString(compare.Value.Span);
+        return isEqual ? Ok(state) : Fail(OpStatus.CompareFailed, state);
     }
 
     private static byte[] Resize(byte[] data, int size)
@@ -131,4 +183,14 @@ public static class SequentialObject
         data.AsSpan(0, Math.Min(size, data.Length)).CopyTo(after);
         return after;
     }
+
+    private static StepOutcome Ok(ObjectValue after) => new(OpStatus.Ok, after, Read: null);
+
+    private static StepOutcome OkWithData(ObjectValue state, ReadOnlyMemory<byte> data) =>
+        new(OpStatus.Ok, state, data);
+
+    private static StepOutcome Fail(OpStatus status, ObjectValue state) => new(status, state, Read: null);
+
+    /// <summary>The status of one step, the state after it, and the data that it returns, if it is a read.</summary>
+    private readonly record struct StepOutcome(OpStatus Status, ObjectValue After, ReadOnlyMemory<byte>? Read);
 }

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Stores;
 
 namespace Cairn.Simulation.Checkers;
 
@@ -19,11 +20,7 @@ public sealed class SnapshotTrimChecker : IChecker
             {
                 foreach (var (id, state) in collection.Objects)
                 {
-                    bool isReferenced =
-                        id.Snapshot == ObjectId.Head
-                            ? !state.IsWhiteout || state.Older != 0
-                            : map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(state.Since, id.Snapshot);
-                    if (!isReferenced)
+                    if (!IsNeeded(map, id, state))
                     {
                         yield return new Violation(
                             "unreferenced clones and whiteouts are trimmed",
@@ -33,5 +30,16 @@ public sealed class SnapshotTrimChecker : IChecker
                 }
             }
         }
+    }
+
+    private static bool IsNeeded(OsdMap map, ObjectId id, ModelObject state)
+    {
+        if (id.Snapshot == ObjectId.Head)
+        {
+            bool hasClones = state.Older != 0;
+            return !state.IsWhiteout || hasClones;
+        }
+
+        return map.GetSnapshots(id.Pool, id.Namespace).HasAnyInRange(state.Since, id.Snapshot);
     }
 }

@@ -15,11 +15,9 @@ public sealed class StrayChecker : IChecker
         {
             foreach (PgId pg in osd.Disk.Store.ListCollections())
             {
-                if (
-                    !map.Pools.TryGetValue(pg.Pool, out Pool? pool)
-                    || pg.Seed >= pool.PgNum
-                    || !simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg))
-                )
+                bool pgExists = map.Pools.TryGetValue(pg.Pool, out Pool? pool) && pg.Seed < pool.PgNum;
+                bool isActing = pgExists && simCluster.PlacementCache.GetActing(map, pg).Contains((osd.Id, pg));
+                if (!isActing)
                 {
                     yield return new Violation("strays are removed", $"{osd.Id} still has a replica of pg {pg}");
                 }

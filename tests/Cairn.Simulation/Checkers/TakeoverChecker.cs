@@ -9,35 +9,42 @@ namespace Cairn.Simulation.Checkers;
 /// </summary>
 public sealed class TakeoverChecker : IChecker
 {
-    private readonly List<(NamespaceId Id, Epoch Seen, Epoch Epoch)> _accepted = [];
+    private readonly List<Takeover> _accepted = [];
 
+    /// <summary>The namespaces of the volumes that must have been deleted by the end of the run.</summary>
     public List<string> Removed { get; } = [];
 
-    internal void OnAccepted(NamespaceId id, Epoch seen, Epoch epoch) => _accepted.Add((id, seen, epoch));
+    internal void OnAccepted(NamespaceId id, Epoch seen, Epoch epoch) => _accepted.Add(new Takeover(id, seen, epoch));
 
     /// <summary>
-    /// A lock that is broken in the epoch of its grant appears in no map, so its owner can never have written.
+    /// Forgets a takeover whose lock is broken in the epoch of its grant. That lock appears in no map, so its owner can
+    /// never have written.
     /// </summary>
     internal void OnBroken(NamespaceId id, Epoch epoch) => _accepted.RemoveAll(a => a.Id == id && a.Epoch == epoch);
 
-    public IEnumerable<Violation> Check(SimCluster simCluster)
+    public IEnumerable<Violation> Check(SimCluster simCluster) =>
+        CheckTakeovers(simCluster).Concat(CheckRemovedVolumes(simCluster));
+
+    private IEnumerable<Violation> CheckTakeovers(SimCluster simCluster)
     {
         foreach ((NamespaceId id, Epoch seen, Epoch epoch) in _accepted)
         {
-            Epoch before = simCluster
-                .Monitor.GetMap(new Epoch(epoch.Value - 1))
-                .Namespaces.GetValueOrDefault(id)
-                ?.Generation
-                ?? Epoch.None;
-            if (before > seen || _accepted.Count(a => a.Id == id && a.Epoch == epoch) > 1)
+            OsdMap previousMap = simCluster.Monitor.GetMap(new Epoch(epoch.Value - 1));
+            Epoch lastChange = previousMap.Namespaces.GetValueOrDefault(id)?.Generation ?? Epoch.None;
+            int takeoversInEpoch = _accepted.Count(other => other.Id == id && other.Epoch == epoch);
+            if (lastChange > seen || takeoversInEpoch > 1)
             {
                 yield return new Violation(
                     "a takeover is based on the current lock state",
-                    $"{id} was taken over in {epoch} by a client that had seen epoch {seen}, but it last changed in {before}"
+                    $"{id} was taken over in {epoch} by a client that had seen epoch {seen}, "
+                        + $"but it last changed in {lastChange}"
                 );
             }
         }
+    }
 
+    private IEnumerable<Violation> CheckRemovedVolumes(SimCluster simCluster)
+    {
         foreach (string ns in Removed)
         {
             if (simCluster.Monitor.Map.Namespaces.Keys.Any(n => n.Name == ns))
@@ -58,4 +65,9 @@ public sealed class TakeoverChecker : IChecker
             }
         }
     }
+
+    /// <param name="Id">The volume's namespace.</param>
+    /// <param name="Seen">The epoch on which the client based its request.</param>
+    /// <param name="Epoch">The epoch in which the monitors granted the lock.</param>
+    private readonly record struct Takeover(NamespaceId Id, Epoch Seen, Epoch Epoch);
 }

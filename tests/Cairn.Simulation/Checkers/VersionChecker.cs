@@ -11,42 +11,47 @@ namespace Cairn.Simulation.Checkers;
 /// </summary>
 public sealed class VersionChecker : IChecker
 {
-    public IEnumerable<Violation> Check(SimCluster simCluster)
+    private const string Property = "versions increase";
+
+    public IEnumerable<Violation> Check(SimCluster simCluster) =>
+        simCluster.Operations.ByObject.SelectMany(static history => CheckObject(history.Key, history.Value));
+
+    private static IEnumerable<Violation> CheckObject(ObjectId id, List<Operation> operations)
     {
-        foreach (var (id, operations) in simCluster.Operations.ByObject)
+        List<Operation> changes = [.. operations.Where(HasOwnVersion).OrderBy(static o => o.Reply!.Version)];
+        Operation? previous = null;
+        long latestCallUs = long.MinValue;
+        foreach (Operation change in changes)
         {
-            // A truncate may change nothing, in which case its reply has the existing version.
-            var changes = operations
-                .Where(static o =>
-                    o.Reply is { Status: OpStatus.Ok }
-                    && o.Steps.Any(static s => s.IsWrite && s is not (TruncateOp or RemoveOp))
-                )
-                .OrderBy(static o => o.Reply!.Version)
-                .ToList();
-            long latestCallUs = long.MinValue;
-            for (int i = 0; i < changes.Count; i++)
+            if (previous is not null && previous.Reply!.Version == change.Reply!.Version)
             {
-                Operation change = changes[i];
-                if (i > 0 && changes[i - 1].Reply!.Version == change.Reply!.Version)
-                {
-                    yield return new Violation(
-                        "versions increase",
-                        $"object {id}: two writes have the same version:\n    {OperationFormatter.Format(changes[i - 1])}\n    "
-                            + $"{OperationFormatter.Format(change)}"
-                    );
-                }
-
-                if (change.AnsweredUs < latestCallUs)
-                {
-                    yield return new Violation(
-                        "versions increase",
-                        $"object {id}: a write was acknowledged before one with a lower version was invoked:\n    "
-                            + $"{OperationFormatter.Format(change)}"
-                    );
-                }
-
-                latestCallUs = Math.Max(latestCallUs, change.InvokedUs);
+                yield return new Violation(
+                    Property,
+                    $"object {id}: two writes have the same version:\n"
+                        + $"    {OperationFormatter.Format(previous)}\n"
+                        + $"    {OperationFormatter.Format(change)}"
+                );
             }
+
+            if (change.AnsweredUs < latestCallUs)
+            {
+                yield return new Violation(
+                    Property,
+                    $"object {id}: a write was acknowledged before one with a lower version was invoked:\n"
+                        + $"    {OperationFormatter.Format(change)}"
+                );
+            }
+
+            previous = change;
+            latestCallUs = Math.Max(latestCallUs, change.InvokedUs);
         }
     }
+
+    /// <summary>
+    /// Whether the operation is an acknowledged write that must have created a version. A truncate may change nothing,
+    /// in which case its reply has the existing version. Removals are not checked either.
+    /// </summary>
+    private static bool HasOwnVersion(Operation operation) =>
+        operation.Reply is { Status: OpStatus.Ok }
+        && operation.Steps.Any(static step => step.IsWrite && step is not (TruncateOp or RemoveOp));
 }

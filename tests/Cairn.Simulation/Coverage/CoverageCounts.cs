@@ -6,10 +6,7 @@ namespace Cairn.Simulation.Coverage;
 public sealed class CoverageCounts
 {
     private readonly SortedDictionary<(string Kind, string Name), long> _counts = new(
-        Comparer<(string, string)>.Create(
-            static (a, b) =>
-                string.CompareOrdinal(a.Item1, b.Item1) is var k && k != 0 ? k : string.CompareOrdinal(a.Item2, b.Item2)
-        )
+        Comparer<(string Kind, string Name)>.Create(CompareOrdinal)
     );
 
     public IEnumerable<(string Kind, string Name, long Count)> Counts =>
@@ -27,6 +24,15 @@ public sealed class CoverageCounts
     }
 
     /// <summary>Replaces words that contain a digit, such as IDs, versions and counts, with <c>#</c>.</summary>
-    public static string MaskNumbers(string text) =>
-        string.Join(' ', text.Split(' ').Select(static word => word.Any(char.IsAsciiDigit) ? "#" : word));
+    public static string MaskNumbers(string text)
+    {
+        IEnumerable<string> words = text.Split(' ').Select(static word => word.Any(char.IsAsciiDigit) ? "#" : word);
+        return string.Join(' ', words);
+    }
+
+    private static int CompareOrdinal((string Kind, string Name) a, (string Kind, string Name) b)
+    {
+        int byKind = string.CompareOrdinal(a.Kind, b.Kind);
+        return byKind != 0 ? byKind : string.CompareOrdinal(a.Name, b.Name);
+    }
 }

@@ -7,24 +7,40 @@ namespace Cairn.Simulation.History;
 /// <summary>Formats an operation on one line.</summary>
 public static class OperationFormatter
 {
+    private const int ShortDataBytes = 96;
+    private const int PrefixBytes = 12;
+
     public static string Format(Operation operation)
     {
-        string answer = operation.Reply is not { } reply
-            ? "unanswered"
-            : $"{reply.Status} {reply.Version}"
-                + string.Concat(
-                    reply.Results.Where(static r => !r.Data.IsEmpty).Select(static r => $" read {Format(r.Data)}")
-                );
-        string until = operation.IsAnswered ? FormatSeconds(operation.AnsweredUs) : "...";
-        return $"[{FormatSeconds(operation.InvokedUs)} {until}] {operation.Object} {string.Join(" + ", operation.Steps.Select(Format))} "
-            + $"-> {answer}";
+        string answer = operation.Reply is null ? "unanswered" : FormatReply(operation.Reply);
+        string invoked = FormatSeconds(operation.InvokedUs);
+        string answered = operation.IsAnswered ? FormatSeconds(operation.AnsweredUs) : "...";
+        string steps = string.Join(" + ", operation.Steps.Select(Format));
+        return $"[{invoked} {answered}] {operation.Object} {steps} -> {answer}";
     }
 
     /// <summary>Formats short data as text, and long data as its length, prefix and checksum.</summary>
-    public static string Format(ReadOnlyMemory<byte> data) =>
-        data.Length <= 96
-            ? $"'{Encoding.Latin1.GetString(data.Span).Replace('\0', '.')}'"
-            : $"{data.Length} bytes '{Encoding.Latin1.GetString(data.Span[..12]).Replace('\0', '.')}...' {Common.Crc32C.Compute(data.Span):x8}";
+    public static string Format(ReadOnlyMemory<byte> data)
+    {
+        if (data.Length <= ShortDataBytes)
+        {
+            return $"'{ToText(data.Span)}'";
+        }
+
+        string prefix = ToText(data.Span[..PrefixBytes]);
+        uint checksum = Common.Crc32C.Compute(data.Span);
+        return $"{data.Length} bytes '{prefix}...' {checksum:x8}";
+    }
+
+    private static string ToText(ReadOnlySpan<byte> data) => Encoding.Latin1.GetString(data).Replace('\0', '.');
+
+    private static string FormatReply(OsdOpReply reply)
+    {
+        IEnumerable<string> reads = reply
+            .Results.Where(static result => !result.Data.IsEmpty)
+            .Select(static result => $" read {Format(result.Data)}");
+        return $"{reply.Status} {reply.Version}{string.Concat(reads)}";
+    }
 
     private static string Format(ObjectOp step) =>
         step switch

@@ -26,7 +26,8 @@ public sealed class OperationHistory(EventQueue events)
         };
         if (!_byObject.TryGetValue(target, out List<Operation>? operations))
         {
-            _byObject[target] = operations = [];
+            operations = [];
+            _byObject[target] = operations;
         }
 
         operations.Add(operation);
@@ -38,7 +39,8 @@ public sealed class OperationHistory(EventQueue events)
     {
         if (reply.Status == OpStatus.OutcomeUnknown)
         {
-            return; // This is equivalent to no reply.
+            // The operation may or may not have taken effect, as if it had no reply.
+            return;
         }
 
         operation.Id = reply.Id;

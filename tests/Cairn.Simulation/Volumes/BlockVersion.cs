@@ -39,11 +39,16 @@ internal sealed class BlockVersion(
     /// <summary>Whether a read showed that it had not taken effect by the time that its writer was fenced.</summary>
     public bool IsLost { get; set; }
 
-    public bool Matches(int block, long value) => origin?.Permits(block, value) ?? value == tag;
+    /// <summary>Whether this version can explain that a read of the block returned the value.</summary>
+    public bool Matches(int block, long value) => origin is null ? value == tag : origin.Permits(block, value);
 
-    public override string ToString() =>
-        $"{(origin is null ? tag : $"@{origin.Id}")} (period {(Period == int.MaxValue ? "none" : Period)}, sent {started}"
-        + (Acknowledged == Never ? "" : $", acknowledged {Acknowledged}")
-        + (Observed == Never ? "" : $", seen {Observed}")
-        + (IsLost ? ", lost)" : ")");
+    public override string ToString()
+    {
+        string content = origin is null ? $"{tag}" : $"@{origin.Id}";
+        string periodText = Period == HandleModel.NoPeriod ? "none" : $"{Period}";
+        string acknowledged = Acknowledged == Never ? "" : $", acknowledged {Acknowledged}";
+        string observed = Observed == Never ? "" : $", seen {Observed}";
+        string lost = IsLost ? ", lost" : "";
+        return $"{content} (period {periodText}, sent {started}{acknowledged}{observed}{lost})";
+    }
 }

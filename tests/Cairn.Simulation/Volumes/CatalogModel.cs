@@ -11,6 +11,7 @@ using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
 using Google.Protobuf;
+using VolumeAction = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
 
 namespace Cairn.Simulation.Volumes;
 
@@ -31,8 +32,13 @@ internal sealed class CatalogModel
     private const int ViolationsMax = 5;
 
     private readonly SimCluster _simCluster;
+
+    /// <summary>The IDs of the commands that the model has applied.</summary>
     private readonly HashSet<ByteString> _applied = [];
+
+    /// <summary>When each process was last found frozen, or unable to reach a leading monitor.</summary>
     private readonly Dictionary<ClientProcess, long> _disturbedUs = [];
+
     private long _clock;
     private long _tag;
 
@@ -59,24 +65,31 @@ internal sealed class CatalogModel
 
     private long NowUs => _simCluster.Events.NowUs;
 
+    private IEnumerable<HandleModel> AllHandles => Volumes.SelectMany(static v => v.Handles);
+
     /// <summary>Returns a new time. Unlike the simulated time, it orders all events.</summary>
     public long Tick() => ++_clock;
 
-    public long NextTag() => _tag = (_tag % byte.MaxValue) + 1;
+    /// <summary>Returns the tag for the next block that is written. See <see cref="Blocks"/>.</summary>
+    public long NextTag()
+    {
+        _tag = (_tag % byte.MaxValue) + 1;
+        return _tag;
+    }
 
     public void Report(string property, string text)
     {
-        if (Violations.Count < ViolationsMax)
+        if (Violations.Count >= ViolationsMax)
         {
-            _simCluster.Trace($"VIOLATED {property}: {text}");
-            Violations.Add(
-                new Violation(property, string.Create(CultureInfo.InvariantCulture, $"at {NowUs / 1e6:F3} s, {text}"))
-            );
+            return;
         }
+
+        _simCluster.Trace($"VIOLATED {property}: {text}");
+        string timedText = string.Create(CultureInfo.InvariantCulture, $"at {NowUs / 1e6:F3} s, {text}");
+        Violations.Add(new Violation(property, timedText));
     }
 
-    public IEnumerable<HandleModel> GetHandles(ClientProcess process) =>
-        Volumes.SelectMany(static v => v.Handles).Where(h => h.Process == process);
+    public IEnumerable<HandleModel> GetHandles(ClientProcess process) => AllHandles.Where(h => h.Process == process);
 
     /// <summary>
     /// Records that a command has returned, after which the handles that it has invalidated or displaced must fail.
@@ -84,73 +97,123 @@ internal sealed class CatalogModel
     public void Complete(ClientProcess process)
     {
         long now = Tick();
-        foreach (HandleModel handle in Volumes.SelectMany(static v => v.Handles))
+        foreach (HandleModel handle in AllHandles)
         {
-            handle.FailsFrom = handle.Invalidated?.By == process ? Math.Min(handle.FailsFrom, now) : handle.FailsFrom;
-            handle.WritesFailFrom =
-                handle.Displaced?.By == process ? Math.Min(handle.WritesFailFrom, now) : handle.WritesFailFrom;
+            if (handle.Invalidated?.By == process)
+            {
+                handle.FailsFrom = Math.Min(handle.FailsFrom, now);
+            }
+
+            if (handle.Displaced?.By == process)
+            {
+                handle.WritesFailFrom = Math.Min(handle.WritesFailFrom, now);
+            }
         }
     }
 
+    /// <param name="label">The snapshot's name, or its ID in decimal.</param>
     private static SnapshotModel FindSnapshot(VolumeHistory volume, string label) =>
         volume.Snapshots.Last(s => s.Name == label || s.Id.ToString(CultureInfo.InvariantCulture) == label);
+
+    /// <returns>The snapshot that the command refers to, or null if it refers to none.</returns>
+    private static SnapshotModel? FindNamedSnapshot(VolumeHistory volume, VolumeCommand command) =>
+        command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
 
     /// <summary>
     /// Returns the handles that have acquired the lock and have not been displaced. They may have been closed since.
     /// </summary>
-    private static HandleModel[] GetOwners(VolumeHistory volume) =>
-        [.. volume.Handles.Where(static h => h is { Period: < int.MaxValue, Displaced: null })];
+    private static List<HandleModel> GetOwners(VolumeHistory volume) =>
+        volume.Handles.FindAll(static h => h.Period != HandleModel.NoPeriod && h.Displaced is null);
 
-    private VolumeHistory Find(VolumeTarget target) =>
-        Volumes.Single(v =>
-            v.Pool == target.Pool && (target.Id.Length > 0 ? v.Id == target.Id : v.Name == target.Name && !v.IsRemoved)
-        );
+    private static bool IsLiveWithName(VolumeHistory volume, VolumeTarget target) =>
+        volume.Pool == target.Pool && volume.Name == target.Name && !volume.IsRemoved;
+
+    private VolumeHistory Find(VolumeTarget target)
+    {
+        if (target.Id.Length > 0)
+        {
+            return Volumes.Single(v => v.Pool == target.Pool && v.Id == target.Id);
+        }
+
+        return Volumes.Single(v => IsLiveWithName(v, target));
+    }
 
     private ClientProcess FindProcess(ulong id) => _simCluster.Clients.First(c => c.Client.Id == id);
 
+    /// <summary>
+    /// Returns the handles that the command refers to. A group snapshot has one for each of its volumes.
+    /// </summary>
+    private List<HandleModel> FindHandles(ClientProcess process, VolumeCommand command) =>
+        [.. GetHandles(process).Where(h => h.Number == command.Handle)];
+
+    /// <summary>Records which processes cannot send heartbeats at the moment, and schedules the next poll.</summary>
     private void PollProcesses()
     {
-        SimNetwork network = _simCluster.Network;
         foreach (ClientProcess process in _simCluster.Clients.Where(static c => c.IsRunning))
         {
-            if (
-                process.IsFrozen
-                || !_simCluster.Monitor.HasLeader
-                || network.IsBlocked(process.Address, Address.Monitor)
-                || network.IsBlocked(Address.Monitor, process.Address)
-            )
+            if (CanSendHeartbeats(process))
             {
-                _disturbedUs[process] = NowUs;
-                foreach (HandleModel handle in GetHandles(process).Where(static h => h.IsForgotten))
-                {
-                    handle.HasExpired = true;
-                }
+                continue;
+            }
+
+            _disturbedUs[process] = NowUs;
+            foreach (HandleModel handle in GetHandles(process).Where(static h => h.IsForgotten))
+            {
+                handle.HasExpired = true;
             }
         }
 
         _simCluster.Events.Schedule(PollIntervalUs, PollProcesses);
     }
 
-    private bool IsUndisturbed(ClientProcess process) =>
-        process is { IsRunning: true, IsFrozen: false }
-        && NowUs - _disturbedUs.GetValueOrDefault(process, -RecoveryUs) > RecoveryUs;
+    private bool CanSendHeartbeats(ClientProcess process)
+    {
+        if (process.IsFrozen || !_simCluster.Monitor.HasLeader)
+        {
+            return false;
+        }
+
+        SimNetwork network = _simCluster.Network;
+        return !network.IsBlocked(process.Address, Address.Monitor)
+            && !network.IsBlocked(Address.Monitor, process.Address);
+    }
+
+    /// <summary>Whether the process has been able to send heartbeats for at least <see cref="RecoveryUs"/>.</summary>
+    private bool IsUndisturbed(ClientProcess process)
+    {
+        if (!process.IsRunning || process.IsFrozen)
+        {
+            return false;
+        }
+
+        long disturbedUs = _disturbedUs.GetValueOrDefault(process, -RecoveryUs);
+        return NowUs - disturbedUs > RecoveryUs;
+    }
 
     /// <summary>Whether the monitors must regard the handle as open.</summary>
-    private bool MustCount(HandleModel handle) =>
-        handle.IsInUse
-        && (
-            handle.DroppedUs is not { } droppedUs
-            || (
-                NowUs - droppedUs > RecoveryUs
-                && IsUndisturbed(handle.Process)
-                && !(handle.HasExpired && handle.Snapshot is not null)
-            )
-        );
+    private bool MustCount(HandleModel handle)
+    {
+        if (!handle.IsInUse)
+        {
+            return false;
+        }
 
-    /// <summary>The handles of undisturbed processes count at once, because the monitors must wait for them.</summary>
+        if (handle.DroppedUs is null)
+        {
+            return true;
+        }
+
+        bool mustHaveRegisteredAgain = NowUs - handle.DroppedUs.Value > RecoveryUs && IsUndisturbed(handle.Process);
+        return mustHaveRegisteredAgain && !handle.MayHaveLostSnapshot;
+    }
+
+    /// <summary>
+    /// Records that recovered monitors have forgotten all handles. The handles of undisturbed processes count at once,
+    /// because the monitors must wait for them.
+    /// </summary>
     private void OnRecovered()
     {
-        foreach (HandleModel handle in Volumes.SelectMany(static v => v.Handles))
+        foreach (HandleModel handle in AllHandles)
         {
             handle.DroppedUs = Math.Max(handle.DroppedUs ?? long.MinValue, NowUs - RecoveryUs);
             handle.HasExpired |= handle.OwnsSnapshot;
@@ -160,157 +223,247 @@ internal sealed class CatalogModel
 
     private void OnCommitted(Change change, ChangeResult result, Func<MonitorState> getState)
     {
-        if (result.Status != CommandStatus.Ok || (change.Command is { } sent && !_applied.Add(sent.Id)))
+        if (result.Status != CommandStatus.Ok)
         {
             return;
         }
 
-        if (change.Command?.Volume is { } command)
+        Command? command = change.Command;
+        if (command is not null)
         {
-            ClientProcess process = FindProcess(command.Client.Id);
-            VolumeHistory volume = command.Create is null
-                ? Find(command.Volumes[0])
-                : Create(process, command, result.Volume!.Id);
-            _simCluster.Trace(
-                $"model {_clock}: client.{process.Number} {command.ActionCase} {command.BeginJob?.Kind} {volume} @{command.Snapshot} "
-                    + $"handle {command.Handle}{(command.Force ? " force" : "")} in e{result.Epoch}"
-            );
-            Apply(process, command, volume, result.Volume?.Snapshot ?? 0, getState);
-            if (command.BreakLock is not null)
+            bool isNew = _applied.Add(command.Id);
+            if (!isNew)
             {
-                _simCluster.Takeovers.OnBroken(
-                    new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id)),
-                    new Epoch(result.Epoch)
-                );
+                return;
             }
+        }
 
-            Changed?.Invoke(process, volume);
-        }
-        else if (change.Command?.NamespaceAcquire is { } acquire)
+        if (command?.Volume is not null)
         {
-            Acquire(acquire, new Epoch(result.Epoch));
+            OnVolumeCommand(command.Volume, result, getState);
         }
-        else if (change.HandlesExpired is { } expired)
+        else if (command?.NamespaceAcquire is not null)
         {
-            Expire(FindProcess(expired.Client), expired.JobsOnly);
+            Acquire(command.NamespaceAcquire, new Epoch(result.Epoch));
+        }
+        else if (change.HandlesExpired is not null)
+        {
+            Expire(FindProcess(change.HandlesExpired.Client), change.HandlesExpired.JobsOnly);
         }
         else if (change.SnapshotsDue is not null)
         {
             MonitorState state = getState();
-            Volumes.ForEach(v => AddNewSnapshot(v, state, isScheduled: true));
+            foreach (VolumeHistory volume in Volumes)
+            {
+                AddNewSnapshot(volume, state, isScheduled: true);
+            }
         }
+    }
+
+    private void OnVolumeCommand(VolumeCommand command, ChangeResult result, Func<MonitorState> getState)
+    {
+        ClientProcess process = FindProcess(command.Client.Id);
+        VolumeHistory volume = command.Create is null
+            ? Find(command.Volumes[0])
+            : Create(process, command, result.Volume!.Id);
+        _simCluster.Trace(
+            $"model {_clock}: client.{process.Number} {command.ActionCase} {command.BeginJob?.Kind} "
+                + $"{volume} @{command.Snapshot} "
+                + $"handle {command.Handle}{(command.Force ? " force" : "")} in e{result.Epoch}"
+        );
+
+        ulong newSnapshot = result.Volume?.Snapshot ?? 0;
+        Apply(process, command, volume, newSnapshot, getState);
+        if (command.BreakLock is not null)
+        {
+            var id = new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id));
+            _simCluster.Takeovers.OnBroken(id, new Epoch(result.Epoch));
+        }
+
+        Changed?.Invoke(process, volume);
     }
 
     private void Apply(
         ClientProcess process,
         VolumeCommand command,
         VolumeHistory volume,
-        ulong snapshot,
+        ulong newSnapshot,
         Func<MonitorState> getState
     )
     {
-        HandleModel[] own = [.. GetHandles(process).Where(h => h.Number == command.Handle)];
-        switch (command)
+        switch (command.ActionCase)
         {
-            case { Update: { } update }:
-                volume.Name = update.HasName ? update.Name : volume.Name;
-                volume.Size = update.HasSize ? Blocks.Count((long)update.Size) : volume.Size;
-                volume.HasStrictLock = update.HasStrictLock ? update.StrictLock : volume.HasStrictLock;
-                volume.HadStrictLock |= volume.HasStrictLock;
+            case VolumeAction.Update:
+                Update(volume, command.Update);
                 break;
-            case { Remove: not null }:
+            case VolumeAction.Remove:
                 Remove(process, volume, command.Force);
                 break;
-            case { Undelete.NewName: var name }:
-                (volume.IsRemoved, volume.Name) = (false, name.Length > 0 ? name : volume.Name);
+            case VolumeAction.Undelete:
+                Undelete(volume, command.Undelete.NewName);
                 break;
-            case { Open.HasOpenedVersion: true }:
-                Array.ForEach(own, static h => (h.DroppedUs, h.IsForgotten) = (null, false));
-                DropPredecessors(process, volume, command.Open.Endpoint);
+            case VolumeAction.Open when command.Open.HasOpenedVersion:
+                RegisterAgain(process, command, volume);
                 break;
-            case { Open: { } open }:
-                SnapshotModel? opened = command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
-                RequireWhole(opened is null ? volume : null, "opened");
-                DropPredecessors(process, volume, open.Endpoint);
-                volume.Handles.Add(
-                    new(process, command.Handle, volume, opened, NowUs)
-                    {
-                        IsWritable = open.Writable,
-                        Endpoint = open.Endpoint,
-                    }
-                );
+            case VolumeAction.Open:
+                Open(process, command, volume);
                 break;
-            case { Close: not null }:
-                Array.ForEach(own, static h => h.IsInUse = false);
+            case VolumeAction.Close:
+                Close(FindHandles(process, command));
                 break;
-            case { BreakLock.Host: var host }:
-                BreakLock(process, volume, host);
+            case VolumeAction.BreakLock when command.BreakLock.Host.Length > 0:
+                Fence(process, volume, command.BreakLock.Host);
                 break;
-            case { BeginJob: not null }:
+            case VolumeAction.BreakLock:
+                BreakLock(process, volume);
+                break;
+            case VolumeAction.BeginJob:
                 BeginJob(process, command, volume, getState);
                 break;
-            case { FinishJob.Kind: var kind }:
-                FinishJob(volume, kind, snapshot);
-                Array.ForEach(own, static h => h.IsInUse &= !h.RunsJob);
+            case VolumeAction.FinishJob:
+                FinishJob(volume, command.FinishJob.Kind, newSnapshot);
+                Close(FindHandles(process, command).Where(static h => h.RunsJob));
                 break;
-            case { SnapshotCreate: not null }:
-                CreateSnapshots(process, command, snapshot);
+            case VolumeAction.SnapshotCreate:
+                CreateSnapshots(process, command, newSnapshot);
                 break;
-            case { SnapshotCommit.Name: var name }:
-                Array.ForEach(own, h => (h.IsInUse, h.Snapshot!.IsPermanent, h.Snapshot.Name) = (false, true, name));
+            case VolumeAction.SnapshotCommit:
+                CommitSnapshots(process, command);
                 break;
-            case { SnapshotRemove: { } remove }:
-                foreach (SnapshotModel removed in remove.Snapshots.Select(label => FindSnapshot(volume, label)))
-                {
-                    Invalidate(process, volume, h => h.Snapshot == removed, command.Force);
-                    removed.IsRemoved = true;
-                }
-
+            case VolumeAction.SnapshotRemove:
+                RemoveSnapshots(process, command, volume);
                 break;
         }
     }
 
-    /// <summary>
-    /// Only one server listens at an endpoint, so the monitors presume that the others there are dead.
-    /// </summary>
-    private void DropPredecessors(ClientProcess process, VolumeHistory volume, string endpoint) =>
-        volume
-            .Handles.FindAll(h => endpoint.Length > 0 && h.Endpoint == endpoint && h.Process != process)
-            .ForEach(h => h.DroppedUs = NowUs);
-
     private VolumeHistory Create(ClientProcess process, VolumeCommand command, string id)
     {
-        (VolumeTarget target, VolumeBeginJob? import) = (command.Volumes[0], command.Create.Import);
-        if (Volumes.Find(v => v.Pool == target.Pool && v.Name == target.Name && !v.IsRemoved) is { } old)
+        VolumeTarget target = command.Volumes[0];
+        VolumeBeginJob? import = command.Create.Import;
+        VolumeHistory? replaced = Volumes.Find(v => IsLiveWithName(v, target));
+        if (replaced is not null)
         {
-            if (import is null || old is not { IsHalfDone: true, Undo: null })
+            bool isUnfinishedImport = replaced.IsHalfDone && replaced.Undo is null;
+            if (import is null || !isUnfinishedImport)
             {
-                Report("only an unfinished import is replaced", $"client.{process.Number} has replaced {old}");
+                Report("only an unfinished import is replaced", $"client.{process.Number} has replaced {replaced}");
             }
 
-            Remove(process, old, command.Force);
+            Remove(process, replaced, command.Force);
         }
 
-        SnapshotModel? parent = command.Volumes is [_, var source]
-            ? FindSnapshot(Find(source), command.Snapshot)
-            : null;
+        // The command for a clone also names the parent's volume.
+        bool isClone = command.Volumes.Count == 2;
+        SnapshotModel? parent = isClone ? FindSnapshot(Find(command.Volumes[1]), command.Snapshot) : null;
+        int size = parent?.Size ?? Blocks.Count((long)command.Create.Size);
         VolumeHistory volume = new(target.Pool, id, target.Name) { Parent = parent };
-        volume.Replace(Tick(), parent?.Size ?? Blocks.Count((long)command.Create.Size), parent);
+        volume.Replace(Tick(), size, parent);
         Volumes.Add(volume);
+
         if (import is not null)
         {
-            (volume.IsHalfDone, volume.Import) = (true, (Inputs[process], null, import.NewSnapshot));
+            volume.IsHalfDone = true;
+            volume.Import = new VolumeHistory.ImportJob(Inputs[process], Base: null, import.NewSnapshot);
             AddJobHandle(process, command, volume);
         }
 
         return volume;
     }
 
+    private static void Update(VolumeHistory volume, VolumeUpdate update)
+    {
+        if (update.HasName)
+        {
+            volume.Name = update.Name;
+        }
+
+        if (update.HasSize)
+        {
+            volume.Size = Blocks.Count((long)update.Size);
+        }
+
+        if (update.HasStrictLock)
+        {
+            volume.HasStrictLock = update.StrictLock;
+        }
+
+        volume.HadStrictLock |= volume.HasStrictLock;
+    }
+
     private void Remove(ClientProcess process, VolumeHistory volume, bool isForced)
     {
         Invalidate(process, volume, static _ => true, isForced);
         volume.IsRemoved = true;
-        volume.Handles.ForEach(static h => h.WasInTrash = true);
+        foreach (HandleModel handle in volume.Handles)
+        {
+            handle.WasInTrash = true;
+        }
+    }
+
+    private static void Undelete(VolumeHistory volume, string newName)
+    {
+        volume.IsRemoved = false;
+        if (newName.Length > 0)
+        {
+            volume.Name = newName;
+        }
+    }
+
+    private void Open(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    {
+        SnapshotModel? snapshot = FindNamedSnapshot(volume, command);
+        if (snapshot is null)
+        {
+            RequireWhole(volume, "opened");
+        }
+
+        DropPredecessors(process, volume, command.Open.Endpoint);
+        var handle = new HandleModel(process, command.Handle, volume, snapshot, NowUs)
+        {
+            IsWritable = command.Open.Writable,
+            Endpoint = command.Open.Endpoint,
+        };
+        volume.Handles.Add(handle);
+    }
+
+    /// <summary>Records that the monitors know a handle again that its process had opened earlier.</summary>
+    private void RegisterAgain(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    {
+        foreach (HandleModel handle in FindHandles(process, command))
+        {
+            handle.DroppedUs = null;
+            handle.IsForgotten = false;
+        }
+
+        DropPredecessors(process, volume, command.Open.Endpoint);
+    }
+
+    /// <summary>
+    /// Drops the handles of other processes at the endpoint. Only one server listens at an endpoint, so the monitors
+    /// presume that the others there are dead.
+    /// </summary>
+    private void DropPredecessors(ClientProcess process, VolumeHistory volume, string endpoint)
+    {
+        if (endpoint.Length == 0)
+        {
+            return;
+        }
+
+        foreach (HandleModel handle in volume.Handles)
+        {
+            if (handle.Endpoint == endpoint && handle.Process != process)
+            {
+                handle.DroppedUs = NowUs;
+            }
+        }
+    }
+
+    private static void Close(IEnumerable<HandleModel> handles)
+    {
+        foreach (HandleModel handle in handles)
+        {
+            handle.IsInUse = false;
+        }
     }
 
     private void BeginJob(
@@ -321,32 +474,40 @@ internal sealed class CatalogModel
     )
     {
         VolumeBeginJob job = command.BeginJob;
-        SnapshotModel? named = command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
-        RequireWhole(job.Kind == VolumeJobKind.Restore ? null : volume, $"given a {job.Kind} job");
+        SnapshotModel? named = FindNamedSnapshot(volume, command);
+        if (job.Kind != VolumeJobKind.Restore)
+        {
+            RequireWhole(volume, $"given a {job.Kind} job");
+        }
+
         if (job.Kind != VolumeJobKind.Flatten)
         {
             Invalidate(process, volume, static h => h.Snapshot is null, command.Force);
         }
 
-        if (job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff && !volume.IsHalfDone)
+        bool canBeUndone = job.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff;
+        if (canBeUndone && !volume.IsHalfDone)
         {
-            (volume.Undo, volume.IsHalfDone) = (AddNewSnapshot(volume, getState()), true);
+            volume.Undo = AddNewSnapshot(volume, getState(), isScheduled: false);
+            volume.IsHalfDone = true;
         }
 
-        if (job.Kind == VolumeJobKind.Restore)
+        switch (job.Kind)
         {
-            SnapshotModel target = named ?? volume.Undo!;
-            (volume.Import, volume.IsFlattened) = (null, false);
-            volume.Replace(Tick(), target.Size, target);
-        }
-        else if (job.Kind == VolumeJobKind.ImportDiff)
-        {
-            volume.Import = (Inputs[process], named, job.NewSnapshot);
-        }
-        else if (job.Kind == VolumeJobKind.Shrink)
-        {
-            int size = (int)Math.Min((ulong)volume.Size, job.Size / Blocks.Bytes);
-            volume.Replace(Tick(), size, first: size);
+            case VolumeJobKind.Restore:
+                // A restore that names no snapshot undoes the unfinished job.
+                SnapshotModel target = named ?? volume.Undo!;
+                volume.Import = null;
+                volume.IsFlattened = false;
+                volume.Replace(Tick(), target.Size, target);
+                break;
+            case VolumeJobKind.ImportDiff:
+                volume.Import = new VolumeHistory.ImportJob(Inputs[process], Base: named, job.NewSnapshot);
+                break;
+            case VolumeJobKind.Shrink:
+                int size = (int)Math.Min((ulong)volume.Size, job.Size / Blocks.Bytes);
+                volume.Replace(Tick(), size, first: size);
+                break;
         }
 
         AddJobHandle(process, command, volume);
@@ -354,34 +515,46 @@ internal sealed class CatalogModel
 
     private void FinishJob(VolumeHistory volume, VolumeJobKind kind, ulong newSnapshot)
     {
-        if (kind is VolumeJobKind.Flatten or VolumeJobKind.Shrink)
+        if (kind == VolumeJobKind.Flatten)
         {
-            volume.IsFlattened |= kind == VolumeJobKind.Flatten;
+            volume.IsFlattened = true;
+            return;
+        }
+
+        // The model applies a shrink when it begins.
+        if (kind == VolumeJobKind.Shrink)
+        {
             return;
         }
 
         volume.IsHalfDone = false;
-        if (volume.Import is var (image, origin, name))
+        VolumeHistory.ImportJob? import = volume.Import;
+        if (import is null)
         {
-            volume.Replace(Tick(), image.Size, origin, image);
-            if (name.Length > 0)
-            {
-                _ = new SnapshotModel(volume, newSnapshot, Tick(), []) { Name = name, IsPermanent = true };
-            }
+            return;
+        }
+
+        volume.Replace(Tick(), import.Image.Size, import.Base, import.Image);
+        if (import.NewSnapshot.Length > 0)
+        {
+            SnapshotModel snapshot = SnapshotModel.AddTo(volume, newSnapshot, Tick(), group: []);
+            snapshot.Name = import.NewSnapshot;
+            snapshot.IsPermanent = true;
         }
 
         volume.Import = null;
     }
 
-    private void AddJobHandle(ClientProcess process, VolumeCommand command, VolumeHistory volume) =>
-        volume.Handles.Add(
-            new HandleModel(process, command.Handle, volume, null, NowUs)
-            {
-                IsWritable = true,
-                RunsJob = true,
-                IsInUse = true,
-            }
-        );
+    private void AddJobHandle(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    {
+        var handle = new HandleModel(process, command.Handle, volume, snapshot: null, NowUs)
+        {
+            IsWritable = true,
+            RunsJob = true,
+            IsInUse = true,
+        };
+        volume.Handles.Add(handle);
+    }
 
     private void CreateSnapshots(ClientProcess process, VolumeCommand command, ulong id)
     {
@@ -390,40 +563,70 @@ internal sealed class CatalogModel
         foreach (VolumeHistory volume in command.Volumes.Select(Find))
         {
             RequireWhole(volume, "snapshotted");
-            volume.Handles.Add(
-                new HandleModel(process, command.Handle, volume, new SnapshotModel(volume, id, now, group), NowUs)
-                {
-                    OwnsSnapshot = true,
-                    // The removal of one volume makes the handle of a group invalid for all.
-                    IsInUse = command.Volumes.Count == 1,
-                }
-            );
+            SnapshotModel snapshot = SnapshotModel.AddTo(volume, id, now, group);
+            var handle = new HandleModel(process, command.Handle, volume, snapshot, NowUs)
+            {
+                OwnsSnapshot = true,
+                // The removal of one volume makes the handle of a group invalid for all.
+                IsInUse = command.Volumes.Count == 1,
+            };
+            volume.Handles.Add(handle);
+        }
+    }
+
+    /// <summary>Makes the temporary snapshots of the command's handle permanent, and closes the handle.</summary>
+    private void CommitSnapshots(ClientProcess process, VolumeCommand command)
+    {
+        foreach (HandleModel handle in FindHandles(process, command))
+        {
+            handle.IsInUse = false;
+            handle.Snapshot!.IsPermanent = true;
+            handle.Snapshot.Name = command.SnapshotCommit.Name;
+        }
+    }
+
+    private void RemoveSnapshots(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    {
+        foreach (string label in command.SnapshotRemove.Snapshots)
+        {
+            SnapshotModel snapshot = FindSnapshot(volume, label);
+            Invalidate(process, volume, h => h.Snapshot == snapshot, command.Force);
+            snapshot.IsRemoved = true;
         }
     }
 
     /// <summary>Adds the snapshot that the monitors have just created, if any.</summary>
-    private SnapshotModel? AddNewSnapshot(VolumeHistory volume, MonitorState state, bool isScheduled = false)
+    private SnapshotModel? AddNewSnapshot(VolumeHistory volume, MonitorState state, bool isScheduled)
     {
         ulong id = state.Map!.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id)).Newest;
-        if (id <= (volume.Snapshots.LastOrDefault()?.Id ?? 0))
+        ulong newestKnown = volume.Snapshots.LastOrDefault()?.Id ?? 0;
+        if (id <= newestKnown)
         {
             return null;
         }
 
         RequireWhole(volume, "snapshotted by the monitors");
         _simCluster.Trace($"model {_clock}: the monitors created snapshot {id} of {volume}");
+
         string name = state.Volumes.Find(new(volume.Pool, volume.Id))!.GetSnapshot(id).Name;
-        return new SnapshotModel(volume, id, Tick(), []) { Name = name, IsScheduled = isScheduled };
+        SnapshotModel snapshot = SnapshotModel.AddTo(volume, id, Tick(), group: []);
+        snapshot.Name = name;
+        snapshot.IsScheduled = isScheduled;
+        return snapshot;
     }
 
-    private void RequireWhole(VolumeHistory? volume, string verb)
+    private void RequireWhole(VolumeHistory volume, string verb)
     {
-        if (volume is { IsHalfDone: true })
+        if (volume.IsHalfDone)
         {
             Report("a half-done volume is not used", $"{volume} was {verb} in the middle of an import or a restore");
         }
     }
 
+    /// <summary>
+    /// Invalidates the volume's handles that match the predicate. Without force, none of them may be one that another
+    /// process is known to have open.
+    /// </summary>
     private void Invalidate(
         ClientProcess process,
         VolumeHistory volume,
@@ -445,28 +648,34 @@ internal sealed class CatalogModel
                 "volume",
                 handle.IsInUse ? "open handle invalidated" : "closed handle invalidated"
             );
-            handle.Invalidated = (Tick(), volume.Period, process);
+            handle.Invalidated = new HandleModel.Invalidation(Tick(), volume.Period, process);
         }
     }
 
-    private void BreakLock(ClientProcess process, VolumeHistory volume, string host)
+    /// <summary>Invalidates a host's handles of the volume, except for those that only read a snapshot.</summary>
+    private void Fence(ClientProcess process, VolumeHistory volume, string host)
     {
-        if (host.Length > 0)
+        Invalidate(process, volume, IsFenced, isForced: true);
+
+        bool IsFenced(HandleModel handle)
         {
-            Invalidate(
-                process,
-                volume,
-                h => (h.Snapshot is null || h.OwnsSnapshot) && h.Process.HostName == host,
-                isForced: true
-            );
-            return;
+            bool onlyReadsSnapshot = handle.Snapshot is not null && !handle.OwnsSnapshot;
+            return !onlyReadsSnapshot && handle.Process.HostName == host;
+        }
+    }
+
+    private void BreakLock(ClientProcess process, VolumeHistory volume)
+    {
+        // The owners are presumed dead, so their processes count again only after their next heartbeat.
+        List<HandleModel> owners = GetOwners(volume);
+        foreach (HandleModel handle in volume.Handles)
+        {
+            if (handle.IsWritable && owners.Exists(owner => owner.Process == handle.Process))
+            {
+                handle.DroppedUs = NowUs;
+            }
         }
 
-        // The owners are presumed dead, so their processes count again only after their next heartbeat.
-        HandleModel[] owners = GetOwners(volume);
-        volume
-            .Handles.FindAll(h => h.IsWritable && owners.Any(o => o.Process == h.Process))
-            .ForEach(h => h.DroppedUs = NowUs);
         volume.LockBreaks++;
         Displace(process, owners);
     }
@@ -475,76 +684,92 @@ internal sealed class CatalogModel
     {
         foreach (HandleModel owner in owners)
         {
-            owner.Displaced = (Tick(), NowUs, process);
-            _simCluster.Coverage.Count(
-                "path",
-                owner is { IsInUse: true, Invalidated: null } ? "volume taken over" : "volume locked again"
-            );
+            owner.Displaced = new HandleModel.Displacement(Tick(), NowUs, process);
+            _simCluster.Coverage.Count("path", owner.IsInUseAndValid ? "volume taken over" : "volume locked again");
         }
     }
 
+    /// <summary>Gives a volume's lock to the newest writable handle of a process, which starts a new period.</summary>
     private void Acquire(NamespaceAcquire acquire, Epoch epoch)
     {
         ClientProcess process = FindProcess(acquire.Incarnation);
         VolumeHistory volume = Volumes.Single(v => VolumeNamespace.GetName(v.Id) == acquire.Namespace);
         HandleModel handle = volume.Handles.Last(h => h.Process == process && h.IsWritable);
-        _simCluster.Takeovers.OnAccepted(
-            new NamespaceId(acquire.Pool, acquire.Namespace),
-            new Epoch(acquire.SeenEpoch),
-            epoch
-        );
+        var id = new NamespaceId(acquire.Pool, acquire.Namespace);
+        _simCluster.Takeovers.OnAccepted(id, new Epoch(acquire.SeenEpoch), epoch);
         _simCluster.Trace($"model {_clock}: {handle} has the lock in e{epoch.Value}, period {volume.Period + 1}");
         if (handle.Invalidated is not null || handle.HasWritten)
         {
             Report("a handle that was invalidated or displaced does not acquire the lock", $"{handle} has acquired it");
         }
 
-        // The acquisition is repeated if its reply was lost.
-        (handle.Period, handle.IsShared) = (int.MaxValue, acquire.Shared);
-        ILookup<bool, HandleModel> owners = GetOwners(volume)
-            .ToLookup(h => h.IsShared && handle.IsShared && h.Endpoint != handle.Endpoint);
-        (HandleModel[] joined, HandleModel[] displaced) = ([.. owners[true]], [.. owners[false]]);
-        if (
-            volume.HasStrictLock
-            && displaced.FirstOrDefault(h =>
-                h is { Invalidated: null, RunsJob: false } && MustCount(h) && h.Process.HostName != process.HostName
-            )
-                is { } holder
-        )
+        // The acquisition is repeated if its reply was lost, and the handle must not count as an earlier owner then.
+        handle.Period = HandleModel.NoPeriod;
+        handle.IsShared = acquire.Shared;
+
+        List<HandleModel> owners = GetOwners(volume);
+        List<HandleModel> joined = owners.FindAll(owner => CanShareLock(owner, handle));
+        List<HandleModel> displaced = owners.FindAll(owner => !CanShareLock(owner, handle));
+        if (volume.HasStrictLock)
         {
-            Report("a strict lock is not taken over", $"{handle} has taken it from {holder}");
+            CheckStrictLock(handle, displaced);
         }
 
-        if (joined.Any(static h => h is { IsInUse: true, Invalidated: null }))
+        if (joined.Exists(static h => h.IsInUseAndValid))
         {
             _simCluster.Coverage.Count("volume", "shared writer joined");
         }
 
         Displace(process, displaced);
-        (handle.Period, handle.Displaced, handle.WritesFailFrom) = (++volume.Period, null, BlockVersion.Never);
+
+        volume.Period++;
+        handle.Period = volume.Period;
+        handle.Displaced = null;
+        handle.WritesFailFrom = BlockVersion.Never;
         handle.OldestPeriod = joined.Select(static h => h.Period).Append(handle.Period).Min();
         Changed?.Invoke(process, volume);
     }
 
+    private static bool CanShareLock(HandleModel a, HandleModel b) =>
+        a.IsShared && b.IsShared && a.Endpoint != b.Endpoint;
+
+    /// <summary>
+    /// Checks that a strict lock has not been taken from a guest that has the volume open on another host.
+    /// </summary>
+    private void CheckStrictLock(HandleModel newOwner, List<HandleModel> displaced)
+    {
+        foreach (HandleModel owner in displaced)
+        {
+            bool isOpenByGuest = owner.Invalidated is null && !owner.RunsJob && MustCount(owner);
+            if (isOpenByGuest && owner.Process.HostName != newOwner.Process.HostName)
+            {
+                Report("a strict lock is not taken over", $"{newOwner} has taken it from {owner}");
+                return;
+            }
+        }
+    }
+
     private void Expire(ClientProcess process, bool jobsOnly)
     {
-        _simCluster.Trace(
-            $"model {_clock}: the {(jobsOnly ? "jobs" : "handles")} of client.{process.Number} have expired"
-        );
-        foreach (
-            HandleModel handle in GetHandles(process).Where(h => h is { Invalidated: null } && (h.RunsJob || !jobsOnly))
-        )
+        string expired = jobsOnly ? "jobs" : "handles";
+        _simCluster.Trace($"model {_clock}: the {expired} of client.{process.Number} have expired");
+        foreach (HandleModel handle in GetHandles(process))
         {
+            bool isAffected = handle.RunsJob || !jobsOnly;
+            if (handle.Invalidated is not null || !isAffected)
+            {
+                continue;
+            }
+
             if (handle.IsInUse && handle.DroppedUs is null && IsUndisturbed(process))
             {
                 Report("the handle of a live process does not expire", $"{handle} has expired");
             }
 
-            _simCluster.Coverage.Count(
-                "volume",
-                $"handle of a {(process.IsRunning ? "live" : "dead")} process expired"
-            );
-            (handle.DroppedUs, handle.HasExpired) = (NowUs, true);
+            string processState = process.IsRunning ? "live" : "dead";
+            _simCluster.Coverage.Count("volume", $"handle of a {processState} process expired");
+            handle.DroppedUs = NowUs;
+            handle.HasExpired = true;
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Cairn.Client;
+using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Volumes;
@@ -17,23 +18,23 @@ internal sealed class CheckedVolume
     /// </summary>
     private const long LeaseUs = 5_000_000;
 
+    /// <summary>
+    /// What a buffer contains before a read, so that bytes that the read leaves out do not pass as zeros.
+    /// </summary>
+    private const byte Filler = 0xee;
+
     private readonly SimCluster _simCluster;
     private readonly CatalogModel _model;
     private readonly Volume _volume;
 
     public CheckedVolume(SimCluster simCluster, CatalogModel model, ClientProcess process, Volume volume)
     {
-        (_simCluster, _model, _volume) = (simCluster, model, volume);
+        _simCluster = simCluster;
+        _model = model;
+        _volume = volume;
         Handle = model.GetHandles(process).Single(h => h.Number == volume.Handle!.Number);
         Handle.IsInUse = true;
-        if (
-            volume.Info.Id != Handle.Volume.Id
-            || (ulong)volume.Info.SnapshotId != (Handle.Snapshot?.Id ?? 0)
-            || (
-                Handle.Invalidated is null
-                && (Size < Handle.Size || Size > (Handle.Snapshot?.Size ?? Handle.Volume.Size))
-            )
-        )
+        if (!IsRightVolume())
         {
             model.Report(
                 "the right volume is opened",
@@ -56,15 +57,20 @@ internal sealed class CheckedVolume
     {
         (long started, long from) = StartRead();
         byte[] buffer = ArrayPool<byte>.Shared.Rent(count * Blocks.Bytes);
-        buffer.AsSpan().Fill(0xee);
-        int read = 0;
+        buffer.AsSpan().Fill(Filler);
         Memory<byte> destination = buffer.AsMemory(0, count * Blocks.Bytes);
-        if (!await TryAsync("read", async () => read = await _volume.ReadAsync(first * Blocks.Bytes, destination)))
+
+        int bytesRead = 0;
+        bool succeeded = await TryAsync("read", async () =>
+        {
+            bytesRead = await _volume.ReadAsync(first * Blocks.Bytes, destination);
+        });
+        if (!succeeded)
         {
             return null;
         }
 
-        long[] tags = Blocks.Decode(buffer.AsSpan(0, read));
+        long[] tags = Blocks.Decode(buffer.AsSpan(0, bytesRead));
         ArrayPool<byte>.Shared.Return(buffer);
         Trace($"read {first} from {started}: {string.Join(' ', tags)}");
         if (tags.Length != count && Handle.Invalidated is null)
@@ -82,36 +88,39 @@ internal sealed class CheckedVolume
         (long started, long from) = StartRead();
         List<VolumeExtent> extents = [];
         long size = _volume.Size;
-        if (await TryAsync("map", async () =>
-            {
-                await foreach (VolumeExtent extent in _volume.MapAsync(0, size))
-                {
-                    extents.Add(extent);
-                }
-            }))
+        bool succeeded = await TryAsync("map", async () =>
         {
-            Trace(
-                $"map from {started}: {string.Join(' ', extents.Select(static e => (e.IsData, Blocks.Count(e.Length))))}"
-            );
-            if (extents.Aggregate(0L, static (end, e) => e.Offset == end ? end + e.Length : -1) != size)
+            await foreach (VolumeExtent extent in _volume.MapAsync(0, size))
             {
-                _model.Report("an extent map has no gaps", $"{Handle} returned {string.Join(", ", extents)}");
+                extents.Add(extent);
             }
-
-            Observe(
-                extents
-                    .Where(static e => !e.IsData)
-                    .SelectMany(static e => Enumerable.Range(Blocks.Count(e.Offset), Blocks.Count(e.Length)))
-                    .Select(static block => (block, 0L)),
-                started,
-                from
-            );
+        });
+        if (!succeeded)
+        {
+            return;
         }
+
+        var summary = extents.Select(static extent => (extent.IsData, Blocks.Count(extent.Length)));
+        Trace($"map from {started}: {string.Join(' ', summary)}");
+        if (!CoverExactly(extents, size))
+        {
+            _model.Report("an extent map has no gaps", $"{Handle} returned {string.Join(", ", extents)}");
+        }
+
+        IEnumerable<int> holeBlocks = extents
+            .Where(static extent => !extent.IsData)
+            .SelectMany(static hole => Enumerable.Range(Blocks.Count(hole.Offset), Blocks.Count(hole.Length)));
+        Observe(holeBlocks.Select(static block => (block, Tag: 0L)), started, from);
     }
 
     public Task WriteAsync(int first, int count)
     {
-        long[] tags = [.. Enumerable.Range(0, count).Select(_ => _model.NextTag())];
+        long[] tags = new long[count];
+        for (int i = 0; i < count; i++)
+        {
+            tags[i] = _model.NextTag();
+        }
+
         return ChangeAsync("write", first, tags, isCertain: true, () =>
             _volume.WriteAsync(first * Blocks.Bytes, Blocks.Encode(tags))
         );
@@ -136,10 +145,8 @@ internal sealed class CheckedVolume
     {
         try
         {
-            await _volume.ExclusiveLock.Writes.ExecuteAsync(
-                ObjectNames.Get(Blocks.MaxObjects),
-                new ObjectOperation().Remove()
-            );
+            ObjectOperation remove = new ObjectOperation().Remove();
+            await _volume.ExclusiveLock.Writes.ExecuteAsync(ObjectNames.Get(Blocks.MaxObjects), remove);
         }
         catch (CairnException e) when (e is not ObjectNotFoundException)
         {
@@ -148,7 +155,7 @@ internal sealed class CheckedVolume
         }
         catch (ObjectNotFoundException)
         {
-            // It was executed.
+            // An OSD has executed the write, and has found no object to remove.
         }
 
         _model.Report("a write belongs to one period of ownership", $"an OSD has executed a write of {Handle}");
@@ -158,8 +165,8 @@ internal sealed class CheckedVolume
     /// <returns>False if the guest must be restarted, because its view of the volume is stale.</returns>
     public async Task<bool> ResumeAsync(HandleModel previous)
     {
-        bool IsExcused() => Handle.Volume.LockBreaks > previous.LockBreaks;
-        bool isStale = previous.Invalidated is { By: var changer } && changer != Handle.Invalidated?.By && !IsExcused();
+        bool wasChangedBefore = previous.Invalidated is not null && previous.Invalidated.By != Handle.Invalidated?.By;
+        bool isStale = wasChangedBefore && !WasLockBrokenSince(previous);
 
         // Recovered monitors have lost the tombstone. Only the map still shows a former writer, unless the volume was
         // removed.
@@ -173,17 +180,11 @@ internal sealed class CheckedVolume
             return true;
         }
 
-        if (
-            !await TryAsync(
-                "resumed lock",
-                () =>
-                    _volume.AcquireLockAsync(state =>
-                        state.TakenOverEndpoints.Contains(Handle.Endpoint) ? "taken over" : null
-                    ),
-                mayFail: () =>
-                    previous.Displaced is not null || previous.Invalidated is not null || Handle.Displaced is not null
-            )
-        )
+        bool MayFail() =>
+            previous.Displaced is not null || previous.Invalidated is not null || Handle.Displaced is not null;
+
+        bool hasLock = await TryAsync("resumed lock", AcquireLockUnlessTakenOverAsync, MayFail);
+        if (!hasLock)
         {
             return false;
         }
@@ -193,22 +194,9 @@ internal sealed class CheckedVolume
             _model.Report("a guest does not resume writing after a forced change", $"{Handle} has resumed {previous}");
         }
 
-        if (
-            !IsExcused()
-            && !isStale
-            && Handle.Volume.Handles.Find(h =>
-                h.HasWritten
-                && h.Period > previous.Period
-                && h.Period < Handle.Period
-                && !(h.IsShared && previous.IsShared)
-            )
-                is { } other
-        )
+        if (!isStale && !WasLockBrokenSince(previous))
         {
-            _model.Report(
-                "a guest does not resume after a takeover",
-                $"{Handle} has resumed {previous}, although {other} has written"
-            );
+            CheckNoWriterSince(previous);
         }
 
         return true;
@@ -221,18 +209,87 @@ internal sealed class CheckedVolume
         await _volume.DisposeAsync();
     }
 
-    private bool HasLeaseOfFormerOwner() => _simCluster.Events.NowUs - Handle.Displaced?.AtUs < LeaseUs;
+    /// <summary>Whether the extents follow each other from offset zero to the size.</summary>
+    private static bool CoverExactly(List<VolumeExtent> extents, long size)
+    {
+        long end = 0;
+        foreach (VolumeExtent extent in extents)
+        {
+            if (extent.Offset != end)
+            {
+                return false;
+            }
+
+            end += extent.Length;
+        }
+
+        return end == size;
+    }
+
+    /// <summary>
+    /// Whether the product has opened the volume or snapshot that the model expects, with a possible size.
+    /// </summary>
+    private bool IsRightVolume()
+    {
+        ulong expectedSnapshot = Handle.Snapshot?.Id ?? 0;
+        if (_volume.Info.Id != Handle.Volume.Id || (ulong)_volume.Info.SnapshotId != expectedSnapshot)
+        {
+            return false;
+        }
+
+        if (Handle.Invalidated is not null)
+        {
+            return true;
+        }
+
+        // The volume may have grown since the monitors accepted the open.
+        int currentSize = Handle.Snapshot?.Size ?? Handle.Volume.Size;
+        return Size >= Handle.Size && Size <= currentSize;
+    }
+
+    /// <summary>
+    /// Whether an administrator has broken the lock since a handle was opened, which may let a stale guest resume.
+    /// </summary>
+    private bool WasLockBrokenSince(HandleModel previous) => Handle.Volume.LockBreaks > previous.LockBreaks;
+
+    private Task AcquireLockUnlessTakenOverAsync() =>
+        _volume.AcquireLockAsync(state => state.TakenOverEndpoints.Contains(Handle.Endpoint) ? "taken over" : null);
+
+    /// <summary>
+    /// Checks that no other handle has written between the periods of a guest's previous handle and of this one, unless
+    /// it shared the volume with the guest.
+    /// </summary>
+    private void CheckNoWriterSince(HandleModel previous)
+    {
+        foreach (HandleModel other in Handle.Volume.Handles)
+        {
+            bool isBetween = other.Period > previous.Period && other.Period < Handle.Period;
+            bool wasSharing = other.IsShared && previous.IsShared;
+            if (other.HasWritten && isBetween && !wasSharing)
+            {
+                _model.Report(
+                    "a guest does not resume after a takeover",
+                    $"{Handle} has resumed {previous}, although {other} has written"
+                );
+                return;
+            }
+        }
+    }
+
+    private bool HasLeaseOfFormerOwner() =>
+        Handle.Displaced is not null && _simCluster.Events.NowUs - Handle.Displaced.AtUs < LeaseUs;
 
     /// <returns>The current time, and the time as of which the read must be up to date.</returns>
     private (long Started, long From) StartRead()
     {
         long now = _model.Tick();
-        return (now, HasLeaseOfFormerOwner() ? Handle.Displaced!.Value.At : now);
+        return (now, HasLeaseOfFormerOwner() ? Handle.Displaced!.At : now);
     }
 
+    /// <summary>Checks what a read has returned, up to the first block that the model does not permit.</summary>
     private void Observe(IEnumerable<(int Block, long Tag)> blocks, long started, long from)
     {
-        (VolumeHistory volume, long now) = (Handle.Volume, _model.Tick());
+        long now = _model.Tick();
         if (Handle.Snapshot is null && started > Handle.FailsFrom)
         {
             _model.Report(
@@ -241,48 +298,81 @@ internal sealed class CheckedVolume
             );
         }
 
-        // Until the command returns, a handle that it has invalidated may still see the old content, but never the new
-        // one.
-        (from, int period) = (
-            Math.Min(from, Handle.Invalidated?.At ?? from),
-            Handle.Invalidated?.Period ?? volume.Period
-        );
+        var window = new ReadWindow(from, now, Handle.Volume.Period);
+        if (Handle.Invalidated is not null)
+        {
+            // Until the command returns, a handle that it has invalidated may still see the old content, but never the
+            // new one.
+            window = new ReadWindow(Math.Min(from, Handle.Invalidated.At), now, Handle.Invalidated.Period);
+        }
+
         foreach ((int block, long tag) in blocks)
         {
-            List<BlockVersion>? candidates = Handle.Snapshot is null
-                ? volume.Explain(block, tag, from, from, now, period)
-                : null;
-            if (candidates is [])
+            bool isPermitted = Handle.Snapshot is null
+                ? ObserveInVolume(block, tag, window)
+                : ObserveInSnapshot(Handle.Snapshot, block, tag);
+            if (!isPermitted)
             {
-                _model.Report(
-                    "a read returns a permitted value",
-                    $"{Handle} read {tag} in block {block} between {from} and {now}, up to period {period}; {volume.FormatBlock(block)}"
-                );
                 return;
-            }
-
-            if (candidates is not null)
-            {
-                volume.Observe(block, candidates, from, now);
-            }
-
-            SnapshotModel? origin = candidates is [var only] ? only.Origin : Handle.Snapshot;
-            if (origin?.Observe(block, tag) is var (property, text))
-            {
-                _model.Report(property, $"{Handle} found that {text}");
-                return;
-            }
-
-            if (tag != 0 && origin is not null && origin == volume.Parent && (origin.IsRemoved || !volume.IsFlattened))
-            {
-                _simCluster.Coverage.Count(
-                    "path",
-                    origin.IsRemoved ? "clone outlives its parent's snapshot" : "clone reads its parent"
-                );
             }
         }
     }
 
+    /// <returns>False if the value is a violation, which has been reported.</returns>
+    private bool ObserveInVolume(int block, long tag, ReadWindow window)
+    {
+        VolumeHistory volume = Handle.Volume;
+        (long from, long until, int period) = window;
+        List<BlockVersion> candidates = volume.Explain(block, tag, from, acknowledgedBefore: from, until, period);
+        if (candidates.Count == 0)
+        {
+            _model.Report(
+                "a read returns a permitted value",
+                $"{Handle} read {tag} in block {block} between {from} and {until}, up to period {period}; "
+                    + volume.FormatBlock(block)
+            );
+            return false;
+        }
+
+        volume.Observe(block, candidates, from, until);
+
+        // If the value can only have come from a snapshot, this is a read of that snapshot too.
+        SnapshotModel? origin = candidates.Count == 1 ? candidates[0].Origin : null;
+        if (origin is null)
+        {
+            return true;
+        }
+
+        return ObserveInSnapshot(origin, block, tag);
+    }
+
+    /// <returns>False if the value is a violation, which has been reported.</returns>
+    private bool ObserveInSnapshot(SnapshotModel snapshot, int block, long tag)
+    {
+        Violation? violation = snapshot.Observe(block, tag);
+        if (violation is not null)
+        {
+            _model.Report(violation.Property, $"{Handle} found that {violation.Text}");
+            return false;
+        }
+
+        bool isParentData = tag != 0 && snapshot == Handle.Volume.Parent;
+        if (isParentData && snapshot.IsRemoved)
+        {
+            _simCluster.Coverage.Count("path", "clone outlives its parent's snapshot");
+        }
+        else if (isParentData && !Handle.Volume.IsFlattened)
+        {
+            _simCluster.Coverage.Count("path", "clone reads its parent");
+        }
+
+        return true;
+    }
+
+    /// <summary>
+    /// Adds the new values of the blocks to the model, runs the change, and checks that it was allowed to succeed.
+    /// </summary>
+    /// <param name="isCertain">Whether the change must have taken effect if it succeeds.</param>
     private async Task ChangeAsync(string kind, int first, long[] tags, bool isCertain, Func<ValueTask> change)
     {
         long started = _model.Tick();
@@ -296,18 +386,18 @@ internal sealed class CheckedVolume
         }
 
         Trace($"{kind} {first}+{tags.Length} with {tags[0]} at {started}");
-        if (!await TryAsync(kind, async () => await change(), mayFail: () => Handle.Displaced is not null))
+        bool succeeded = await TryAsync(kind, async () => await change(), mayFail: () => Handle.Displaced is not null);
+        if (!succeeded)
         {
             return;
         }
 
         long now = _model.Tick();
         Trace($"{kind} of {started} acknowledged at {now}");
-        if (
-            Handle.Period == int.MaxValue
-            || started > Handle.FailsFrom
-            || (started > Handle.WritesFailFrom && !isExempt)
-        )
+        bool hasNoLock = Handle.Period == HandleModel.NoPeriod;
+        bool isAfterForcedChange = started > Handle.FailsFrom;
+        bool isAfterTakeover = started > Handle.WritesFailFrom && !isExempt;
+        if (hasNoLock || isAfterForcedChange || isAfterTakeover)
         {
             _model.Report(
                 "no write is acknowledged after a takeover or a forced change",
@@ -316,44 +406,63 @@ internal sealed class CheckedVolume
             return;
         }
 
-        Array.ForEach(versions, v => v.Acknowledged = isCertain ? now : BlockVersion.Never);
+        foreach (BlockVersion version in versions)
+        {
+            version.Acknowledged = isCertain ? now : BlockVersion.Never;
+        }
+
         if (!Handle.HasWritten)
         {
-            Handle.HasWritten = true;
-            Handle.Volume.CompleteTakeover(now, Handle.OldestPeriod);
-            Handle
-                .Volume.Handles.FindAll(h => h.Period < Handle.OldestPeriod)
-                .ForEach(h => h.WritesFailFrom = Math.Min(h.WritesFailFrom, now));
+            RecordFirstWrite(now);
+        }
+    }
+
+    /// <summary>
+    /// Records the first acknowledged write of this handle. It completes the takeover, so the writes of earlier owners
+    /// must fail from now on.
+    /// </summary>
+    private void RecordFirstWrite(long now)
+    {
+        Handle.HasWritten = true;
+        Handle.Volume.CompleteTakeover(now, Handle.OldestPeriod);
+        foreach (HandleModel other in Handle.Volume.Handles)
+        {
+            if (other.Period < Handle.OldestPeriod)
+            {
+                other.WritesFailFrom = Math.Min(other.WritesFailFrom, now);
+            }
         }
     }
 
     /// <summary>
     /// Runs an operation. A guest waits for any outage, so it may fail only if something has happened to its handle.
     /// </summary>
+    /// <param name="mayFail">
+    /// Returns whether the caller knows of another reason for which the operation may fail.
+    /// </param>
+    /// <returns>Whether the operation has succeeded.</returns>
     private async Task<bool> TryAsync(string kind, Func<Task> operation, Func<bool>? mayFail = null)
     {
         _model.Operations++;
-        bool needsLock = Handle is { IsWritable: true, Period: int.MaxValue };
+        bool needsLock = Handle.IsWritable && Handle.Period == HandleModel.NoPeriod;
         try
         {
             await operation();
             _simCluster.Coverage.Count("volume", $"{kind} succeeded");
             return true;
         }
-        catch (Exception e)
-            when (e is CairnException || (e is OperationCanceledException or ObjectDisposedException && !Handle.IsInUse)
-            )
+        catch (Exception e) when (e is CairnException || IsCausedByClose(e))
         {
             HasFailed = true;
             Trace($"{kind} failed: {e.Message}");
-            _simCluster.Coverage.Count("volume", $"{kind} failed: {(e as CairnException)?.Code ?? "closed"}");
-            bool isRefused =
-                needsLock && Handle.Volume.HadStrictLock && (e as VolumeLockException)?.Reason == ErrorCode.VolumeInUse;
-            if (
-                Handle is { IsInUse: true, Invalidated: null } and not { HasExpired: true, Snapshot: not null }
-                && !isRefused
-                && mayFail?.Invoke() != true
-            )
+            string code = (e as CairnException)?.Code ?? "closed";
+            _simCluster.Coverage.Count("volume", $"{kind} failed: {code}");
+
+            bool isHandleIntact = Handle.IsInUseAndValid && !Handle.MayHaveLostSnapshot;
+            bool isInUseError = e is VolumeLockException { Reason: ErrorCode.VolumeInUse };
+            bool isRefusedByStrictLock = needsLock && Handle.Volume.HadStrictLock && isInUseError;
+            bool isExcusedByCaller = mayFail is not null && mayFail();
+            if (isHandleIntact && !isRefusedByStrictLock && !isExcusedByCaller)
             {
                 _model.Report("a valid handle does not fail", $"the {kind} on {Handle} failed: {e}");
             }
@@ -362,5 +471,13 @@ internal sealed class CheckedVolume
         }
     }
 
+    private bool IsCausedByClose(Exception e) =>
+        !Handle.IsInUse && e is (OperationCanceledException or ObjectDisposedException);
+
     private void Trace(string text) => _simCluster.Trace($"{Handle}: {text}");
+
+    /// <summary>
+    /// A read must return what the volume held at some time between two ticks, and nothing of a later period.
+    /// </summary>
+    private readonly record struct ReadWindow(long From, long Until, int Period);
 }

@@ -15,7 +15,11 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     private const int Guests = 2;
 
     private readonly List<CheckedVolume> _open = [];
+
+    /// <summary>The IDs of the volumes that a guest writes to. A process cannot have two writers of a volume.</summary>
     private readonly HashSet<string> _writable = [];
+
+    /// <summary>For each volume, the last handle with which this process has written to it.</summary>
     private readonly Dictionary<VolumeHistory, CheckedVolume> _formerOwners = [];
 
     /// <summary>The handles of the guests whose server was killed, and that have not resumed yet.</summary>
@@ -26,6 +30,7 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
 
     private long MaxFaultGapUs => world.HasServers ? 12_000_000 : 30_000_000;
 
+    /// <summary>Starts a new process. Guests that were using the endpoint of the previous one resume in it.</summary>
     public void Start()
     {
         _interrupted.AddRange(_open.Select(static v => v.Handle).Where(static h => h.Endpoint.Length > 0));
@@ -33,13 +38,19 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
         _writable.Clear();
         _writable.UnionWith(_interrupted.Select(static h => h.Volume.Id));
         _formerOwners.Clear();
-        ClientProcess process = _process = world.Cluster.AddClient(host: _name);
+
+        ClientProcess process = world.Cluster.AddClient(host: _name);
+        _process = process;
         HandleModel[] interrupted = [.. _interrupted];
         process.Start(async () =>
         {
-            await Task.WhenAll(
-                Enumerable.Range(0, Guests).Select(i => RunGuestAsync(interrupted.ElementAtOrDefault(i)))
-            );
+            Task[] guests = new Task[Guests];
+            for (int i = 0; i < Guests; i++)
+            {
+                guests[i] = RunGuestAsync(interrupted.ElementAtOrDefault(i));
+            }
+
+            await Task.WhenAll(guests);
             process.Kill();
         });
         ScheduleFault();
@@ -50,71 +61,130 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     /// </summary>
     public void Provoke(VolumeHistory changed)
     {
-        if (_open.Exists(v => v.Handle.Volume == changed) && !world.IsOver && random.NextBool(0.4))
+        bool hasGuests = _open.Exists(v => v.Handle.Volume == changed);
+        if (!hasGuests || world.IsOver || !random.NextBool(0.4))
         {
-            // Writes that alternate between volumes test group snapshots.
-            CheckedVolume[] volumes = [.. _open.Where(v => v.Handle.Volume == changed || random.NextBool(0.3))];
-            _process.Start(async () =>
-            {
-                for (
-                    int i = random.NextBelow(4);
-                    i >= 0 && random.Pick(volumes) is { HasFailed: false, Handle.IsInUse: true } volume;
-                    i--
-                )
-                {
-                    await RunOperationAsync(volume);
-                }
-            });
+            return;
         }
+
+        // Writes that alternate between volumes test group snapshots.
+        List<CheckedVolume> volumes = [];
+        foreach (CheckedVolume volume in _open)
+        {
+            if (volume.Handle.Volume == changed || random.NextBool(0.3))
+            {
+                volumes.Add(volume);
+            }
+        }
+
+        _process.Start(() => RunBurstAsync(volumes));
     }
 
-    private void ScheduleFault() => world.Cluster.Events.Schedule(random.NextInRange(2_000_000, MaxFaultGapUs), () =>
+    /// <summary>Runs a few operations on random volumes, and stops at one that has failed or has been closed.</summary>
+    private async Task RunBurstAsync(List<CheckedVolume> volumes)
+    {
+        int operations = 1 + random.NextBelow(4);
+        for (int i = 0; i < operations; i++)
         {
-            if (world.IsOver)
+            CheckedVolume volume = random.Pick(volumes);
+            if (volume.HasFailed || !volume.Handle.IsInUse)
             {
                 return;
             }
 
-            if (random.NextBool(world.HasServers ? 0.7 : 0.25))
-            {
-                world.Kill(_process);
-                Start();
-            }
-            else
-            {
-                world.Freeze(_process, random, ScheduleFault);
-            }
-        });
+            await RunOperationAsync(volume);
+        }
+    }
 
+    private void ScheduleFault()
+    {
+        long delayUs = random.NextInRange(2_000_000, MaxFaultGapUs);
+        world.Cluster.Events.Schedule(delayUs, InjectFault);
+    }
+
+    private void InjectFault()
+    {
+        if (world.IsOver)
+        {
+            return;
+        }
+
+        double killProbability = world.HasServers ? 0.7 : 0.25;
+        if (random.NextBool(killProbability))
+        {
+            world.Kill(_process);
+            Start();
+        }
+        else
+        {
+            world.Freeze(_process, random, onThawed: ScheduleFault);
+        }
+    }
+
+    /// <param name="interrupted">The handle that the guest had before its server was restarted, if any.</param>
     private async Task RunGuestAsync(HandleModel? interrupted)
     {
-        await (interrupted is null ? Task.CompletedTask : ResumeAsync(interrupted));
+        if (interrupted is not null)
+        {
+            await ResumeAsync(interrupted);
+        }
+
         while (!world.IsOver)
         {
             await _process.DelayAsync(random.NextInRange(50_000, 3_000_000));
-            if (world.PickVolume(random) is not { } target)
+            VolumeHistory? target = world.PickVolume(random);
+            if (target is not null)
             {
-                continue;
+                await OpenAndUseAsync(target);
             }
+        }
+    }
 
-            string? snapshot = random.NextBool(0.2) ? world.PickSnapshot(random, target) : null;
-            bool isWriter = snapshot is null && random.NextBool(0.65) && _writable.Add(target.Id);
-            if (await OpenAsync(target, snapshot, isWriter) is { } volume)
-            {
-                await UseAndCloseAsync(volume);
-            }
+    /// <summary>Uses the volume as a writer or as a reader, or reads one of its snapshots.</summary>
+    private async Task OpenAndUseAsync(VolumeHistory target)
+    {
+        string? snapshot = random.NextBool(0.2) ? world.PickSnapshot(random, target) : null;
+        bool wantsToWrite = snapshot is null && random.NextBool(0.65);
+        bool isWriter = wantsToWrite && !_writable.Contains(target.Id);
+        if (isWriter)
+        {
+            _writable.Add(target.Id);
+        }
 
-            _writable.RemoveWhere(id => isWriter && id == target.Id);
+        CheckedVolume? volume = await OpenAsync(target, snapshot, isWriter);
+        if (volume is not null)
+        {
+            await UseAndCloseAsync(volume);
+        }
+
+        if (isWriter)
+        {
+            _writable.Remove(target.Id);
         }
     }
 
     private async Task ResumeAsync(HandleModel previous)
     {
-        await _process.DelayAsync(random.NextInRange(1_000, random.NextBool(0.5) ? 100_000 : 5_000_000));
-        CheckedVolume? volume = await OpenAsync(previous.Volume, null, isWriter: true, previous);
-        bool hasResumed = volume is not null && await volume.ResumeAsync(previous);
+        long maxDelayUs = random.NextBool(0.5) ? 100_000 : 5_000_000;
+        await _process.DelayAsync(random.NextInRange(1_000, maxDelayUs));
+
+        CheckedVolume? volume = await OpenAsync(previous.Volume, snapshot: null, isWriter: true, previous);
+        bool hasResumed = false;
+        if (volume is not null)
+        {
+            hasResumed = await volume.ResumeAsync(previous);
+        }
+
         _interrupted.Remove(previous);
-        await (hasResumed ? UseAndCloseAsync(volume!) : volume?.CloseAsync() ?? Task.CompletedTask);
+        if (hasResumed)
+        {
+            await UseAndCloseAsync(volume!);
+        }
+        else if (volume is not null)
+        {
+            await volume.CloseAsync();
+        }
+
         _writable.Remove(previous.Volume.Id);
     }
 
@@ -124,7 +194,11 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
         await UseAsync(volume);
         if (volume.Handle.HasWritten)
         {
-            await (_formerOwners.GetValueOrDefault(volume.Handle.Volume)?.ResendOldWriteAsync() ?? Task.CompletedTask);
+            if (_formerOwners.TryGetValue(volume.Handle.Volume, out CheckedVolume? formerOwner))
+            {
+                await formerOwner.ResendOldWriteAsync();
+            }
+
             _formerOwners[volume.Handle.Volume] = volume;
         }
 
@@ -133,6 +207,7 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     }
 
     /// <param name="previous">The handle that the guest had before its server was restarted, if any.</param>
+    /// <returns>The open volume, or null if the open has failed.</returns>
     private async Task<CheckedVolume?> OpenAsync(
         VolumeHistory target,
         string? snapshot,
@@ -145,20 +220,28 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
             // A process cannot have two writers of a volume, so a writer must know which volume it gets.
             VolumeReference reference = isWriter ? VolumeReference.FromId(target.Id) : target.Name;
             VolumePool pool = await world.OpenPoolAsync(_process, target.Pool);
-            bool isServed = isWriter && world.HasServers;
-            VolumeMode mode = isServed && (previous?.IsShared ?? random.NextBool(0.6)) ? VolumeMode.Shared : default;
-            VolumeOpen open = new() { Endpoint = _name, Resuming = previous is not null };
-            Volume volume = await (
-                isServed ? pool.OpenAsync(reference, "", mode | VolumeMode.Write, open, default)
-                : snapshot is null ? pool.OpenAsync(reference, !isWriter)
-                : pool.Snapshots.OpenAsync(reference, snapshot)
-            );
+
+            Volume volume;
+            if (isWriter && world.HasServers)
+            {
+                volume = await OpenAsServerAsync(pool, reference, previous);
+            }
+            else if (snapshot is null)
+            {
+                volume = await pool.OpenAsync(reference, readOnly: !isWriter);
+            }
+            else
+            {
+                volume = await pool.Snapshots.OpenAsync(reference, snapshot);
+            }
+
             return new CheckedVolume(world.Cluster, world.Model, _process, volume);
         }
         catch (CairnException e)
         {
-            world.Cluster.Coverage.Count("volume", $"{(previous is null ? "open" : "resumed open")} failed: {e.Code}");
-            if (previous is { Invalidated: null } && (e as VolumeException)?.Reason == ErrorCode.VolumeInvalidated)
+            string kind = previous is null ? "open" : "resumed open";
+            world.Cluster.Coverage.Count("volume", $"{kind} failed: {e.Code}");
+            if (previous is { Invalidated: null } && e is VolumeException { Reason: ErrorCode.VolumeInvalidated })
             {
                 world.Model.Report(
                     "a guest resumes after its server has been restarted",
@@ -170,54 +253,100 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
         }
     }
 
+    /// <summary>Opens a volume for writing with the host's endpoint. A guest that resumes keeps its mode.</summary>
+    private Task<Volume> OpenAsServerAsync(VolumePool pool, VolumeReference reference, HandleModel? previous)
+    {
+        bool isShared = previous?.IsShared ?? random.NextBool(0.6);
+        VolumeMode mode = isShared ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
+        VolumeOpen open = new() { Endpoint = _name, Resuming = previous is not null };
+        return pool.OpenAsync(reference, "", mode, open, default);
+    }
+
+    /// <summary>Alternates between operations and pauses for a random time. Some guests start with a pause.</summary>
     private async Task UseAsync(CheckedVolume volume)
     {
-        long untilUs =
-            world.Cluster.Events.NowUs + random.NextInRange(200_000, random.NextBool(0.15) ? 50_000_000 : 6_000_000);
+        long maxUseUs = random.NextBool(0.15) ? 50_000_000 : 6_000_000;
+        long untilUs = world.Cluster.Events.NowUs + random.NextInRange(200_000, maxUseUs);
         long thinkMaxUs = random.NextBool(0.25) ? 20_000_000 : 1_200_000;
-        for (bool isIdle = random.NextBool(0.2); world.Cluster.Events.NowUs < untilUs && !world.IsOver; isIdle = false)
+        bool isIdle = random.NextBool(0.2);
+        while (world.Cluster.Events.NowUs < untilUs && !world.IsOver)
         {
-            await Task.WhenAll(
-                Enumerable.Range(0, isIdle ? 0 : 1 + random.NextBelow(2)).Select(_ => RunOperationAsync(volume))
-            );
+            if (!isIdle)
+            {
+                await RunConcurrentOperationsAsync(volume);
+            }
+
             if (volume.HasFailed && random.NextBool(0.7))
             {
                 return;
             }
 
             long leftUs = Math.Max(0, Math.Min(untilUs, world.UntilUs) - world.Cluster.Events.NowUs);
-            await _process.DelayAsync(1_000 + Math.Min(leftUs, random.NextInRange(0, thinkMaxUs)));
+            long thinkUs = random.NextInRange(0, thinkMaxUs);
+            await _process.DelayAsync(1_000 + Math.Min(leftUs, thinkUs));
+            isIdle = false;
         }
+    }
+
+    private Task RunConcurrentOperationsAsync(CheckedVolume volume)
+    {
+        Task[] operations = new Task[1 + random.NextBelow(2)];
+        for (int i = 0; i < operations.Length; i++)
+        {
+            operations[i] = RunOperationAsync(volume);
+        }
+
+        return Task.WhenAll(operations);
     }
 
     private Task RunOperationAsync(CheckedVolume volume)
     {
-        // Most writes go to the start of an object, so that they conflict and objects stay small.
         int size = volume.Size;
-        int start = random.NextBelow((size + Blocks.PerObject - 1) / Blocks.PerObject) * Blocks.PerObject;
-        int first = Math.Min(size - 1, start + (random.NextBool(0.02) ? Blocks.PerObject - 1 : random.NextBelow(3)));
-        int count = Math.Min(size - first, 1 + random.NextBelow(2));
-        (int wideFirst, int wideCount) = random.NextBelow(4) switch
-        {
-            0 => (first, count),
-            1 => (first, size - first),
-            _ => (start, Math.Min(size - start, Blocks.PerObject)),
-        };
+        int objects = (size + Blocks.PerObject - 1) / Blocks.PerObject;
+        int objectStart = random.NextBelow(objects) * Blocks.PerObject;
+        BlockRange written = PickRangeToWrite(size, objectStart);
+        BlockRange zeroed = PickRangeToZero(size, objectStart, written);
         if (volume.IsShared)
         {
             // The model does not order the concurrent writes of different hosts, so each host has its own block in
             // every object.
-            (first, count, wideFirst, wideCount) = (start + number, 1, start + number, 1);
+            written = new BlockRange(objectStart + number, Count: 1);
+            zeroed = written;
         }
 
-        return random.NextBelow(volume.Handle.IsWritable && first < size ? 20 : 7) switch
+        const int ReadChoices = 7;
+        const int AllChoices = 20;
+        bool canWrite = volume.Handle.IsWritable && written.First < size;
+        return random.NextBelow(canWrite ? AllChoices : ReadChoices) switch
         {
-            < 4 => volume.ReadAsync(start, Math.Min(size - start, 4)),
+            < 4 => volume.ReadAsync(objectStart, Math.Min(size - objectStart, 4)),
             < 6 => volume.ReadAsync(0, size),
-            < 7 => volume.MapAsync(),
-            < 17 => volume.WriteAsync(first, count),
-            < 19 => volume.WriteZeroesAsync(wideFirst, wideCount),
-            _ => volume.DiscardAsync(wideFirst, wideCount, isCertain: !world.HasFullDisks),
+            < ReadChoices => volume.MapAsync(),
+            < 17 => volume.WriteAsync(written.First, written.Count),
+            < 19 => volume.WriteZeroesAsync(zeroed.First, zeroed.Count),
+            _ => volume.DiscardAsync(zeroed.First, zeroed.Count, isCertain: !world.HasFullDisks),
         };
     }
+
+    /// <summary>
+    /// Picks one or two blocks. Most writes go to the start of an object, so that they conflict and objects stay small.
+    /// </summary>
+    private BlockRange PickRangeToWrite(int size, int objectStart)
+    {
+        int blockInObject = random.NextBool(0.02) ? Blocks.PerObject - 1 : random.NextBelow(3);
+        int first = Math.Min(size - 1, objectStart + blockInObject);
+        int count = Math.Min(size - first, 1 + random.NextBelow(2));
+        return new BlockRange(first, count);
+    }
+
+    /// <summary>Picks the range of a write, the rest of the volume from there, or the whole object.</summary>
+    private BlockRange PickRangeToZero(int size, int objectStart, BlockRange written) =>
+        random.NextBelow(4) switch
+        {
+            0 => written,
+            1 => new BlockRange(written.First, size - written.First),
+            _ => new BlockRange(objectStart, Math.Min(size - objectStart, Blocks.PerObject)),
+        };
+
+    private readonly record struct BlockRange(int First, int Count);
 }

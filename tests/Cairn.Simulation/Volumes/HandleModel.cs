@@ -13,6 +13,11 @@ internal sealed class HandleModel(
     long openedUs
 )
 {
+    /// <summary>
+    /// The <see cref="Period"/> of a handle that has not acquired the lock. It is later than any other.
+    /// </summary>
+    public const int NoPeriod = int.MaxValue;
+
     public ClientProcess Process => process;
 
     public ulong Number => number;
@@ -42,19 +47,26 @@ internal sealed class HandleModel(
     /// <summary>Whether its process has it open and has not begun to close it.</summary>
     public bool IsInUse { get; set; }
 
+    public bool IsInUseAndValid => IsInUse && Invalidated is null;
+
     /// <summary>When the monitors last had a reason to drop it, unless it has been registered since.</summary>
     public long? DroppedUs { get; set; }
 
-    /// <summary>Whether nothing has protected its snapshot at some time.</summary>
+    /// <summary>Whether there has been a time at which the handle did not protect its snapshot.</summary>
     public bool HasExpired { get; set; }
+
+    /// <summary>
+    /// Whether it is the handle of a snapshot that could have been removed while the handle was expired.
+    /// </summary>
+    public bool MayHaveLostSnapshot => HasExpired && snapshot is not null;
 
     /// <summary>Whether the monitors have been recovered since it was last registered.</summary>
     public bool IsForgotten { get; set; }
 
     public bool WasInTrash { get; set; }
 
-    /// <summary>The period in which it acquired the lock.</summary>
-    public int Period { get; set; } = int.MaxValue;
+    /// <summary>The period in which it acquired the lock, or <see cref="NoPeriod"/>.</summary>
+    public int Period { get; set; } = NoPeriod;
 
     /// <summary>
     /// The oldest period whose writer may still write beside it. That is its own, unless it has joined shared writers.
@@ -63,13 +75,11 @@ internal sealed class HandleModel(
 
     public bool HasWritten { get; set; }
 
-    /// <summary>When it lost the lock, and to which process.</summary>
-    public (long At, long AtUs, ClientProcess By)? Displaced { get; set; }
+    /// <summary>How it lost the lock, or null if it has not.</summary>
+    public Displacement? Displaced { get; set; }
 
-    /// <summary>
-    /// When a command made it invalid, the period that it may still see, and the process that sent the command.
-    /// </summary>
-    public (long At, int Period, ClientProcess By)? Invalidated { get; set; }
+    /// <summary>How a command made it invalid, or null if none has.</summary>
+    public Invalidation? Invalidated { get; set; }
 
     /// <summary>Every operation that starts after this time must fail.</summary>
     public long FailsFrom { get; set; } = BlockVersion.Never;
@@ -78,4 +88,13 @@ internal sealed class HandleModel(
     public long WritesFailFrom { get; set; } = BlockVersion.Never;
 
     public override string ToString() => $"handle {number} of client.{process.Number} on {(object?)snapshot ?? volume}";
+
+    /// <summary>When a handle lost the lock, and to which process.</summary>
+    internal sealed record Displacement(long At, long AtUs, ClientProcess By);
+
+    /// <summary>
+    /// When a command made a handle invalid, the last period that the handle may still see, and the process that sent
+    /// the command.
+    /// </summary>
+    internal sealed record Invalidation(long At, int Period, ClientProcess By);
 }

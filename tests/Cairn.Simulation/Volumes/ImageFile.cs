@@ -8,33 +8,56 @@ namespace Cairn.Simulation.Volumes;
 /// <param name="From">The name of a diff's base snapshot, if it has one.</param>
 internal sealed record ImageFile(byte[] Bytes, bool IsDiff, int Size, long?[] Tags, string? From = null)
 {
-    public static ImageFile FromRaw(byte[] bytes) =>
-        new(bytes, IsDiff: false, Blocks.Count(bytes.Length), [.. Blocks.Decode(bytes).Select(static t => (long?)t)]);
+    private const string DiffHeader = "rbd diff v1\n";
+
+    // The first byte of each record in a diff is its type. Any other type is a range of zeros.
+    private const char FromSnapshotRecord = 'f';
+    private const char ToSnapshotRecord = 't';
+    private const char SizeRecord = 's';
+    private const char DataRecord = 'w';
+    private const char EndRecord = 'e';
+
+    public static ImageFile FromRaw(byte[] bytes)
+    {
+        long?[] tags = [.. Blocks.Decode(bytes).Select(static tag => (long?)tag)];
+        return new ImageFile(bytes, IsDiff: false, Blocks.Count(bytes.Length), tags);
+    }
 
     public static ImageFile FromDiff(byte[] bytes)
     {
         using BinaryReader reader = new(new MemoryStream(bytes));
-        reader.ReadBytes("rbd diff v1\n".Length);
-        ImageFile diff = new(bytes, IsDiff: true, 0, new long?[Blocks.Max]);
-        for (char tag; (tag = (char)reader.ReadByte()) != 'e'; )
+        reader.ReadBytes(DiffHeader.Length);
+        ImageFile diff = new(bytes, IsDiff: true, Size: 0, new long?[Blocks.Max]);
+        while (true)
         {
-            if (tag is 'f' or 't')
+            char type = (char)reader.ReadByte();
+            switch (type)
             {
-                string name = Encoding.UTF8.GetString(reader.ReadBytes(reader.ReadInt32()));
-                diff = tag == 'f' ? diff with { From = name } : diff;
-            }
-            else if (tag == 's')
-            {
-                diff = diff with { Size = Blocks.Count(reader.ReadInt64()) };
-            }
-            else
-            {
-                (long offset, int length) = (reader.ReadInt64(), (int)reader.ReadInt64());
-                diff.Put(offset, tag == 'w' ? reader.ReadBytes(length) : new byte[length]);
+                case EndRecord:
+                    return diff;
+                case FromSnapshotRecord:
+                    diff = diff with { From = ReadName(reader) };
+                    break;
+                case ToSnapshotRecord:
+                    ReadName(reader);
+                    break;
+                case SizeRecord:
+                    diff = diff with { Size = Blocks.Count(reader.ReadInt64()) };
+                    break;
+                default:
+                    long offset = reader.ReadInt64();
+                    int length = (int)reader.ReadInt64();
+                    byte[] data = type == DataRecord ? reader.ReadBytes(length) : new byte[length];
+                    diff.Put(offset, data);
+                    break;
             }
         }
+    }
 
-        return diff;
+    private static string ReadName(BinaryReader reader)
+    {
+        int length = reader.ReadInt32();
+        return Encoding.UTF8.GetString(reader.ReadBytes(length));
     }
 
     private void Put(long offset, byte[] data)

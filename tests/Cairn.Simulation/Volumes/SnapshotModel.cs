@@ -1,3 +1,5 @@
+using Cairn.Simulation.Checkers;
+
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
@@ -6,7 +8,11 @@ namespace Cairn.Simulation.Volumes;
 /// </summary>
 internal sealed class SnapshotModel
 {
+    private const string OneInstant = "a snapshot is one instant";
+
+    /// <summary>The value of each block, or null until it has been read.</summary>
     private readonly long?[] _values = new long?[Blocks.Max];
+
     private readonly List<SnapshotModel> _group;
     private readonly long _created;
     private readonly int _period;
@@ -16,20 +22,15 @@ internal sealed class SnapshotModel
     /// </summary>
     private long _instant;
 
-    /// <param name="group">The snapshots that are the same instant as this one. It adds itself.</param>
-    public SnapshotModel(VolumeHistory volume, ulong id, long now, List<SnapshotModel> group)
+    private SnapshotModel(VolumeHistory volume, ulong id, long now, List<SnapshotModel> group)
     {
-        (Volume, Id, Size, _period, _created, _instant, _group) = (
-            volume,
-            id,
-            volume.Size,
-            volume.Period,
-            now,
-            now,
-            group
-        );
-        group.Add(this);
-        volume.Snapshots.Add(this);
+        Volume = volume;
+        Id = id;
+        Size = volume.Size;
+        _period = volume.Period;
+        _created = now;
+        _instant = now;
+        _group = group;
     }
 
     public VolumeHistory Volume { get; }
@@ -45,64 +46,116 @@ internal sealed class SnapshotModel
     public bool IsPermanent { get; set; }
 
     /// <summary>Whether a schedule created it, in which case it does not order the writes of shared writers.</summary>
-    public bool IsScheduled { get; init; }
+    public bool IsScheduled { get; set; }
 
     public bool IsRemoved { get; set; }
 
     /// <summary>No write that was sent after this time is in it.</summary>
     public long Until { get; set; } = BlockVersion.Never;
 
-    public bool Permits(int block, long value) =>
-        _values[block] is { } known ? known == value : Explain(block, value).Count > 0;
-
-    /// <returns>The violation, or null.</returns>
-    public (string Property, string Text)? Observe(int block, long value)
+    /// <summary>Creates a snapshot, and adds it to the volume and to its group.</summary>
+    /// <param name="group">The snapshots that are the same instant as the new one.</param>
+    public static SnapshotModel AddTo(VolumeHistory volume, ulong id, long now, List<SnapshotModel> group)
     {
-        if (_values[block] is { } known)
+        var snapshot = new SnapshotModel(volume, id, now, group);
+        group.Add(snapshot);
+        volume.Snapshots.Add(snapshot);
+        return snapshot;
+    }
+
+    /// <summary>Whether the block may have the value. Unlike <see cref="Observe"/>, this decides nothing.</summary>
+    public bool Permits(int block, long value)
+    {
+        long? known = _values[block];
+        return known is null ? Explain(block, value).Count > 0 : known == value;
+    }
+
+    /// <summary>Checks a value that was read from the block, and requires it of all later reads.</summary>
+    /// <returns>The violation, or null.</returns>
+    public Violation? Observe(int block, long value)
+    {
+        long? known = _values[block];
+        if (known == value)
         {
-            return known == value
-                ? null
-                : ("snapshots never change", $"block {block} of {this} was {known}, and is now {value}");
+            return null;
+        }
+
+        if (known is not null)
+        {
+            return new Violation("snapshots never change", $"block {block} of {this} was {known}, and is now {value}");
         }
 
         List<BlockVersion> candidates = Explain(block, value);
         if (candidates.Count == 0)
         {
-            return ("a snapshot is one instant", Format(block, value));
+            return new Violation(OneInstant, Format(block, value));
         }
 
         _values[block] = value;
-        return (candidates is [{ Origin: { } origin }] ? origin.Observe(block, value) : null)
-            ?? (
-                IsScheduled && candidates.Exists(static v => v.IsShared)
-                    ? null
-                    : AdvanceInstant(candidates.Min(static v => v.Started))
-            );
+
+        // If the value can only have come from another snapshot, this is a read of that snapshot too.
+        SnapshotModel? origin = candidates.Count == 1 ? candidates[0].Origin : null;
+        Violation? violation = origin?.Observe(block, value);
+        if (violation is not null)
+        {
+            return violation;
+        }
+
+        if (IsScheduled && candidates.Exists(static version => version.IsShared))
+        {
+            return null;
+        }
+
+        long earliestSent = candidates.Min(static version => version.Started);
+        return AdvanceInstant(earliestSent);
     }
 
     public override string ToString() => $"snapshot {Id} of {Volume}";
 
-    private (string, string)? AdvanceInstant(long sent)
+    /// <summary>Records that the group contains a write that was sent at this time.</summary>
+    /// <returns>A violation if a value that was read earlier does not fit the new instant, or null.</returns>
+    private Violation? AdvanceInstant(long sent)
     {
         if (sent <= _instant)
         {
             return null;
         }
 
-        _group.ForEach(s => s._instant = sent);
-        return _group
-            .SelectMany(static s =>
-                Enumerable
-                    .Range(0, s.Size)
-                    .Where(b => s._values[b] is { } v && s.Explain(b, v).Count == 0)
-                    .Select(b => ((string, string)?)("a snapshot is one instant", s.Format(b, s._values[b]!.Value)))
-            )
-            .FirstOrDefault();
+        foreach (SnapshotModel member in _group)
+        {
+            member._instant = sent;
+        }
+
+        foreach (SnapshotModel member in _group)
+        {
+            Violation? violation = member.RecheckKnownValues();
+            if (violation is not null)
+            {
+                return violation;
+            }
+        }
+
+        return null;
+    }
+
+    private Violation? RecheckKnownValues()
+    {
+        for (int block = 0; block < Size; block++)
+        {
+            long? known = _values[block];
+            if (known is not null && Explain(block, known.Value).Count == 0)
+            {
+                return new Violation(OneInstant, Format(block, known.Value));
+            }
+        }
+
+        return null;
     }
 
     private List<BlockVersion> Explain(int block, long value) =>
-        Volume.Explain(block, value, _created, _instant, Until, _period);
+        Volume.Explain(block, value, from: _created, acknowledgedBefore: _instant, Until, _period);
 
     private string Format(int block, long value) =>
-        $"block {block} of {this} (period {_period}, created {_created}, not before {_instant}) is {value}; {Volume.FormatBlock(block)}";
+        $"block {block} of {this} (period {_period}, created {_created}, not before {_instant}) is {value}; "
+        + Volume.FormatBlock(block);
 }

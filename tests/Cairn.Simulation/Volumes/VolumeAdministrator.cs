@@ -1,5 +1,7 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
 using Cairn.Volumes;
@@ -20,30 +22,34 @@ internal sealed class VolumeAdministrator(
 
     private const int Names = 4;
 
-    private static readonly (int Weight, string Name, Func<VolumeAdministrator, Task> Run)[] Commands =
+    private static readonly (int Weight, AdminCommand Command)[] WeightedCommands =
     [
-        (3, "create", static a => a.CreateAsync()),
-        (8, "snapshot", static a => a.SnapshotAsync(count: 1)),
-        (4, "group snapshot", static a => a.SnapshotAsync(count: 3)),
-        (5, "snapshot rm", static a => a.RemoveSnapshotAsync()),
-        (8, "clone", static a => a.CloneAsync()),
-        (4, "flatten", static a => a.FlattenAsync()),
-        (8, "restore", static a => a.RestoreAsync()),
-        (5, "grow", static a => a.ResizeAsync(shrinks: false)),
-        (5, "shrink", static a => a.ResizeAsync(shrinks: true)),
-        (3, "rename", static a => a.RenameAsync()),
-        (4, "rm", static a => a.RemoveAsync()),
-        (3, "trash", static a => a.RestoreOrPurgeAsync()),
-        (2, "break-lock", static a => a.BreakLockAsync()),
-        (3, "fence", static a => a.FenceAsync()),
-        (2, "schedule", static a => a.ScheduleAsync()),
-        (3, "export", static a => a.ExportImageAsync()),
-        (4, "export-diff", static a => a.ExportDiffAsync(a.PickSnapshot(), null)),
-        (4, "import", static a => a.ImportAnyAsync()),
-        (4, "replicate", static a => a.ReplicateAsync()),
+        (3, new("create", static a => a.CreateAsync())),
+        (8, new("snapshot", static a => a.SnapshotAsync(count: 1))),
+        (4, new("group snapshot", static a => a.SnapshotAsync(count: 3))),
+        (5, new("snapshot rm", static a => a.RemoveSnapshotAsync())),
+        (8, new("clone", static a => a.CloneAsync())),
+        (4, new("flatten", static a => a.FlattenAsync())),
+        (8, new("restore", static a => a.RestoreAsync())),
+        (5, new("grow", static a => a.GrowAsync())),
+        (5, new("shrink", static a => a.ShrinkAsync())),
+        (3, new("rename", static a => a.RenameAsync())),
+        (4, new("rm", static a => a.RemoveAsync())),
+        (3, new("trash", static a => a.RestoreOrPurgeAsync())),
+        (2, new("break-lock", static a => a.BreakLockAsync())),
+        (3, new("fence", static a => a.FenceAsync())),
+        (2, new("schedule", static a => a.ScheduleAsync())),
+        (3, new("export", static a => a.ExportImageAsync())),
+        (4, new("export-diff", static a => a.ExportDiffAsync(from: a.PickSnapshot(), to: null))),
+        (4, new("import", static a => a.ImportAnyAsync())),
+        (4, new("replicate", static a => a.ReplicateAsync())),
     ];
 
-    private static readonly int[] Choices = [.. Commands.SelectMany(static (c, i) => Enumerable.Repeat(i, c.Weight))];
+    /// <summary>Each command, repeated as often as its weight.</summary>
+    private static readonly AdminCommand[] Choices =
+    [
+        .. WeightedCommands.SelectMany(static c => Enumerable.Repeat(c.Command, c.Weight)),
+    ];
 
     private readonly bool _force = random.NextBool(0.5);
     private readonly VolumeReference _reference = random.NextBool(0.5)
@@ -52,11 +58,15 @@ internal sealed class VolumeAdministrator(
     private VolumePool _pool = null!;
 
     /// <summary>Picks a size. Many volumes end within the few blocks of an object that guests write.</summary>
-    public static long PickSize(SeededRandom random) =>
-        (random.NextBelow(Blocks.MaxObjects) * Blocks.ObjectBytes)
-        + (random.NextBool(0.4) ? Blocks.ObjectBytes : (1 + random.NextBelow(3)) * Blocks.Bytes);
+    public static long PickSize(SeededRandom random)
+    {
+        int fullObjects = random.NextBelow(Blocks.MaxObjects);
+        int blocksInLastObject = random.NextBool(0.4) ? Blocks.PerObject : 1 + random.NextBelow(3);
+        return (fullObjects * Blocks.ObjectBytes) + (blocksInLastObject * Blocks.Bytes);
+    }
 
     /// <summary>Does what the volume's status advises to complete an interrupted job.</summary>
+    /// <param name="undoes">Whether to undo a restore or the import of a diff instead of completing it.</param>
     public static async Task ResumeAsync(
         VolumeWorld world,
         ClientProcess process,
@@ -72,45 +82,35 @@ internal sealed class VolumeAdministrator(
             return;
         }
 
-        if (
-            info.Operation is VolumeOperation.Import or VolumeOperation.ImportDiff
-            && volume.Import is var (image, _, _)
-            && (!undoes || info.Operation == VolumeOperation.Import)
-        )
+        bool repeatsImport =
+            info.Operation == VolumeOperation.Import || (info.Operation == VolumeOperation.ImportDiff && !undoes);
+        if (repeatsImport && volume.Import is not null)
         {
-            await ImportAsync(world, process, pool, info.Name, image, force);
+            await ImportAsync(world, process, pool, info.Name, volume.Import.Image, force);
         }
         else if (info.Operation is VolumeOperation.Restore or VolumeOperation.ImportDiff)
         {
-            ulong snapshot = world.Cluster.Monitor.State.Volumes.Find(new(volume.Pool, volume.Id))?.Record.Job?.Snapshot
-                ?? 0;
-            await pool.Snapshots.RestoreAsync(
-                info,
-                undoes ? "" : snapshot.ToString(CultureInfo.InvariantCulture),
-                force
-            );
+            // A restore that names no snapshot undoes the unfinished job.
+            ulong snapshotId = FindInCatalog(world, volume)?.Record.Job?.Snapshot ?? 0;
+            string snapshot = undoes ? "" : snapshotId.ToString(CultureInfo.InvariantCulture);
+            await pool.Snapshots.RestoreAsync(info, snapshot, force);
+        }
+        else if (info.Operation == VolumeOperation.Flatten)
+        {
+            await pool.Clones.FlattenAsync(info);
         }
         else
         {
-            await (
-                info.Operation == VolumeOperation.Flatten
-                    ? pool.Clones.FlattenAsync(info)
-                    : pool.ResizeAsync(info, info.Size, force: force)
-            );
+            await pool.ResizeAsync(info, info.Size, force: force);
         }
 
         world.Cluster.Coverage.Count("volume", $"{info.Operation} resumed");
     }
 
+    /// <summary>Runs a random command. A failure is counted, but is not a violation.</summary>
     public async Task RunAsync()
     {
-        bool isUnfinished =
-            world.Cluster.Monitor.State.Volumes.Find(new(target.Pool, target.Id))?.Record.Job is not null;
-        (_, string name, Func<VolumeAdministrator, Task> run) =
-            isUnfinished && random.NextBool(0.5)
-                ? (0, "resume", _ => ResumeAsync(world, process, target, random.NextBool(0.3), _force))
-            : world.HasServers && random.NextBool(0.12) ? (0, "set lock", static a => a.SetLockModeAsync())
-            : Commands[random.Pick(Choices)];
+        (string name, Func<VolumeAdministrator, Task> run) = PickCommand();
         world.Cluster.Trace($"client.{process.Number}: {name} {target}{(_force ? " --force" : "")}");
         try
         {
@@ -126,6 +126,9 @@ internal sealed class VolumeAdministrator(
         }
     }
 
+    private static CatalogVolume? FindInCatalog(VolumeWorld world, VolumeHistory volume) =>
+        world.Cluster.Monitor.State.Volumes.Find(new(volume.Pool, volume.Id));
+
     private static async Task ImportAsync(
         VolumeWorld world,
         ClientProcess process,
@@ -137,50 +140,109 @@ internal sealed class VolumeAdministrator(
     {
         world.Model.Inputs[process] = image;
         using MemoryStream input = new(image.Bytes);
-        await (
-            image.IsDiff
-                ? pool.Transfer.ImportDiffAsync(name, input, force)
-                : (Task)
-                    pool.Transfer.ImportAsync(
-                        name,
-                        input,
-                        new VolumeImportOptions { ObjectSize = Blocks.ObjectBytes, Force = force }
-                    )
-        );
+        if (image.IsDiff)
+        {
+            await pool.Transfer.ImportDiffAsync(name, input, force);
+        }
+        else
+        {
+            var options = new VolumeImportOptions { ObjectSize = Blocks.ObjectBytes, Force = force };
+            await pool.Transfer.ImportAsync(name, input, options);
+        }
+
         world.Cluster.Coverage.Count("volume", image.From is null ? "image imported" : "incremental diff imported");
+    }
+
+    private AdminCommand PickCommand()
+    {
+        bool hasUnfinishedJob = FindInCatalog(world, target)?.Record.Job is not null;
+        if (hasUnfinishedJob && random.NextBool(0.5))
+        {
+            return new AdminCommand("resume", static a => a.ResumeTargetAsync());
+        }
+
+        if (world.HasServers && random.NextBool(0.12))
+        {
+            return new AdminCommand("set lock", static a => a.SetLockModeAsync());
+        }
+
+        return random.Pick(Choices);
     }
 
     private string PickName() => string.Create(CultureInfo.InvariantCulture, $"v{random.NextBelow(Names)}");
 
     private string? PickSnapshot() => world.PickSnapshot(random, target);
 
-    private Task<VolumePool> PickPoolAsync() =>
-        world.OpenPoolAsync(process, random.Pick([.. world.Cluster.Monitor.Map.Pools.Keys]));
+    private async Task<string> PickOrCreateSnapshotAsync()
+    {
+        string? existing = PickSnapshot();
+        if (existing is not null)
+        {
+            return existing;
+        }
+
+        return await SnapshotAsync(count: 1);
+    }
+
+    private Task<VolumePool> PickPoolAsync()
+    {
+        long[] pools = [.. world.Cluster.Monitor.Map.Pools.Keys];
+        return world.OpenPoolAsync(process, random.Pick(pools));
+    }
 
     /// <summary>Reports the completion of a command after which old handles must fail, and has them try.</summary>
     private void Complete()
     {
         world.Model.Complete(process);
-        world.Hosts.ForEach(h => h.Provoke(target));
+        world.ProvokeGuests(target);
     }
 
-    private async Task CreateAsync() =>
-        await (await PickPoolAsync()).CreateAsync(PickName(), PickSize(random), Blocks.ObjectBytes);
+    private Task ResumeTargetAsync()
+    {
+        bool undoes = random.NextBool(0.3);
+        return ResumeAsync(world, process, target, undoes, _force);
+    }
 
+    private async Task CreateAsync()
+    {
+        VolumePool pool = await PickPoolAsync();
+        string name = PickName();
+        long size = PickSize(random);
+        await pool.CreateAsync(name, size, Blocks.ObjectBytes);
+    }
+
+    /// <summary>
+    /// Creates a snapshot of a group of <paramref name="count"/> volumes, of which the target is the first.
+    /// </summary>
+    /// <returns>The name or ID of the snapshot.</returns>
     private async Task<string> SnapshotAsync(int count)
     {
         List<(VolumePool, VolumeReference)> volumes = [(_pool, _reference)];
-        while (volumes.Count < count && world.PickVolume(random) is { } other)
+        while (volumes.Count < count)
         {
-            volumes.Add((await world.OpenPoolAsync(process, other.Pool), other.Name));
+            VolumeHistory? other = world.PickVolume(random);
+            if (other is null)
+            {
+                break;
+            }
+
+            VolumePool pool = await world.OpenPoolAsync(process, other.Pool);
+            volumes.Add((pool, other.Name));
         }
 
         long startedUs = world.Cluster.Events.NowUs;
-        string? name = random.NextBool(0.8)
-            ? string.Create(CultureInfo.InvariantCulture, $"s{world.Model.Tick()}")
-            : null;
-        VolumeSnapshot created = (await VolumeSnapshots.CreateGroupAsync(volumes, name))[0];
-        long until = world.Cluster.Events.NowUs - startedUs < PropagationUs ? world.Model.Tick() : BlockVersion.Never;
+        string? name = null;
+        if (random.NextBool(0.8))
+        {
+            long uniqueNumber = world.Model.Tick();
+            name = string.Create(CultureInfo.InvariantCulture, $"s{uniqueNumber}");
+        }
+
+        IReadOnlyList<VolumeSnapshot> snapshots = await VolumeSnapshots.CreateGroupAsync(volumes, name);
+        VolumeSnapshot created = snapshots[0];
+
+        bool isKnownToAllPrimaries = world.Cluster.Events.NowUs - startedUs < PropagationUs;
+        long until = isKnownToAllPrimaries ? world.Model.Tick() : BlockVersion.Never;
         foreach (HandleModel handle in world.Model.GetHandles(process).Where(h => h.Snapshot?.Id == (ulong)created.Id))
         {
             handle.Snapshot!.Until = until;
@@ -189,79 +251,108 @@ internal sealed class VolumeAdministrator(
         return created.Label;
     }
 
-    private async Task RemoveSnapshotAsync() =>
-        await _pool.Snapshots.RemoveAsync(_reference, [PickSnapshot() ?? await SnapshotAsync(count: 1)], _force);
+    private async Task RemoveSnapshotAsync()
+    {
+        string snapshot = await PickOrCreateSnapshotAsync();
+        await _pool.Snapshots.RemoveAsync(_reference, [snapshot], _force);
+    }
 
     private async Task CloneAsync()
     {
         string name = string.Create(CultureInfo.InvariantCulture, $"clone{random.NextBelow(Names)}");
-        await _pool.Clones.CreateAsync(
-            _reference,
-            PickSnapshot() ?? await SnapshotAsync(count: 1),
-            name,
-            await PickPoolAsync()
-        );
+        string snapshot = await PickOrCreateSnapshotAsync();
+        VolumePool pool = await PickPoolAsync();
+        await _pool.Clones.CreateAsync(_reference, snapshot, name, pool);
     }
 
+    /// <summary>
+    /// Flattens the target if it is a clone, and otherwise the newest clone, which is created if necessary.
+    /// </summary>
     private async Task FlattenAsync()
     {
-        VolumeHistory? FindClone() =>
-            world.Model.Volumes.FindLast(static v => v is { Parent: not null, IsRemoved: false });
-        await (FindClone() is null ? CloneAsync() : Task.CompletedTask);
-        VolumeHistory clone = target.Parent is not null ? target : FindClone() ?? target;
-        await (await world.OpenPoolAsync(process, clone.Pool)).Clones.FlattenAsync(clone.Name);
-        if (clone.Parent is { } parent && random.NextBool(0.7))
+        if (FindNewestClone() is null)
         {
-            await (await world.OpenPoolAsync(process, parent.Volume.Pool)).Snapshots.RemoveAsync(
-                VolumeReference.FromId(parent.Volume.Id),
-                [parent.Id.ToString(CultureInfo.InvariantCulture)],
-                _force
-            );
-            VolumePool pool = await world.OpenPoolAsync(process, clone.Pool);
-            CheckedVolume orphan = new(
-                world.Cluster,
-                world.Model,
-                process,
-                await pool.OpenAsync(clone.Name, readOnly: true)
-            );
-            await orphan.ReadAsync(0, orphan.Size);
-            await orphan.CloseAsync();
+            await CloneAsync();
         }
+
+        VolumeHistory clone = target;
+        if (target.Parent is null)
+        {
+            clone = FindNewestClone() ?? target;
+        }
+
+        VolumePool pool = await world.OpenPoolAsync(process, clone.Pool);
+        await pool.Clones.FlattenAsync(clone.Name);
+        if (clone.Parent is not null && random.NextBool(0.7))
+        {
+            await RemoveParentAndReadAsync(clone, clone.Parent);
+        }
+    }
+
+    private VolumeHistory? FindNewestClone() =>
+        world.Model.Volumes.FindLast(static v => v.Parent is not null && !v.IsRemoved);
+
+    /// <summary>
+    /// Checks that a flattened clone keeps its content when the snapshot that it was cloned from is removed.
+    /// </summary>
+    private async Task RemoveParentAndReadAsync(VolumeHistory clone, SnapshotModel parent)
+    {
+        VolumePool parentPool = await world.OpenPoolAsync(process, parent.Volume.Pool);
+        string snapshot = parent.Id.ToString(CultureInfo.InvariantCulture);
+        await parentPool.Snapshots.RemoveAsync(VolumeReference.FromId(parent.Volume.Id), [snapshot], _force);
+
+        VolumePool pool = await world.OpenPoolAsync(process, clone.Pool);
+        Task<Volume> opening = pool.OpenAsync(clone.Name, readOnly: true);
+        await world.ReadAndCloseAsync(process, opening);
     }
 
     private async Task RestoreAsync()
     {
-        await _pool.Snapshots.RestoreAsync(_reference, PickSnapshot() ?? await SnapshotAsync(count: 1), _force);
+        string snapshot = await PickOrCreateSnapshotAsync();
+        await _pool.Snapshots.RestoreAsync(_reference, snapshot, _force);
         Complete();
     }
 
-    private async Task ResizeAsync(bool shrinks)
+    private Task GrowAsync()
     {
-        long[] sizes = [PickSize(random), (target.Size + (shrinks ? -1L : 1)) * Blocks.Bytes];
-        long size = Math.Clamp(shrinks ? sizes.Min() : sizes.Max(), Blocks.Bytes, Blocks.Max * Blocks.Bytes);
-        await _pool.ResizeAsync(_reference, size, allowShrink: shrinks, _force);
+        long oneBlockMore = (target.Size + 1L) * Blocks.Bytes;
+        return ResizeAsync(Math.Max(PickSize(random), oneBlockMore), allowShrink: false);
+    }
+
+    private Task ShrinkAsync()
+    {
+        long oneBlockLess = (target.Size - 1L) * Blocks.Bytes;
+        return ResizeAsync(Math.Min(PickSize(random), oneBlockLess), allowShrink: true);
+    }
+
+    private async Task ResizeAsync(long wantedSize, bool allowShrink)
+    {
+        long size = Math.Clamp(wantedSize, Blocks.Bytes, Blocks.Max * Blocks.Bytes);
+        await _pool.ResizeAsync(_reference, size, allowShrink, _force);
         Complete();
     }
 
     /// <summary>Renames the volume. If the name is taken, the two volumes swap their names.</summary>
     private async Task RenameAsync()
     {
-        (string oldName, string newName) = (target.Name, PickName());
-        bool swaps =
-            newName != oldName
-            && world.Model.Volumes.Exists(v => v.Pool == target.Pool && v.Name == newName && !v.IsRemoved);
-        VolumeInfo? other = swaps ? await _pool.RenameAsync(newName, $"swap{process.Number}") : null;
+        string oldName = target.Name;
+        string newName = PickName();
+        bool isTaken = world.Model.Volumes.Exists(v => v.Pool == target.Pool && v.Name == newName && !v.IsRemoved);
+        if (newName == oldName || !isTaken)
+        {
+            await _pool.RenameAsync(_reference, newName);
+            return;
+        }
+
+        VolumeInfo other = await _pool.RenameAsync(newName, $"swap{process.Number}");
         await _pool.RenameAsync(_reference, newName);
-        await (other is null ? Task.CompletedTask : _pool.RenameAsync(other, oldName));
+        await _pool.RenameAsync(other, oldName);
     }
 
     private async Task RemoveAsync()
     {
-        await _pool.RemoveAsync(
-            _reference,
-            random.NextBool(0.5) ? null : TimeSpan.FromSeconds(random.NextBelow(3) * 4),
-            _force
-        );
+        TimeSpan? retention = random.NextBool(0.5) ? null : TimeSpan.FromSeconds(random.NextBelow(3) * 4);
+        await _pool.RemoveAsync(_reference, retention, _force);
         if (_force)
         {
             Complete();
@@ -270,16 +361,18 @@ internal sealed class VolumeAdministrator(
 
     private async Task RestoreOrPurgeAsync()
     {
-        VolumeHistory removed = world.Model.Volumes.FindAll(static v => v.IsRemoved) is [_, ..] all
-            ? random.Pick(all)
-            : target;
-        VolumeTrash trash = (await world.OpenPoolAsync(process, removed.Pool)).Trash;
-        VolumeReference id = VolumeReference.FromId(removed.Id);
-        await (
-            random.NextBool(0.3)
-                ? trash.PurgeAsync(id)
-                : trash.RestoreAsync(id, random.NextBool(0.3) ? PickName() : null)
-        );
+        List<VolumeHistory> removed = world.Model.Volumes.FindAll(static v => v.IsRemoved);
+        VolumeHistory volume = removed.Count > 0 ? random.Pick(removed) : target;
+        VolumePool pool = await world.OpenPoolAsync(process, volume.Pool);
+        VolumeReference id = VolumeReference.FromId(volume.Id);
+        if (random.NextBool(0.3))
+        {
+            await pool.Trash.PurgeAsync(id);
+            return;
+        }
+
+        string? newName = random.NextBool(0.3) ? PickName() : null;
+        await pool.Trash.RestoreAsync(id, newName);
     }
 
     private Task<VolumeInfo> SetLockModeAsync() =>
@@ -298,36 +391,43 @@ internal sealed class VolumeAdministrator(
         Complete();
     }
 
-    private Task<int> ScheduleAsync() =>
-        _pool.Snapshots.SetRulesAsync(
-            _reference,
-            random.NextBool(0.2) ? [] : [SnapshotRule.Parse(random.Pick(["10s=1", "10s=2"]))]
-        );
+    /// <summary>Sets a snapshot schedule, or removes it.</summary>
+    private Task<int> ScheduleAsync()
+    {
+        if (random.NextBool(0.2))
+        {
+            return _pool.Snapshots.SetRulesAsync(_reference, []);
+        }
+
+        string rule = random.Pick(["10s=1", "10s=2"]);
+        return _pool.Snapshots.SetRulesAsync(_reference, [SnapshotRule.Parse(rule)]);
+    }
 
     private async Task ExportImageAsync()
     {
+        string? snapshot = random.NextBool(0.5) ? PickSnapshot() : null;
         using MemoryStream output = new();
-        await _pool.Transfer.ExportAsync(_reference, output, random.NextBool(0.5) ? PickSnapshot() : null);
-        CheckExport(ImageFile.FromRaw(output.ToArray()), []);
+        await _pool.Transfer.ExportAsync(_reference, output, snapshot);
+        CheckExport(ImageFile.FromRaw(output.ToArray()), baseTags: []);
     }
 
+    /// <summary>Exports a diff between two snapshots, and checks it if its base can be read.</summary>
     private async Task<ImageFile> ExportDiffAsync(string? from, string? to)
     {
         VolumeReference id = VolumeReference.FromId(target.Id);
-        long[]? before = [];
+        long[]? baseTags = [];
         if (from is not null)
         {
-            CheckedVolume start = new(world.Cluster, world.Model, process, await _pool.Snapshots.OpenAsync(id, from));
-            before = await start.ReadAsync(0, start.Size);
-            await start.CloseAsync();
+            Task<Volume> opening = _pool.Snapshots.OpenAsync(id, from);
+            baseTags = await world.ReadAndCloseAsync(process, opening);
         }
 
         using MemoryStream output = new();
         await _pool.Transfer.ExportDiffAsync(id, output, from, to);
         ImageFile diff = ImageFile.FromDiff(output.ToArray());
-        if (before is not null)
+        if (baseTags is not null)
         {
-            CheckExport(diff, before);
+            CheckExport(diff, baseTags);
         }
 
         return diff;
@@ -335,17 +435,12 @@ internal sealed class VolumeAdministrator(
 
     /// <summary>
     /// Checks that a file, applied to the content of its base, equals the snapshot that this process has opened last.
+    /// The file is then kept for later imports.
     /// </summary>
-    private void CheckExport(ImageFile file, long[] before)
+    private void CheckExport(ImageFile file, long[] baseTags)
     {
         SnapshotModel end = world.Model.GetHandles(process).MaxBy(static h => h.Number)!.Snapshot!;
-        string? error =
-            file.Size != end.Size
-                ? $"it has {file.Size} blocks instead of {end.Size}"
-                : Enumerable
-                    .Range(0, file.Size)
-                    .Select(b => end.Observe(b, file.Tags[b] ?? before.ElementAtOrDefault(b))?.Text)
-                    .FirstOrDefault(static text => text is not null);
+        string? error = ObserveExport(file, baseTags, end);
         if (error is not null)
         {
             world.Model.Report(
@@ -357,56 +452,86 @@ internal sealed class VolumeAdministrator(
         world.Files.Add(file);
     }
 
-    /// <summary>Imports an earlier export, into a volume that it may or may not fit.</summary>
+    /// <summary>Treats the file as a read of every block of the snapshot.</summary>
+    /// <returns>A description of the first difference, or null if there is none.</returns>
+    private static string? ObserveExport(ImageFile file, long[] baseTags, SnapshotModel end)
+    {
+        if (file.Size != end.Size)
+        {
+            return $"it has {file.Size} blocks instead of {end.Size}";
+        }
+
+        for (int block = 0; block < file.Size; block++)
+        {
+            long tag = file.Tags[block] ?? baseTags.ElementAtOrDefault(block);
+            Violation? violation = end.Observe(block, tag);
+            if (violation is not null)
+            {
+                return violation.Text;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Imports an earlier export or a new image, into a volume that it may or may not fit.</summary>
     private async Task ImportAnyAsync()
     {
-        ImageFile file =
-            world.Files.Count > 0 && random.NextBool(0.7)
-                ? random.Pick(world.Files)
-                : ImageFile.FromRaw(
-                    Blocks.Encode([
-                        .. Enumerable
-                            .Range(0, Blocks.Count(PickSize(random)))
-                            .Select(b => b % Blocks.PerObject < 2 ? world.Model.NextTag() : 0),
-                    ])
-                );
-        VolumeHistory into = world.Model.Volumes.FindLast(v =>
-            !v.IsRemoved && v.Snapshots.Exists(s => s.Name == file.From)
-        ) ?? target;
+        bool usesExport = world.Files.Count > 0 && random.NextBool(0.7);
+        ImageFile file = usesExport ? random.Pick(world.Files) : CreateImage();
+        VolumeHistory into = FindVolumeWithSnapshot(file.From) ?? target;
         VolumePool pool = await world.OpenPoolAsync(process, into.Pool);
         if (file.From is not null && random.NextBool(0.5))
         {
             await pool.Snapshots.RestoreAsync(into.Name, file.From, _force);
         }
 
-        await ImportAsync(
-            world,
-            process,
-            pool,
-            file.IsDiff && random.NextBool(0.9) ? into.Name : PickName(),
-            file,
-            _force
-        );
+        string name = file.IsDiff && random.NextBool(0.9) ? into.Name : PickName();
+        await ImportAsync(world, process, pool, name, file, _force);
         Complete();
+    }
+
+    private VolumeHistory? FindVolumeWithSnapshot(string? name) =>
+        world.Model.Volumes.FindLast(v => !v.IsRemoved && v.Snapshots.Exists(s => s.Name == name));
+
+    /// <summary>Creates a raw image of a random size, with data in the first two blocks of each object.</summary>
+    private ImageFile CreateImage()
+    {
+        long size = PickSize(random);
+        long[] tags = new long[Blocks.Count(size)];
+        for (int block = 0; block < tags.Length; block++)
+        {
+            if (block % Blocks.PerObject < 2)
+            {
+                tags[block] = world.Model.NextTag();
+            }
+        }
+
+        return ImageFile.FromRaw(Blocks.Encode(tags));
     }
 
     /// <summary>Copies the volume with a full diff of one snapshot, and an incremental diff from there.</summary>
     private async Task ReplicateAsync()
     {
-        string from = PickSnapshot() ?? await SnapshotAsync(count: 1);
-        ImageFile full = await ExportDiffAsync(null, from);
-        ImageFile incremental = await ExportDiffAsync(
-            from,
-            random.NextBool(0.5) ? await SnapshotAsync(count: 1) : null
-        );
+        string first = await PickOrCreateSnapshotAsync();
+        ImageFile full = await ExportDiffAsync(from: null, to: first);
+
+        string? second = null;
+        if (random.NextBool(0.5))
+        {
+            second = await SnapshotAsync(count: 1);
+        }
+
+        ImageFile incremental = await ExportDiffAsync(from: first, to: second);
+
         VolumePool pool = await PickPoolAsync();
-        VolumeInfo replica = await pool.CreateAsync(
-            $"replica{random.NextBelow(2)}",
-            PickSize(random),
-            Blocks.ObjectBytes
-        );
+        string name = $"replica{random.NextBelow(2)}";
+        long size = PickSize(random);
+        VolumeInfo replica = await pool.CreateAsync(name, size, Blocks.ObjectBytes);
         await ImportAsync(world, process, pool, replica.Name, full, _force);
         await ImportAsync(world, process, pool, replica.Name, incremental, _force);
         Complete();
     }
+
+    private readonly record struct AdminCommand(string Name, Func<VolumeAdministrator, Task> Run);
 }

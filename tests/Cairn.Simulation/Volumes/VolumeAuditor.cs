@@ -13,6 +13,7 @@ namespace Cairn.Simulation.Volumes;
 internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, ClientProcess process)
 {
     private const long TimeoutUs = 60_000_000;
+    private const long PollIntervalUs = 250_000;
 
     private IEnumerable<VolumeHistory> Live => world.Model.Volumes.FindAll(static v => !v.IsRemoved);
 
@@ -20,31 +21,20 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
     {
         try
         {
-            foreach (VolumeHistory volume in Live)
-            {
-                VolumePool pool = await world.OpenPoolAsync(process, volume.Pool);
-                if ((await pool.Snapshots.GetRulesAsync(volume.Name)).Count > 0)
-                {
-                    await pool.Snapshots.SetRulesAsync(volume.Name, []);
-                }
-            }
-
+            await RemoveSchedulesAsync();
             await WaitAsync("the handles of dead processes expire", () =>
                 world.Cluster.Monitor.State.Volumes.Sessions.IsEmpty
             );
             foreach (VolumeHistory volume in Live)
             {
-                await VolumeAdministrator.ResumeAsync(
-                    world,
-                    process,
-                    volume,
-                    undoes: volume.Import is not null,
-                    force: false
-                );
+                bool undoes = volume.Import is not null;
+                await VolumeAdministrator.ResumeAsync(world, process, volume, undoes, force: false);
             }
 
             await Task.WhenAll(Live.Select(VerifyAsync));
-            await PurgeAsync();
+            await RemoveSomeVolumeAsync();
+            await PurgeTrashAsync();
+            await WaitForDeletionAsync();
         }
         catch (CairnException e)
         {
@@ -52,92 +42,125 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
         }
     }
 
+    /// <summary>
+    /// Waits until the condition holds, and reports a violation of the property if that takes too long.
+    /// </summary>
     private async Task WaitAsync(string property, Func<bool> condition)
     {
-        for (long untilUs = world.Cluster.Events.NowUs + TimeoutUs; !condition(); await process.DelayAsync(250_000))
+        long untilUs = world.Cluster.Events.NowUs + TimeoutUs;
+        while (!condition())
         {
             if (world.Cluster.Events.NowUs > untilUs)
             {
                 world.Model.Report(property, "it has not happened within a minute");
                 return;
             }
+
+            await process.DelayAsync(PollIntervalUs);
         }
     }
 
+    private async Task RemoveSchedulesAsync()
+    {
+        foreach (VolumeHistory volume in Live)
+        {
+            VolumePool pool = await world.OpenPoolAsync(process, volume.Pool);
+            IReadOnlyList<SnapshotRule> rules = await pool.Snapshots.GetRulesAsync(volume.Name);
+            if (rules.Count > 0)
+            {
+                await pool.Snapshots.SetRulesAsync(volume.Name, []);
+            }
+        }
+    }
+
+    /// <summary>Compares a volume's catalog entry, its content and that of all its snapshots with the model.</summary>
     private async Task VerifyAsync(VolumeHistory volume)
     {
         VolumePool pool = await world.OpenPoolAsync(process, volume.Pool);
         VolumeInfo info = await pool.GetAsync(volume.Name);
-        if ((info.Id, Blocks.Count(info.Size), info.Operation) != (volume.Id, volume.Size, VolumeOperation.None))
+        if (info.Id != volume.Id || Blocks.Count(info.Size) != volume.Size || info.Operation != VolumeOperation.None)
         {
             world.Model.Report("the catalog equals the model", $"{volume} has {volume.Size} blocks and no job");
         }
 
-        ulong[] listed = [.. (await pool.Snapshots.ListAsync(info)).Select(static s => (ulong)s.Id)];
-        ulong[] stored =
-        [
-            .. world
-                .Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id))
-                .All.Select(static s => s.Id),
-        ];
-        if (
-            !listed.SequenceEqual(stored)
-            || volume.Snapshots.Exists(s =>
-                listed.Contains(s.Id) ? s.IsRemoved : s is { IsPermanent: true, IsRemoved: false }
-            )
-        )
+        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(info);
+        ulong[] listed = [.. snapshots.Select(static s => (ulong)s.Id)];
+        CheckSnapshotList(volume, listed);
+
+        Task volumeRead = ReadAsync(pool.OpenAsync(info, readOnly: true));
+        List<Task> snapshotReads = [];
+        foreach (ulong id in listed)
         {
-            world.Model.Report(
-                "snapshots exist until they are removed",
-                $"{volume} lists [{string.Join(' ', listed)}] of [{string.Join(' ', stored)}]"
-            );
+            Task<Volume> opening = pool.Snapshots.OpenAsync(info, id.ToString(CultureInfo.InvariantCulture));
+            snapshotReads.Add(ReadAsync(opening));
         }
 
-        await Task.WhenAll(
-            listed
-                .Select(id => ReadAsync(pool.Snapshots.OpenAsync(info, id.ToString(CultureInfo.InvariantCulture))))
-                .Append(ReadAsync(pool.OpenAsync(info, readOnly: true)))
-        );
+        await Task.WhenAll([.. snapshotReads, volumeRead]);
 
         // Growing a volume exposes whatever a shrink, a restore or an import has left beyond its end.
         await pool.ResizeAsync(info, Blocks.Max * Blocks.Bytes);
         await ReadAsync(pool.OpenAsync(info, readOnly: true));
     }
 
-    private async Task ReadAsync(Task<Volume> opening)
+    /// <summary>
+    /// Checks the snapshots that the product lists against those in the OSD map and those in the model.
+    /// </summary>
+    private void CheckSnapshotList(VolumeHistory volume, ulong[] listed)
     {
-        CheckedVolume volume = new(world.Cluster, world.Model, process, await opening);
-        await volume.ReadAsync(0, volume.Size);
-        await volume.CloseAsync();
-    }
-
-    private async Task PurgeAsync()
-    {
-        if (
-            Live.LastOrDefault(v => !world.Model.Volumes.Exists(c => c.Parent?.Volume == v)) is { } newest
-            && random.NextBool(0.5)
-        )
+        var inMap = world.Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id));
+        ulong[] stored = [.. inMap.All.Select(static s => s.Id)];
+        bool listsRemoved = volume.Snapshots.Exists(s => s.IsRemoved && listed.Contains(s.Id));
+        bool lacksPermanent = volume.Snapshots.Exists(s => s.IsPermanent && !s.IsRemoved && !listed.Contains(s.Id));
+        if (!listed.SequenceEqual(stored) || listsRemoved || lacksPermanent)
         {
-            await (await world.OpenPoolAsync(process, newest.Pool)).RemoveAsync(newest.Name);
-        }
-
-        foreach (long id in world.Cluster.Monitor.Map.Pools.Keys)
-        {
-            VolumeTrash trash = (await world.OpenPoolAsync(process, id)).Trash;
-            await Task.WhenAll(
-                (await trash.ListAsync()).Where(static t => !t.IsBeingDeleted).Select(t => PurgeAsync(trash, t.Volume))
+            world.Model.Report(
+                "snapshots exist until they are removed",
+                $"{volume} lists [{string.Join(' ', listed)}] of [{string.Join(' ', stored)}]"
             );
         }
+    }
 
-        string[] removed =
-        [
-            .. world.Model.Volumes.Where(static v => v.IsRemoved).Select(static v => VolumeNamespace.GetName(v.Id)),
-        ];
-        world.Cluster.Takeovers.Removed.AddRange(removed);
-        await WaitAsync("removed volumes are deleted", () =>
-            world.Cluster.Monitor.State.Volumes.Pools.Values.All(static p => p.Trash.IsEmpty)
-            && !world.Cluster.Monitor.Map.Namespaces.Keys.Any(n => removed.Contains(n.Name))
-        );
+    private Task ReadAsync(Task<Volume> opening) => world.ReadAndCloseAsync(process, opening);
+
+    /// <summary>In half of the runs, removes the newest volume that has never been cloned.</summary>
+    private async Task RemoveSomeVolumeAsync()
+    {
+        VolumeHistory? newest = Live.LastOrDefault(volume => !HasBeenCloned(volume));
+        if (newest is not null && random.NextBool(0.5))
+        {
+            VolumePool pool = await world.OpenPoolAsync(process, newest.Pool);
+            await pool.RemoveAsync(newest.Name);
+        }
+    }
+
+    private bool HasBeenCloned(VolumeHistory volume) =>
+        world.Model.Volumes.Exists(clone => clone.Parent?.Volume == volume);
+
+    private async Task PurgeTrashAsync()
+    {
+        foreach (long poolId in world.Cluster.Monitor.Map.Pools.Keys)
+        {
+            VolumePool pool = await world.OpenPoolAsync(process, poolId);
+            VolumeTrash trash = pool.Trash;
+            IReadOnlyList<TrashedVolume> trashed = await trash.ListAsync();
+            IEnumerable<TrashedVolume> retained = trashed.Where(static t => !t.IsBeingDeleted);
+            await Task.WhenAll(retained.Select(t => PurgeAsync(trash, t.Volume)));
+        }
+    }
+
+    /// <summary>
+    /// Waits until the trash is empty, and the map has none of the namespaces of the removed volumes.
+    /// </summary>
+    private Task WaitForDeletionAsync()
+    {
+        List<VolumeHistory> removed = world.Model.Volumes.FindAll(static v => v.IsRemoved);
+        string[] namespaces = [.. removed.Select(static v => VolumeNamespace.GetName(v.Id))];
+        world.Cluster.Takeovers.Removed.AddRange(namespaces);
+        return WaitAsync("removed volumes are deleted", () => IsTrashEmpty() && !IsAnyInMap());
+
+        bool IsTrashEmpty() => world.Cluster.Monitor.State.Volumes.Pools.Values.All(static p => p.Trash.IsEmpty);
+
+        bool IsAnyInMap() => world.Cluster.Monitor.Map.Namespaces.Keys.Any(id => namespaces.Contains(id.Name));
     }
 
     private static async Task PurgeAsync(VolumeTrash trash, VolumeInfo volume)
@@ -148,7 +171,7 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
         }
         catch (VolumeNotFoundException)
         {
-            // Its retention period has just ended.
+            // The volume's retention period has ended since the trash was listed.
         }
     }
 }

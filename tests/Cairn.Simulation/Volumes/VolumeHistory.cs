@@ -9,7 +9,7 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     [
         .. Enumerable.Range(0, Blocks.Max).Select(static _ => new List<BlockVersion>()),
     ];
-    private readonly List<(long At, int Period)> _takeovers = [];
+    private readonly List<Takeover> _takeovers = [];
 
     public long Pool => pool;
 
@@ -44,10 +44,8 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// <summary>The last consistent content, while it is half done.</summary>
     public SnapshotModel? Undo { get; set; }
 
-    /// <summary>
-    /// The import that is in progress, with the snapshot that it is applied to and the one that it creates.
-    /// </summary>
-    public (ImageFile Image, SnapshotModel? Base, string NewSnapshot)? Import { get; set; }
+    /// <summary>The import that is in progress, if any.</summary>
+    public ImportJob? Import { get; set; }
 
     /// <summary>All snapshots that it has ever had.</summary>
     public List<SnapshotModel> Snapshots { get; } = [];
@@ -63,21 +61,20 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// </param>
     public void Replace(long now, int size, SnapshotModel? origin = null, ImageFile? image = null, int first = 0)
     {
-        (Size, Period) = (size, Period + 1);
+        Size = size;
+        Period++;
         for (int block = first; block < Blocks.Max; block++)
         {
             long? tag = block < size ? image?.Tags[block] : 0;
-            Add(
-                block,
-                new BlockVersion(now, tag ?? 0, tag is null && block < origin?.Size ? origin : null, period: Period)
-            );
+            bool isFromOrigin = tag is null && origin is not null && block < origin.Size;
+            Add(block, new BlockVersion(now, tag ?? 0, isFromOrigin ? origin : null, period: Period));
         }
     }
 
     /// <summary>
     /// Records that a takeover has completed, so that no write of an earlier period can take effect any more.
     /// </summary>
-    public void CompleteTakeover(long now, int period) => _takeovers.Add((now, period));
+    public void CompleteTakeover(long now, int period) => _takeovers.Add(new Takeover(now, period));
 
     /// <summary>
     /// Returns the versions that explain a value, in order. There are none if the value is not permitted.
@@ -88,33 +85,49 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// <param name="period">Nothing of a later period is included.</param>
     public List<BlockVersion> Explain(int block, long value, long from, long acknowledgedBefore, long until, int period)
     {
-        (int, long) floor = _versions[block]
-            .Where(v => v.Period <= period && (v.Observed < from || v.Acknowledged < acknowledgedBefore))
-            .Max(static v => v.Order);
-        return
-        [
-            .. _versions[block]
-                .Where(v => v.Period <= period && v.Order.CompareTo(floor) >= 0 && v.Started < until && !v.IsLost)
-                .Where(v => v.Matches(block, value))
-                .OrderBy(static v => v.Order),
-        ];
+        IEnumerable<BlockVersion> visible = _versions[block].Where(version => version.Period <= period);
+
+        // The newest version that is certain to have taken effect has overwritten all versions before it.
+        (int Period, long Started) floor = visible.Where(HasTakenEffect).Max(static version => version.Order);
+        IEnumerable<BlockVersion> candidates = visible.Where(version =>
+            IsPossible(version) && version.Matches(block, value)
+        );
+        return [.. candidates.OrderBy(static version => version.Order)];
+
+        bool HasTakenEffect(BlockVersion version) =>
+            version.Observed < from || version.Acknowledged < acknowledgedBefore;
+
+        bool IsPossible(BlockVersion version) =>
+            version.Order.CompareTo(floor) >= 0 && version.Started < until && !version.IsLost;
     }
 
     /// <summary>Draws the conclusions from a read that one of these versions has answered.</summary>
     public void Observe(int block, List<BlockVersion> candidates, long from, long now)
     {
-        candidates[0].Observed = Math.Min(candidates[0].Observed, now);
-        int settled = _takeovers.FindLast(t => t.At < from).Period;
-        foreach (
-            BlockVersion later in _versions[block]
-                .Where(v => v.Period < settled && v.Order.CompareTo(candidates[^1].Order) > 0)
-        )
+        BlockVersion oldest = candidates[0];
+        oldest.Observed = Math.Min(oldest.Observed, now);
+
+        // The writers of the periods before a completed takeover are fenced. Any of their writes that is newer than
+        // what the read has returned can therefore never take effect.
+        BlockVersion newest = candidates[^1];
+        int firstUnfencedPeriod = _takeovers.FindLast(takeover => takeover.At < from).Period;
+        foreach (BlockVersion version in _versions[block])
         {
-            later.IsLost = true;
+            if (version.Period < firstUnfencedPeriod && version.Order.CompareTo(newest.Order) > 0)
+            {
+                version.IsLost = true;
+            }
         }
     }
 
     public string FormatBlock(int block) => $"its last versions are {string.Join(", ", _versions[block].TakeLast(6))}";
 
     public override string ToString() => $"volume {pool}/{Name} ({id[..6]})";
+
+    /// <param name="Image">The file that is being imported.</param>
+    /// <param name="Base">The snapshot that the file is applied to, if any.</param>
+    /// <param name="NewSnapshot">The name of the snapshot that the import creates, or an empty string.</param>
+    internal sealed record ImportJob(ImageFile Image, SnapshotModel? Base, string NewSnapshot);
+
+    private readonly record struct Takeover(long At, int Period);
 }

@@ -19,7 +19,8 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
     : IWorkload
 {
     /// <summary>
-    /// The processes that will be interrupted, with the number of commands that each completes before.
+    /// The processes that will be interrupted shortly after a change, each with the number of its changes that are left
+    /// before that one.
     /// </summary>
     private readonly Dictionary<ClientProcess, int> _stepsLeft = [];
 
@@ -34,7 +35,8 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
 
     public void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
     {
-        (_world, _random) = (new VolumeWorld(simCluster, untilUs, hasFullDisks, hasServers), random);
+        _world = new VolumeWorld(simCluster, untilUs, hasFullDisks, hasServers);
+        _random = random;
         World.Model.Changed += OnChanged;
         if (hasSecondPool)
         {
@@ -43,8 +45,9 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
 
         for (int i = 0; i < hosts; i++)
         {
-            World.Hosts.Add(new GuestHost(World, random.Fork(), i));
-            World.Hosts[i].Start();
+            var host = new GuestHost(World, random.Fork(), i);
+            World.Hosts.Add(host);
+            host.Start();
         }
 
         StartCreate("v0");
@@ -58,23 +61,48 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
     /// <summary>Counts the paths of clones that only an OSD sees.</summary>
     internal static void CountReply(SimCluster simCluster, OsdOp op, OsdOpReply reply)
     {
-        string? path =
-            op.Object is null || !VolumeNamespace.IsVolume(op.Object.Namespace)
-                ? null
-                : (op.Steps, reply.Status) switch
-                {
-                    ([CreateOp, ..], OpStatus.Ok) => "clone copies up an object",
-                    ([CreateOp, ..], OpStatus.Exists) => "copy-up loses a race",
-                    ([WriteFullOp], OpStatus.Ok) => "clone masks an object of its parent",
-                    (_, OpStatus.Fenced) => op.IsWrite ? "write to a volume fenced" : "read of a volume fenced",
-                    _ => null,
-                };
+        if (op.Object is null || !VolumeNamespace.IsVolume(op.Object.Namespace))
+        {
+            return;
+        }
+
+        string? path = ClassifyReply(op, reply.Status);
         if (path is not null)
         {
             simCluster.Coverage.Count("path", path);
         }
     }
 
+    /// <returns>
+    /// The name of the path that the operation on a volume has taken, or null if it is an ordinary one.
+    /// </returns>
+    private static string? ClassifyReply(OsdOp op, OpStatus status)
+    {
+        if (status == OpStatus.Fenced)
+        {
+            return op.IsWrite ? "write to a volume fenced" : "read of a volume fenced";
+        }
+
+        bool isCopyUp = op.Steps is [CreateOp, ..];
+        if (isCopyUp && status == OpStatus.Ok)
+        {
+            return "clone copies up an object";
+        }
+
+        if (isCopyUp && status == OpStatus.Exists)
+        {
+            return "copy-up loses a race";
+        }
+
+        if (op.Steps is [WriteFullOp] && status == OpStatus.Ok)
+        {
+            return "clone masks an object of its parent";
+        }
+
+        return null;
+    }
+
+    /// <summary>Starts a process that runs one task and then exits.</summary>
     private ClientProcess StartProcess(Func<ClientProcess, Task> run)
     {
         ClientProcess process = World.Cluster.AddClient();
@@ -86,7 +114,8 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
         return process;
     }
 
-    private void StartCreate(string name) =>
+    private void StartCreate(string name)
+    {
         StartProcess(async process =>
         {
             try
@@ -96,30 +125,39 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
             }
             catch (CairnException)
             {
-                // It is repeated for as long as there is no volume.
+                // RunCommand repeats the creation for as long as there is no volume.
             }
         });
+    }
 
-    private void ScheduleCommand() => World.Cluster.Events.Schedule(_random.NextInRange(0, 2 * meanGapUs), () =>
+    private void ScheduleCommand()
+    {
+        long delayUs = _random.NextInRange(0, 2 * meanGapUs);
+        World.Cluster.Events.Schedule(delayUs, RunCommand);
+    }
+
+    /// <summary>Starts a command on a random volume, and sometimes a second one that races with it.</summary>
+    private void RunCommand()
+    {
+        if (World.IsOver)
         {
-            if (World.IsOver)
-            {
-                return;
-            }
+            return;
+        }
 
-            ScheduleCommand();
-            if (World.PickVolume(_random) is not { } target)
-            {
-                StartCreate("v0");
-                return;
-            }
+        ScheduleCommand();
+        VolumeHistory? target = World.PickVolume(_random);
+        if (target is null)
+        {
+            StartCreate("v0");
+            return;
+        }
 
-            StartCommand(target);
-            if (_random.NextBool(0.35))
-            {
-                World.Cluster.Events.Schedule(PickDelayUs(), () => StartCommand(target));
-            }
-        });
+        StartCommand(target);
+        if (_random.NextBool(0.35))
+        {
+            World.Cluster.Events.Schedule(PickDelayUs(), () => StartCommand(target));
+        }
+    }
 
     private void StartCommand(VolumeHistory target)
     {
@@ -129,29 +167,47 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
         );
         if (_random.NextBool(0.4))
         {
-            _stepsLeft[started] = _random.NextBelow(_random.NextBool(0.8) ? 2 : 16);
+            int stepsLimit = _random.NextBool(0.8) ? 2 : 16;
+            _stepsLeft[started] = _random.NextBelow(stepsLimit);
         }
     }
 
     /// <summary>Returns a time of up to a second. Each order of magnitude is equally likely.</summary>
-    private long PickDelayUs() => _random.NextInRange(0, 1_000L << _random.NextBelow(11));
+    private long PickDelayUs()
+    {
+        long maxUs = 1_000L << _random.NextBelow(11);
+        return _random.NextInRange(0, maxUs);
+    }
 
     private void OnChanged(ClientProcess process, VolumeHistory volume)
     {
-        World.Cluster.Events.Schedule(PickDelayUs() / 8, () => World.Hosts.ForEach(h => h.Provoke(volume)));
-        if (_stepsLeft.TryGetValue(process, out int left) && (_stepsLeft[process] = left - 1) == -1)
+        World.Cluster.Events.Schedule(PickDelayUs() / 8, () => World.ProvokeGuests(volume));
+        if (!_stepsLeft.TryGetValue(process, out int left))
         {
-            World.Cluster.Events.Schedule(PickDelayUs() / 4, () =>
-            {
-                if (process.IsRunning && _random.NextBool(0.7))
-                {
-                    World.Kill(process);
-                }
-                else if (process.IsRunning)
-                {
-                    World.Freeze(process, _random);
-                }
-            });
+            return;
+        }
+
+        _stepsLeft[process] = left - 1;
+        if (left == 0)
+        {
+            World.Cluster.Events.Schedule(PickDelayUs() / 4, () => Interrupt(process));
+        }
+    }
+
+    private void Interrupt(ClientProcess process)
+    {
+        if (!process.IsRunning)
+        {
+            return;
+        }
+
+        if (_random.NextBool(0.7))
+        {
+            World.Kill(process);
+        }
+        else
+        {
+            World.Freeze(process, _random);
         }
     }
 }

@@ -33,25 +33,61 @@ internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFul
         VolumePool.OpenAsync(process.Client, Cluster.Monitor.Map.Pools[pool].Name);
 
     /// <summary>Picks a volume that has not been removed, and prefers the newer ones, which are often clones.</summary>
-    public VolumeHistory? PickVolume(SeededRandom random) =>
-        Model.Volumes.FindAll(static v => !v.IsRemoved) is [_, ..] live
-            ? live[random.NextBool(0.25) ? ^1 : random.NextBelow(live.Count)]
-            : null;
+    public VolumeHistory? PickVolume(SeededRandom random)
+    {
+        List<VolumeHistory> live = Model.Volumes.FindAll(static v => !v.IsRemoved);
+        if (live.Count == 0)
+        {
+            return null;
+        }
+
+        return random.NextBool(0.25) ? live[^1] : random.Pick(live);
+    }
 
     /// <summary>Returns the snapshots that exist, oldest first, except for the temporary ones.</summary>
-    public List<SnapshotModel> GetSnapshots(VolumeHistory volume) =>
-        volume.Snapshots.FindAll(s =>
-            Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id)).Contains(s.Id)
-            && (s.IsPermanent || !volume.Handles.Exists(h => h.OwnsSnapshot && h.Snapshot == s))
-        );
+    public List<SnapshotModel> GetSnapshots(VolumeHistory volume)
+    {
+        return volume.Snapshots.FindAll(snapshot => Exists(snapshot) && !IsTemporary(snapshot));
+
+        bool Exists(SnapshotModel snapshot) =>
+            Cluster.Monitor.Map.GetSnapshots(volume.Pool, VolumeNamespace.GetName(volume.Id)).Contains(snapshot.Id);
+
+        bool IsTemporary(SnapshotModel snapshot) =>
+            !snapshot.IsPermanent && volume.Handles.Exists(h => h.OwnsSnapshot && h.Snapshot == snapshot);
+    }
 
     /// <returns>The name or ID of a snapshot, or null if there is none.</returns>
-    public string? PickSnapshot(SeededRandom random, VolumeHistory volume) =>
-        GetSnapshots(volume) is [_, ..] all && random.Pick(all) is var snapshot
-            ? snapshot.Name.Length > 0
-                ? snapshot.Name
-                : snapshot.Id.ToString(CultureInfo.InvariantCulture)
-            : null;
+    public string? PickSnapshot(SeededRandom random, VolumeHistory volume)
+    {
+        List<SnapshotModel> snapshots = GetSnapshots(volume);
+        if (snapshots.Count == 0)
+        {
+            return null;
+        }
+
+        SnapshotModel snapshot = random.Pick(snapshots);
+        return snapshot.Name.Length > 0 ? snapshot.Name : snapshot.Id.ToString(CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>Waits for a volume or snapshot to open, reads and checks all its blocks, and closes it.</summary>
+    /// <returns>The tags, or null if the read has failed.</returns>
+    public async Task<long[]?> ReadAndCloseAsync(ClientProcess process, Task<Volume> opening)
+    {
+        Volume opened = await opening;
+        CheckedVolume volume = new(Cluster, Model, process, opened);
+        long[]? tags = await volume.ReadAsync(0, volume.Size);
+        await volume.CloseAsync();
+        return tags;
+    }
+
+    /// <inheritdoc cref="GuestHost.Provoke"/>
+    public void ProvokeGuests(VolumeHistory changed)
+    {
+        foreach (GuestHost host in Hosts)
+        {
+            host.Provoke(changed);
+        }
+    }
 
     public void Kill(ClientProcess process)
     {
@@ -65,15 +101,15 @@ internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFul
     /// </summary>
     public void Freeze(ClientProcess process, SeededRandom random, Action? onThawed = null)
     {
-        bool isLong = UntilUs - Cluster.Events.NowUs > LongFreezeUs && random.NextBool(0.5);
-        long lengthUs = isLong
-            ? random.NextInRange(LongFreezeUs, UntilUs - Cluster.Events.NowUs)
-            : random.NextInRange(100_000, random.NextBool(0.5) ? 3_000_000 : 14_000_000);
+        long remainingUs = UntilUs - Cluster.Events.NowUs;
+        bool isLong = remainingUs > LongFreezeUs && random.NextBool(0.5);
+        long lengthUs = isLong ? random.NextInRange(LongFreezeUs, remainingUs) : PickBriefFreezeUs(random);
         Cluster.Trace($"client.{process.Number}: frozen for {lengthUs / 1000} ms");
         Cluster.Coverage.Count(
             "fault",
             isLong ? "volume client frozen until its handles expire" : "volume client frozen briefly"
         );
+
         process.Freeze();
         Cluster.Events.Schedule(lengthUs, () =>
         {
@@ -81,5 +117,11 @@ internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFul
             process.Thaw();
             onThawed?.Invoke();
         });
+    }
+
+    private static long PickBriefFreezeUs(SeededRandom random)
+    {
+        long maxUs = random.NextBool(0.5) ? 3_000_000 : 14_000_000;
+        return random.NextInRange(100_000, maxUs);
     }
 }

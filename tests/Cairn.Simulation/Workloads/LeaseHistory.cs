@@ -29,21 +29,24 @@ internal sealed class LeaseHistory
 
     public void Fail(string property, string text) => _violations.Add(new(property, text));
 
-    public Holder AddHolder(Holder holder)
+    /// <summary>
+    /// Records that a lock was acquired, and checks that no conflicting holder still believes that it has it.
+    /// </summary>
+    public void AddHolder(Holder holder)
     {
-        bool Believes(Holder h) =>
-            h.Process is { IsRunning: true, IsFrozen: false }
-            && !h.Lock.Lost.IsCancellationRequested
-            && !Broken.Contains(h.Lock.Id);
-        if (Believes(holder) && _holders.Find(other => other.ConflictsWith(holder) && Believes(other)) is { } other)
+        if (BelievesItHolds(holder))
         {
-            Fail(
-                "a holder gives up before its lease expires",
-                $"{other.Lock.Id:x16} and {holder.Lock.Id:x16} both hold {holder.Name}"
-            );
+            Holder? rival = _holders.Find(other => other.ConflictsWith(holder) && BelievesItHolds(other));
+            if (rival is not null)
+            {
+                Fail(
+                    "a holder gives up before its lease expires",
+                    $"{rival.Lock.Id:x16} and {holder.Lock.Id:x16} both hold {holder.Name}"
+                );
+            }
         }
 
-        return Add(_holders, holder);
+        _holders.Add(holder);
     }
 
     public Write AddWrite(Holder holder) => Add(_writes, new(_writes.Count, holder));
@@ -65,8 +68,14 @@ internal sealed class LeaseHistory
     /// <param name="id">The notification, or null for the signal that some may have been missed.</param>
     public void Deliver(Watch watch, int? id, long nowUs)
     {
-        watch.LastMissedUs = id is null ? nowUs : watch.LastMissedUs;
-        if (id is { } found && (!watch.Received.Add(found) || _notifications[found].Name != watch.Name))
+        if (id is null)
+        {
+            watch.LastMissedUs = nowUs;
+            return;
+        }
+
+        bool isNew = watch.Received.Add(id.Value);
+        if (!isNew || _notifications[id.Value].Name != watch.Name)
         {
             Fail(
                 "a notification is delivered once, to its object's watchers",
@@ -75,44 +84,22 @@ internal sealed class LeaseHistory
         }
     }
 
+    /// <summary>Checks the final content and counter of an object against the replies that its writers got.</summary>
     /// <param name="data">The IDs of the guarded writes, in the order in which they were applied.</param>
     public void CheckObject(string name, byte[] data, long counter)
     {
-        List<Write> applied = [.. MemoryMarshal.Cast<byte, int>(data).ToArray().Select(id => _writes[id])];
+        int[] appliedIds = MemoryMarshal.Cast<byte, int>(data).ToArray();
+        List<Write> applied = [.. appliedIds.Select(id => _writes[id])];
         foreach (Write write in _writes.Where(w => w.Holder.Name == name))
         {
-            int count = applied.Count(w => w == write),
-                at = applied.IndexOf(write);
-            bool IsLater(Holder other) =>
-                other.ConflictsWith(write.Holder) && other.Lock.FencingToken > write.Holder.Lock.FencingToken;
-            if (count > (write.IsRefused ? 0 : 1) || (count == 0 && write.Version is not null))
-            {
-                Fail(
-                    "a guarded write is applied as reported",
-                    $"write {write.Id} ({write.Version}) was applied {count} times"
-                );
-            }
-            else if (
-                (
-                    _holders.Find(h => IsLater(h) && h.Lock.FencingToken < write.Version)
-                    ?? applied.Take(at).Select(static w => w.Holder).FirstOrDefault(IsLater)
-                ) is
-                { } later
-            )
-            {
-                Fail(
-                    OneWriter,
-                    $"{write.Holder.Lock.Id:x16} wrote to {name} after {later.Lock.Id:x16} had acquired the lock"
-                );
-            }
+            CheckWrite(write, applied);
         }
 
-        if (counter > Increments.GetValueOrDefault(name) || _sums.Any(s => s.Name == name && s.Sum > counter))
+        int attempts = Increments.GetValueOrDefault(name);
+        bool hasLostAddition = _sums.Any(s => s.Name == name && s.Sum > counter);
+        if (counter > attempts || hasLostAddition)
         {
-            Fail(
-                "an addition is applied once",
-                $"the counter of {name} is {counter} after {Increments.GetValueOrDefault(name)} attempts"
-            );
+            Fail("an addition is applied once", $"the counter of {name} is {counter} after {attempts} attempts");
         }
     }
 
@@ -120,25 +107,98 @@ internal sealed class LeaseHistory
     {
         foreach (Notification sent in _notifications.Where(static n => n.Result is not null))
         {
-            int[] replied = [.. sent.Result!.Replies.Select(static r => BitConverter.ToInt32(r.Payload.Span))];
+            int[] repliedWatchIds = [.. sent.Result!.Replies.Select(static r => BitConverter.ToInt32(r.Payload.Span))];
             foreach (Watch watch in _watches.Where(w => w.Name == sent.Name))
             {
-                bool isExpected = watch.SinceUs < sent.SentUs && !watch.IsEnded && watch.Process.IsRunning;
-                if (isExpected && !watch.Received.Contains(sent.Id) && watch.LastMissedUs < sent.SentUs)
-                {
-                    Fail(
-                        "a notification is delivered or reported as missed",
-                        $"watch {watch.Id} never learned of notification {sent.Id}"
-                    );
-                }
-                else if (replied.Contains(watch.Id) ? !watch.Received.Contains(sent.Id) : isExpected && sent.IsFinal)
-                {
-                    Fail("the replies are those of the watchers", $"watch {watch.Id} and notification {sent.Id}");
-                }
+                CheckDelivery(sent, watch, hasReplied: repliedWatchIds.Contains(watch.Id));
             }
         }
 
         return _violations;
+    }
+
+    /// <summary>
+    /// Whether the holder is running and not frozen, has not been notified of a lost lease, and has a lock that no one
+    /// has begun to break.
+    /// </summary>
+    private bool BelievesItHolds(Holder holder)
+    {
+        bool isAwake = holder.Process.IsRunning && !holder.Process.IsFrozen;
+        return isAwake && !holder.Lock.Lost.IsCancellationRequested && !Broken.Contains(holder.Lock.Id);
+    }
+
+    private void CheckWrite(Write write, List<Write> applied)
+    {
+        int count = applied.Count(w => w == write);
+        int maxCount = write.IsRefused ? 0 : 1;
+        bool isLost = count == 0 && write.Version is not null;
+        if (count > maxCount || isLost)
+        {
+            Fail(
+                "a guarded write is applied as reported",
+                $"write {write.Id} ({write.Version}) was applied {count} times"
+            );
+            return;
+        }
+
+        Holder? successor = FindSuccessorBefore(write, applied);
+        if (successor is not null)
+        {
+            Fail(
+                OneWriter,
+                $"{write.Holder.Lock.Id:x16} wrote to {write.Holder.Name} "
+                    + $"after {successor.Lock.Id:x16} had acquired the lock"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Finds a holder that had taken the lock from the writer before the write was applied. Either its fencing token is
+    /// older than the write's version, or one of its own writes was applied first.
+    /// </summary>
+    private Holder? FindSuccessorBefore(Write write, List<Write> applied)
+    {
+        if (write.Version is not null)
+        {
+            ObjectVersion version = write.Version.Value;
+            Holder? successor = _holders.Find(h => h.Succeeds(write.Holder) && h.Lock.FencingToken < version);
+            if (successor is not null)
+            {
+                return successor;
+            }
+        }
+
+        int position = applied.IndexOf(write);
+        for (int i = 0; i < position; i++)
+        {
+            if (applied[i].Holder.Succeeds(write.Holder))
+            {
+                return applied[i].Holder;
+            }
+        }
+
+        return null;
+    }
+
+    private void CheckDelivery(Notification sent, Watch watch, bool hasReplied)
+    {
+        bool isExpected = watch.SinceUs < sent.SentUs && !watch.IsEnded && watch.Process.IsRunning;
+        bool isReceived = watch.Received.Contains(sent.Id);
+        if (isExpected && !isReceived && watch.LastMissedUs < sent.SentUs)
+        {
+            Fail(
+                "a notification is delivered or reported as missed",
+                $"watch {watch.Id} never learned of notification {sent.Id}"
+            );
+            return;
+        }
+
+        bool hasSpuriousReply = hasReplied && !isReceived;
+        bool lacksFinalReply = !hasReplied && isExpected && sent.IsFinal;
+        if (hasSpuriousReply || lacksFinalReply)
+        {
+            Fail("the replies are those of the watchers", $"watch {watch.Id} and notification {sent.Id}");
+        }
     }
 
     private static T Add<T>(List<T> list, T item)
@@ -152,10 +212,14 @@ internal sealed class LeaseHistory
     {
         public bool ConflictsWith(Holder other) =>
             Name == other.Name && (SharedTag is null || SharedTag != other.SharedTag);
+
+        /// <summary>Whether this holder conflicts with the other one, and acquired the lock later.</summary>
+        public bool Succeeds(Holder other) => ConflictsWith(other) && Lock.FencingToken > other.Lock.FencingToken;
     }
 
     internal sealed record Write(int Id, Holder Holder)
     {
+        /// <summary>The version in the reply, or null if the write was not acknowledged.</summary>
         public ObjectVersion? Version { get; set; }
 
         public bool IsRefused { get; set; }
@@ -170,6 +234,7 @@ internal sealed class LeaseHistory
         public bool IsEnded { get; set; }
     }
 
+    /// <param name="IsFinal">Whether it was sent at the end of the run, when every live watcher must reply.</param>
     internal sealed record Notification(int Id, string Name, long SentUs, bool IsFinal)
     {
         public NotifyResult? Result { get; set; }

@@ -14,11 +14,13 @@ namespace Cairn.Simulation.Workloads;
 /// </summary>
 public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkload, IChecker
 {
+    private const string CounterKey = "counter";
+
     private static readonly string[] Names = ["a", "b"];
 
     private readonly LeaseHistory _history = new();
     private readonly List<ClientProcess> _processes = [];
-    private readonly List<(ClientProcess Process, IObjectWatch Watch, LeaseHistory.Watch Record)> _watches = [];
+    private readonly List<OpenWatch> _watches = [];
     private SimCluster _cluster = null!;
     private SeededRandom _random = null!;
     private long _untilUs;
@@ -31,31 +33,22 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
 
     public void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
     {
-        (_cluster, _random, _untilUs) = (simCluster, random, untilUs);
-        _processes.AddRange(Enumerable.Range(0, clients).Select(_ => StartProcess()));
+        _cluster = simCluster;
+        _random = random;
+        _untilUs = untilUs;
+        for (int i = 0; i < clients; i++)
+        {
+            ClientProcess process = StartProcess();
+            _processes.Add(process);
+        }
+
         ScheduleInterruption();
     }
 
     public void Finish(SimCluster simCluster, long pool)
     {
         ClientProcess auditor = simCluster.AddClient();
-        auditor.Start(async () =>
-        {
-            PoolContext context = await OpenAsync(auditor);
-            await auditor.DelayAsync(6_000_000); // Every watcher has noticed by now if it has expired.
-            foreach (string name in Names)
-            {
-                await using IObjectLock last = await context.LockAsync(name); // Dead holders must have expired.
-                await NotifyAsync(context, name, TimeSpan.FromSeconds(60), isFinal: true);
-                _history.CheckObject(
-                    name,
-                    await context.ReadAsync(name),
-                    HasOmap ? await context.AddOmapAsync(name, "counter", 0) : 0
-                );
-            }
-
-            _watches.ForEach(static w => w.Process.Start(() => w.Watch.DisposeAsync().AsTask()));
-        });
+        auditor.Start(() => AuditAsync(auditor));
     }
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _history.Check();
@@ -64,19 +57,48 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
 
     private static byte[] Encode(int value) => BitConverter.GetBytes(value);
 
+    /// <summary>Locks, notifies and checks each object, and then ends all watches.</summary>
+    private async Task AuditAsync(ClientProcess auditor)
+    {
+        PoolContext pool = await OpenAsync(auditor);
+
+        // After this delay, every watcher whose watch has expired has noticed it.
+        await auditor.DelayAsync(6_000_000);
+        foreach (string name in Names)
+        {
+            // This lock is granted only if the locks of dead holders expire.
+            await using IObjectLock held = await pool.LockAsync(name);
+            await NotifyAsync(pool, name, TimeSpan.FromSeconds(60), isFinal: true);
+
+            byte[] data = await pool.ReadAsync(name);
+            long counter = 0;
+            if (HasOmap)
+            {
+                counter = await pool.AddOmapAsync(name, CounterKey, 0);
+            }
+
+            _history.CheckObject(name, data, counter);
+        }
+
+        foreach (OpenWatch open in _watches)
+        {
+            open.Record.Process.Start(() => open.Watch.DisposeAsync().AsTask());
+        }
+    }
+
     private ClientProcess StartProcess()
     {
         ClientProcess process = _cluster.AddClient();
-        Repeat(process, 1_000_000, HoldLockAsync);
-        Repeat(process, 2_000_000, (_, pool, name) =>
-            NotifyAsync(pool, name, TimeSpan.FromMilliseconds(_random.NextInRange(100, 4_000)))
-        );
-        Repeat(process, 1_500_000, (_, pool, name) => HasOmap ? CountAsync(pool, name) : Task.CompletedTask);
-        Repeat(process, 500_000, WatchAsync);
+        Repeat(process, maxGapUs: 1_000_000, HoldLockAsync);
+        Repeat(process, maxGapUs: 2_000_000, (_, pool, name) => NotifyWithRandomTimeoutAsync(pool, name));
+        Repeat(process, maxGapUs: 1_500_000, (_, pool, name) => CountAsync(pool, name));
+        Repeat(process, maxGapUs: 500_000, WatchAsync);
         return process;
     }
 
-    private void Repeat(ClientProcess process, long maxGapUs, Func<ClientProcess, PoolContext, string, Task> run) =>
+    /// <summary>Runs an action on a random object at random intervals, until the workload ends.</summary>
+    private void Repeat(ClientProcess process, long maxGapUs, Func<ClientProcess, PoolContext, string, Task> run)
+    {
         process.Start(async () =>
         {
             while (NowUs < _untilUs)
@@ -84,7 +106,9 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
                 await process.DelayAsync(_random.NextInRange(1_000, maxGapUs));
                 try
                 {
-                    await run(process, await OpenAsync(process), _random.Pick(Names));
+                    PoolContext pool = await OpenAsync(process);
+                    string name = _random.Pick(Names);
+                    await run(process, pool, name);
                 }
                 catch (CairnException e) when (e.IsTransient || e is ObjectNotFoundException)
                 {
@@ -92,107 +116,165 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
                 }
             }
         });
+    }
 
-    private void ScheduleInterruption() =>
-        _cluster.Events.Schedule(_random.NextInRange(0, 2 * meanInterruptionUs), () =>
+    private void ScheduleInterruption()
+    {
+        long delayUs = _random.NextInRange(0, 2 * meanInterruptionUs);
+        _cluster.Events.Schedule(delayUs, InterruptProcess);
+    }
+
+    /// <summary>Kills and replaces a random process, or freezes it for a while.</summary>
+    private void InterruptProcess()
+    {
+        int index = _random.NextBelow(clients);
+        ClientProcess process = _processes[index];
+        if (NowUs >= _untilUs)
         {
-            int index = _random.NextBelow(clients);
-            ClientProcess process = _processes[index];
-            if (NowUs >= _untilUs)
-            {
-                return;
-            }
+            return;
+        }
 
-            ScheduleInterruption();
-            if (_random.NextBool(0.25))
-            {
-                _cluster.Trace($"client.{process.Number}: killed");
-                process.Kill();
-                _processes[index] = StartProcess();
-            }
-            else if (!process.IsFrozen)
-            {
-                _cluster.Trace($"client.{process.Number}: frozen");
-                process.Freeze();
-                _cluster.Events.Schedule(_random.NextInRange(100_000, 6_000_000), process.Thaw);
-            }
-        });
+        ScheduleInterruption();
+        if (_random.NextBool(0.25))
+        {
+            _cluster.Trace($"client.{process.Number}: killed");
+            process.Kill();
+            _processes[index] = StartProcess();
+        }
+        else if (!process.IsFrozen)
+        {
+            _cluster.Trace($"client.{process.Number}: frozen");
+            process.Freeze();
+            _cluster.Events.Schedule(_random.NextInRange(100_000, 6_000_000), process.Thaw);
+        }
+    }
 
+    /// <summary>
+    /// Tries to lock an object, and writes to it for a while. If another holder has the lock, this occasionally breaks
+    /// it instead.
+    /// </summary>
     private async Task HoldLockAsync(ClientProcess process, PoolContext pool, string name)
     {
-        bool isShared = _random.NextBool(0.3);
-        LockOptions options = new()
-        {
-            Shared = isShared,
-            Tag = isShared ? _random.Pick(["x", "x", "y"]) : "",
-            AutoRenew = _random.NextBool(0.9),
-            Lease = TimeSpan.FromMilliseconds(_random.NextInRange(1_000, _random.NextBool(0.5) ? 2_000 : 12_000)),
-        };
+        LockOptions options = PickLockOptions();
         await using IObjectLock? held = await pool.TryLockAsync(name, options);
         if (held is null)
         {
-            if (_random.NextBool(0.04) && await pool.ListLocksAsync(name) is [var holder, ..])
+            if (_random.NextBool(0.04))
             {
-                _history.Broken.Add(holder.Id);
-                await pool.BreakLockAsync(name, holder.Id);
+                await BreakLockAsync(pool, name);
             }
 
             return;
         }
 
         _cluster.Trace($"client.{process.Number}: holds {name} as {held.Id:x16} since {held.FencingToken}, {options}");
-        LeaseHistory.Holder record = _history.AddHolder(new(process, name, held, options.Shared ? options.Tag : null));
-        for (long left = _random.NextInRange(0, 8); left > 0 && NowUs < _untilUs; left--)
+        var holder = new LeaseHistory.Holder(process, name, held, SharedTag: options.Shared ? options.Tag : null);
+        _history.AddHolder(holder);
+
+        long writes = _random.NextInRange(0, 8);
+        for (int i = 0; i < writes && NowUs < _untilUs; i++)
         {
             await process.DelayAsync(_random.NextInRange(1_000, 900_000));
-            LeaseHistory.Write write = _history.AddWrite(record);
-            try
-            {
-                write.Version = (
-                    await pool.OperateAsync(name, new ObjectOperation().AssertLock(held).Append(Encode(write.Id)))
-                ).Version;
-            }
-            catch (LockLostException)
-            {
-                write.IsRefused = true;
-                _cluster.Coverage.Count("path", "write of a former holder refused");
-            }
+            await WriteGuardedAsync(pool, holder);
+        }
+    }
+
+    private LockOptions PickLockOptions()
+    {
+        bool isShared = _random.NextBool(0.3);
+        string tag = isShared ? _random.Pick(["x", "x", "y"]) : "";
+        bool renews = _random.NextBool(0.9);
+        long maxLeaseMs = _random.NextBool(0.5) ? 2_000 : 12_000;
+        long leaseMs = _random.NextInRange(1_000, maxLeaseMs);
+        return new LockOptions
+        {
+            Shared = isShared,
+            Tag = tag,
+            AutoRenew = renews,
+            Lease = TimeSpan.FromMilliseconds(leaseMs),
+        };
+    }
+
+    private async Task BreakLockAsync(PoolContext pool, string name)
+    {
+        IReadOnlyList<LockInfo> locks = await pool.ListLocksAsync(name);
+        if (locks.Count > 0)
+        {
+            _history.Broken.Add(locks[0].Id);
+            await pool.BreakLockAsync(name, locks[0].Id);
+        }
+    }
+
+    /// <summary>
+    /// Appends the ID of a new write to the object, on the condition that the holder still has the lock.
+    /// </summary>
+    private async Task WriteGuardedAsync(PoolContext pool, LeaseHistory.Holder holder)
+    {
+        LeaseHistory.Write write = _history.AddWrite(holder);
+        try
+        {
+            ObjectOperation append = new ObjectOperation().AssertLock(holder.Lock).Append(Encode(write.Id));
+            OperationResult result = await pool.OperateAsync(holder.Name, append);
+            write.Version = result.Version;
+        }
+        catch (LockLostException)
+        {
+            write.IsRefused = true;
+            _cluster.Coverage.Count("path", "write of a former holder refused");
         }
     }
 
     private async Task CountAsync(PoolContext pool, string name)
     {
+        if (!HasOmap)
+        {
+            return;
+        }
+
         _history.Increments[name] = _history.Increments.GetValueOrDefault(name) + 1;
-        _history.AddSum(name, await pool.AddOmapAsync(name, "counter", 1));
+        long sum = await pool.AddOmapAsync(name, CounterKey, 1);
+        _history.AddSum(name, sum);
     }
 
-    private async Task NotifyAsync(PoolContext pool, string name, TimeSpan timeout, bool isFinal = false)
+    private Task NotifyWithRandomTimeoutAsync(PoolContext pool, string name)
+    {
+        TimeSpan timeout = TimeSpan.FromMilliseconds(_random.NextInRange(100, 4_000));
+        return NotifyAsync(pool, name, timeout, isFinal: false);
+    }
+
+    private async Task NotifyAsync(PoolContext pool, string name, TimeSpan timeout, bool isFinal)
     {
         LeaseHistory.Notification sent = _history.AddNotification(name, NowUs, isFinal);
         sent.Result = await pool.NotifyAsync(name, Encode(sent.Id), timeout);
         _cluster.Trace(
-            $"notification {sent.Id} on {name}: {sent.Result.Replies.Count} replies, {sent.Result.TimedOut.Count} timed out"
+            $"notification {sent.Id} on {name}: {sent.Result.Replies.Count} replies, "
+                + $"{sent.Result.TimedOut.Count} timed out"
         );
     }
 
+    /// <summary>Watches an object. If the process already does, it occasionally ends that watch instead.</summary>
     private async Task WatchAsync(ClientProcess process, PoolContext pool, string name)
     {
-        if (_watches.FindIndex(w => w.Process == process && w.Record.Name == name) is >= 0 and var index)
+        int index = _watches.FindIndex(w => w.Record.Process == process && w.Record.Name == name);
+        if (index >= 0)
         {
             if (_random.NextBool(0.01))
             {
-                (_, IObjectWatch ended, LeaseHistory.Watch old) = _watches[index];
+                OpenWatch ended = _watches[index];
                 _watches.RemoveAt(index);
-                old.IsEnded = true;
-                await ended.DisposeAsync();
+                ended.Record.IsEnded = true;
+                await ended.Watch.DisposeAsync();
             }
 
             return;
         }
 
-        IObjectWatch watch = await pool.WatchAsync(name, TimeSpan.FromMilliseconds(_random.NextInRange(1_000, 12_000)));
+        TimeSpan timeout = TimeSpan.FromMilliseconds(_random.NextInRange(1_000, 12_000));
+        IObjectWatch watch = await pool.WatchAsync(name, timeout);
         LeaseHistory.Watch record = _history.AddWatch(process, name, NowUs);
-        _watches.Add((process, watch, record));
+        _watches.Add(new OpenWatch(watch, record));
+
+        // The consumer runs until the watch ends, and records its own failure.
         _ = ConsumeAsync(watch, record);
     }
 
@@ -202,16 +284,11 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
         {
             await foreach (WatchEvent next in watch)
             {
-                int? id = next.IsMissed ? null : BinaryPrimitives.ReadInt32LittleEndian(next.Payload.Span);
-                _cluster.Trace($"watch {record.Id}: {(object?)id ?? "missed"}");
-                _cluster.Coverage.Count(
-                    "path",
-                    next.IsMissed ? "notifications reported as missed" : "notification delivered"
-                );
-                _history.Deliver(record, id, NowUs);
-                await record.Process.DelayAsync(
-                    _random.NextBool(0.05) && NowUs < _untilUs ? _random.NextInRange(0, 2_000_000) : 0
-                );
+                RecordEvent(record, next);
+
+                bool isSlow = _random.NextBool(0.05) && NowUs < _untilUs;
+                long delayUs = isSlow ? _random.NextInRange(0, 2_000_000) : 0;
+                await record.Process.DelayAsync(delayUs);
                 next.Acknowledge(Encode(record.Id));
             }
         }
@@ -220,4 +297,23 @@ public sealed class LeaseWorkload(int clients, long meanInterruptionUs) : IWorkl
             _history.Fail("a watch survives", e.ToString());
         }
     }
+
+    private void RecordEvent(LeaseHistory.Watch record, WatchEvent received)
+    {
+        if (received.IsMissed)
+        {
+            _cluster.Trace($"watch {record.Id}: missed");
+            _cluster.Coverage.Count("path", "notifications reported as missed");
+            _history.Deliver(record, id: null, NowUs);
+            return;
+        }
+
+        int id = BinaryPrimitives.ReadInt32LittleEndian(received.Payload.Span);
+        _cluster.Trace($"watch {record.Id}: {id}");
+        _cluster.Coverage.Count("path", "notification delivered");
+        _history.Deliver(record, id, NowUs);
+    }
+
+    /// <summary>A watch of the client library, and what the history knows about it.</summary>
+    private readonly record struct OpenWatch(IObjectWatch Watch, LeaseHistory.Watch Record);
 }

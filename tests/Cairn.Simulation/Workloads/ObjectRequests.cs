@@ -27,7 +27,8 @@ internal static class ObjectRequests
             await client.WaitForMapAsync(client.Map.Epoch.Next);
         }
 
-        return (await client.OpenPoolAsync(pool.Name)).WithNamespace(nspace);
+        PoolContext context = await client.OpenPoolAsync(pool.Name);
+        return context.WithNamespace(nspace);
     }
 
     /// <returns>The OSD's reply, or a reply with the status of the library's exception.</returns>
@@ -40,7 +41,11 @@ internal static class ObjectRequests
         try
         {
             PoolContext pool = await process.OpenAsync(target.Pool, target.Namespace);
-            pool = target.Snapshot == ObjectId.Head ? pool : pool.AtSnapshot((long)target.Snapshot);
+            if (target.Snapshot != ObjectId.Head)
+            {
+                pool = pool.AtSnapshot((long)target.Snapshot);
+            }
+
             return await pool.ApplyAsync(target.Name, steps, CancellationToken.None);
         }
         catch (CairnException e)

@@ -19,6 +19,16 @@ namespace Cairn.Simulation.Workloads;
 public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, long ThinkMaxUs, int LargeBytes)
     : IWorkload
 {
+    private const int ReadsOutstanding = 4;
+    private const int Parts = 5;
+    private const int PartBytes = 6;
+    private const int OmapKeys = 24;
+
+    /// <summary>
+    /// The range of the offsets in objects that are not large, and the most that one operation zeroes.
+    /// </summary>
+    private const int SmallBytes = 24;
+
     /// <summary>
     /// The number of clients that only read, and do so frequently. One that is cut off together with an old primary
     /// would see stale data.
@@ -32,16 +42,13 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
             ClientProcess client = simCluster.AddClient();
             bool isReader = c < Readers;
             var driver = new ClientDriver(this, simCluster, client, random.Fork(), pool, isReader);
-            for (int i = 0; i < (isReader ? ReadsOutstanding : Outstanding); i++)
+            int outstanding = isReader ? ReadsOutstanding : Outstanding;
+            for (int i = 0; i < outstanding; i++)
             {
                 client.Start(() => driver.RunAsync(untilUs));
             }
         }
     }
-
-    private const int ReadsOutstanding = 4;
-    private const int Parts = 5;
-    private const int PartBytes = 6;
 
     public void Finish(SimCluster simCluster, long pool)
     {
@@ -53,14 +60,30 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
     }
 
     /// <summary>Chooses changes to the omap of an object that exists, if its pool has omaps.</summary>
-    internal static ObjectOp[] ChooseOmapSteps(SimCluster simCluster, SeededRandom random, byte[] value) =>
-        simCluster.Options.DataShards > 0
-            ? []
-            :
-            [
-                new OmapSetOp([new($"k{random.NextBelow(24)}", value), new($"k{random.NextBelow(24)}", value)]),
-                new OmapRemoveKeysOp([$"k{random.NextBelow(24)}"]),
-            ];
+    internal static ObjectOp[] ChooseOmapSteps(SimCluster simCluster, SeededRandom random, byte[] value)
+    {
+        bool isErasureCoded = simCluster.Options.DataShards > 0;
+        if (isErasureCoded)
+        {
+            return [];
+        }
+
+        string firstKey = PickOmapKey(random);
+        string secondKey = PickOmapKey(random);
+        string removedKey = PickOmapKey(random);
+        return [new OmapSetOp([new(firstKey, value), new(secondKey, value)]), new OmapRemoveKeysOp([removedKey])];
+    }
+
+    /// <summary>
+    /// Encodes a short value that identifies a write: a letter for the writer, and a sequence number.
+    /// </summary>
+    internal static byte[] EncodeValue(int writer, int sequence)
+    {
+        char letter = (char)('a' + (writer % 26));
+        return Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{letter}{sequence};"));
+    }
+
+    private static string PickOmapKey(SeededRandom random) => $"k{random.NextBelow(OmapKeys)}";
 
     private static async Task<OsdOpReply> ApplyAndRecordAsync(
         SimCluster simCluster,
@@ -84,9 +107,13 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
         return reply;
     }
 
-    private static ObjectId GetObjectId(long pool, int index) =>
-        new(pool, index % 5 == 0 ? "ns" : "", string.Create(CultureInfo.InvariantCulture, $"object-{index}"));
+    private static ObjectId GetObjectId(long pool, int index)
+    {
+        string nspace = index % 5 == 0 ? "ns" : "";
+        return new ObjectId(pool, nspace, string.Create(CultureInfo.InvariantCulture, $"object-{index}"));
+    }
 
+    /// <summary>Chooses and runs the operations of one client.</summary>
     private sealed class ClientDriver(
         ObjectWorkload workload,
         SimCluster simCluster,
@@ -96,7 +123,9 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
         bool isReader
     )
     {
+        /// <summary>The content that each object had when this client last read all of it.</summary>
         private readonly Dictionary<int, ReadOnlyMemory<byte>> _lastRead = [];
+
         private int _values;
 
         public async Task RunAsync(long untilUs)
@@ -112,71 +141,48 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
                     return;
                 }
 
-                if (
-                    reply.Status == OpStatus.Ok
-                    && steps is [ReadOp { Offset: 0, Length: 0 }]
-                    && reply.Results.Count == 1
-                )
+                bool readsWholeObject = steps.Count == 1 && steps[0] is ReadOp { Offset: 0, Length: 0 };
+                if (readsWholeObject && reply.Status == OpStatus.Ok && reply.Results.Count == 1)
                 {
                     _lastRead[index] = reply.Results[0].Data;
                 }
 
-                await client.DelayAsync(random.NextInRange(0, (isReader ? 2 : 1) * workload.ThinkMaxUs));
+                long thinkMaxUs = isReader ? 2 * workload.ThinkMaxUs : workload.ThinkMaxUs;
+                await client.DelayAsync(random.NextInRange(0, thinkMaxUs));
             }
         }
 
         private IReadOnlyList<ObjectOp> ChooseSteps(int index)
         {
-            if (index % 4 == 2 && !random.NextBool(0.1))
+            bool isDiskLike = index % 4 == 2;
+            if (isDiskLike && !random.NextBool(0.1))
             {
                 return ChoosePartialSteps();
             }
 
             bool isLarge = index % 8 == 7;
-            switch (random.NextBelow(20))
+            return random.NextBelow(20) switch
             {
-                case < 6:
-                    return [new ReadOp(0, 0)];
-                case < 9:
-                    return [new WriteFullOp(CreateValue(isLarge))];
-                case < 12:
-                    return
-                    [
-                        new AppendOp(CreateValue(false)),
-                        .. ChooseOmapSteps(simCluster, random, CreateValue(false)),
-                    ];
-                case < 13:
-                    return
-                    [
-                        new WriteOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24), CreateValue(false)),
-                    ];
-                case 13:
-                    // Append first, because zeroing beyond the end would change nothing.
-                    return
-                    [
-                        new AppendOp(CreateValue(false)),
-                        new ZeroOp(
-                            (ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24),
-                            (ulong)random.NextInRange(1, 24)
-                        ),
-                    ];
-                case 14:
-                    return [new TruncateOp((ulong)random.NextBelow(isLarge ? workload.LargeBytes : 24))];
-                case 15:
-                    return [new RemoveOp()];
-                case 16:
-                    return [new SetXattrOp("mark", CreateValue(false)), new AppendOp(CreateValue(false))];
-                case 17:
-                    return [new GetXattrOp("mark")];
-                case 18:
-                    return [new CreateOp(Exclusive: true), new WriteFullOp(CreateValue(isLarge))];
-                default:
-                    return
-                    [
-                        new CompareExtentOp(0, _lastRead.GetValueOrDefault(index)),
-                        new WriteFullOp(CreateValue(isLarge)),
-                    ];
-            }
+                < 6 => [new ReadOp(0, 0)],
+                < 9 => [WriteFull()],
+                < 12 => [Append(), .. ChooseOmapSteps(simCluster, random, CreateValue())],
+                12 => [new WriteOp(PickOffset(), CreateValue())],
+
+                // The append comes first, because zeroing beyond the end would change nothing.
+                13 => [Append(), new ZeroOp(PickOffset(), (ulong)random.NextInRange(1, SmallBytes))],
+                14 => [new TruncateOp(PickOffset())],
+                15 => [new RemoveOp()],
+                16 => [new SetXattrOp("mark", CreateValue()), Append()],
+                17 => [new GetXattrOp("mark")],
+                18 => [new CreateOp(Exclusive: true), WriteFull()],
+                _ => [new CompareExtentOp(0, _lastRead.GetValueOrDefault(index)), WriteFull()],
+            };
+
+            ulong PickOffset() => (ulong)random.NextBelow(isLarge ? workload.LargeBytes : SmallBytes);
+
+            WriteFullOp WriteFull() => new(isLarge ? CreateLargeValue() : CreateValue());
+
+            AppendOp Append() => new(CreateValue());
         }
 
         /// <summary>
@@ -186,25 +192,28 @@ public sealed record ObjectWorkload(int Clients, int Objects, int Outstanding, l
         private IReadOnlyList<ObjectOp> ChoosePartialSteps()
         {
             ulong offset = (ulong)random.NextBelow(Parts) * PartBytes;
-            return random.NextBool(0.5)
-                ? [new ReadOp(offset, (ulong)random.NextInRange(1, 2 * PartBytes))]
-                :
-                [
-                    new WriteOp(offset, CreateValue(false)),
-                    .. random.NextBool(0.1) ? ChooseOmapSteps(simCluster, random, CreateValue(false)) : [],
-                ];
-        }
-
-        private byte[] CreateValue(bool large)
-        {
-            byte[] value = Encoding.ASCII.GetBytes(
-                string.Create(CultureInfo.InvariantCulture, $"{(char)('a' + (client.Number % 26))}{_values++};")
-            );
-            if (!large)
+            if (random.NextBool(0.5))
             {
-                return value;
+                ulong length = (ulong)random.NextInRange(1, 2 * PartBytes);
+                return [new ReadOp(offset, length)];
             }
 
+            var write = new WriteOp(offset, CreateValue());
+            ObjectOp[] omapSteps = random.NextBool(0.1) ? ChooseOmapSteps(simCluster, random, CreateValue()) : [];
+            return [write, .. omapSteps];
+        }
+
+        private byte[] CreateValue()
+        {
+            byte[] value = EncodeValue(client.Number, _values);
+            _values++;
+            return value;
+        }
+
+        /// <summary>Creates the content of a large object, by repeating a new value.</summary>
+        private byte[] CreateLargeValue()
+        {
+            byte[] value = CreateValue();
             byte[] all = new byte[workload.LargeBytes];
             for (int i = 0; i < all.Length; i += value.Length)
             {

@@ -37,36 +37,26 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
             _writers.Add(new SnapshotWriter(simCluster, random.Fork(), this, i, pool, objects, untilUs));
         }
 
-        _writers.ForEach(static w => w.Process.Start(w.RunAsync));
+        foreach (SnapshotWriter writer in _writers)
+        {
+            writer.Process.Start(writer.RunAsync);
+        }
+
         ScheduleNext(simCluster, random, pool, untilUs);
     }
 
     /// <summary>Verifies the remaining snapshots and the current state.</summary>
     public void Finish(SimCluster simCluster, long pool)
     {
-        foreach (SnapshotModel snapshotModel in _snapshots.Where(static c => !c.IsRemoved))
+        foreach (SnapshotModel snapshot in _snapshots.Where(static s => !s.IsRemoved))
         {
-            Read(simCluster, pool, snapshotModel, isLast: true);
+            Read(simCluster, pool, snapshot, isLast: true);
         }
 
         foreach (SnapshotWriter writer in _writers)
         {
             ClientProcess reader = simCluster.AddClient();
-            reader.Start(async () =>
-            {
-                if (
-                    await writer.ReadAllAsync(reader, ObjectId.Head) is { } values
-                    && !writer.CanMatch(writer.States.Count - 1, values)
-                    && !writer.CanMatch(writer.States.Count, values)
-                )
-                {
-                    ReportViolation(
-                        "no write is lost during snapshots",
-                        $"writer {writer.Number} last wrote {writer.Describe(writer.States.Count - 1)}, "
-                            + $"but the objects contain {SnapshotWriter.Describe(values)}"
-                    );
-                }
-            });
+            reader.Start(() => VerifyCurrentStateAsync(reader, writer));
         }
     }
 
@@ -75,13 +65,16 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
     internal void ReportViolation(string what, string details) => _violations.Add(new Violation(what, details));
 
     /// <summary>Picks a snapshot that has been read and is not known to have been removed.</summary>
-    internal SnapshotModel? PickKnown(SeededRandom random) =>
-        _snapshots.Where(static c => c is { IsRemoved: false, Values: not null }).ToList() is { Count: > 0 } known
-            ? random.Pick(known)
-            : null;
+    internal SnapshotModel? PickKnown(SeededRandom random)
+    {
+        List<SnapshotModel> known = _snapshots.FindAll(static snapshot => snapshot.IsLiveAndKnown);
+        return known.Count > 0 ? random.Pick(known) : null;
+    }
 
-    private void ScheduleNext(SimCluster simCluster, SeededRandom random, long pool, long untilUs) =>
-        simCluster.Events.Schedule(random.NextInRange(0, 2 * meanGapUs), () =>
+    private void ScheduleNext(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
+    {
+        long delayUs = random.NextInRange(0, 2 * meanGapUs);
+        simCluster.Events.Schedule(delayUs, () =>
         {
             if (simCluster.Events.NowUs < untilUs)
             {
@@ -89,42 +82,57 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
                 ScheduleNext(simCluster, random, pool, untilUs);
             }
         });
-
-    private void RunRandomAction(SimCluster simCluster, SeededRandom random, long pool)
-    {
-        List<SnapshotModel> live = [.. _snapshots.Where(static c => !c.IsRemoved)];
-        if (live.Count > 0 && (live.Count >= LiveMax || random.NextBool(0.25)))
-        {
-            ClientProcess remover = random.Pick(_writers).Process;
-            remover.Start(() => RemoveAsync(remover, pool, [.. live.Where(_ => random.NextBool(0.5))]));
-        }
-        else if (live.Count > 0 && _reading < ReadersMax && random.NextBool(0.5))
-        {
-            Read(simCluster, pool, random.Pick(live), isLast: false);
-        }
-        else
-        {
-            if (random.NextBool(0.4))
-            {
-                // Some learn of the snapshot late: the writers, and an OSD that they contact after one that already
-                // knows of it.
-                _writers.ForEach(w =>
-                    BlockMapUpdates(simCluster, w.Process.Address, random.NextInRange(50_000, 1_500_000))
-                );
-                BlockMapUpdates(
-                    simCluster,
-                    random.Pick(simCluster.Osds).Address,
-                    random.NextInRange(50_000, 1_500_000)
-                );
-            }
-
-            SnapshotWriter creator = random.Pick(_writers);
-            creator.Process.Start(() => CreateAsync(simCluster, creator, pool, pauses: random.NextBool(0.5)));
-        }
     }
 
-    private static void BlockMapUpdates(SimCluster simCluster, Address address, long lengthUs)
+    /// <summary>Removes some snapshots, reads one, or creates one.</summary>
+    private void RunRandomAction(SimCluster simCluster, SeededRandom random, long pool)
     {
+        List<SnapshotModel> live = _snapshots.FindAll(static snapshot => !snapshot.IsRemoved);
+        bool removes = live.Count >= LiveMax || (live.Count > 0 && random.NextBool(0.25));
+        if (removes)
+        {
+            ClientProcess remover = random.Pick(_writers).Process;
+            remover.Start(() => RemoveAsync(remover, pool, PickSubset(random, live)));
+            return;
+        }
+
+        bool canRead = live.Count > 0 && _reading < ReadersMax;
+        if (canRead && random.NextBool(0.5))
+        {
+            Read(simCluster, pool, random.Pick(live), isLast: false);
+            return;
+        }
+
+        if (random.NextBool(0.4))
+        {
+            DelayMapUpdates(simCluster, random);
+        }
+
+        SnapshotWriter creator = random.Pick(_writers);
+        creator.Process.Start(() => CreateAsync(simCluster, creator, pool, pauses: random.NextBool(0.5)));
+    }
+
+    private static List<SnapshotModel> PickSubset(SeededRandom random, List<SnapshotModel> snapshots) =>
+        snapshots.FindAll(_ => random.NextBool(0.5));
+
+    /// <summary>
+    /// Makes the writers and one OSD learn of the next snapshot late. A writer may then contact that OSD after one that
+    /// already knows of the snapshot.
+    /// </summary>
+    private void DelayMapUpdates(SimCluster simCluster, SeededRandom random)
+    {
+        foreach (SnapshotWriter writer in _writers)
+        {
+            BlockMapUpdates(simCluster, random, writer.Process.Address);
+        }
+
+        SimOsd osd = random.Pick(simCluster.Osds);
+        BlockMapUpdates(simCluster, random, osd.Address);
+    }
+
+    private static void BlockMapUpdates(SimCluster simCluster, SeededRandom random, Address address)
+    {
+        long lengthUs = random.NextInRange(50_000, 1_500_000);
         simCluster.Network.Block(Address.Monitor, address);
         simCluster.Events.Schedule(lengthUs, () => simCluster.Network.Unblock(Address.Monitor, address));
     }
@@ -141,9 +149,16 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         ulong id;
         try
         {
-            id = pauses
-                ? (ulong)(await context.CreateSnapshotAsync()).Id
-                : (await creator.Process.Client.ExecuteCommandAsync(command)).Snapshot;
+            if (pauses)
+            {
+                var created = await context.CreateSnapshotAsync();
+                id = (ulong)created.Id;
+            }
+            else
+            {
+                var result = await creator.Process.Client.ExecuteCommandAsync(command);
+                id = result.Snapshot;
+            }
         }
         catch (CairnException e)
         {
@@ -152,23 +167,24 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         }
 
         simCluster.Coverage.Count("path", pauses ? "snapshot created while paused" : "snapshot created");
-        var snapshotModel = new SnapshotModel(id, acknowledged) { WasPaused = pauses };
-        snapshotModel.NotAfter[creator.Number] = creator.States.Count - (creator.IsIdle ? 1 : 0);
-        _snapshots.Add(snapshotModel);
+        var snapshot = new SnapshotModel(id, acknowledged) { WasPaused = pauses };
+        int newestStarted = creator.IsIdle ? creator.States.Count - 1 : creator.States.Count;
+        snapshot.NotAfter[creator.Number] = newestStarted;
+        _snapshots.Add(snapshot);
     }
 
     private static async Task RemoveAsync(ClientProcess client, long pool, IReadOnlyList<SnapshotModel> snapshots)
     {
-        foreach (SnapshotModel snapshotModel in snapshots)
+        // From now on, readers may find that these snapshots no longer exist.
+        foreach (SnapshotModel snapshot in snapshots)
         {
-            snapshotModel.IsRemoved = true; // From now on, readers may find that it no longer exists.
+            snapshot.IsRemoved = true;
         }
 
         try
         {
-            await (await client.OpenAsync(pool, Namespace)).RemoveSnapshotsAsync(
-                snapshots.Select(static c => (long)c.Id)
-            );
+            PoolContext context = await client.OpenAsync(pool, Namespace);
+            await context.RemoveSnapshotsAsync(snapshots.Select(static snapshot => (long)snapshot.Id));
         }
         catch (CairnException e) when (e is OperationTimeoutException or CommandRefusedException)
         {
@@ -177,160 +193,242 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
         }
     }
 
-    private void Read(SimCluster simCluster, long pool, SnapshotModel snapshotModel, bool isLast)
+    /// <summary>Reads and verifies a snapshot in a new process.</summary>
+    /// <param name="isLast">Whether this is the read at the end of the run, which also verifies the listing.</param>
+    private void Read(SimCluster simCluster, long pool, SnapshotModel snapshot, bool isLast)
     {
         ClientProcess reader = simCluster.AddClient();
         reader.Start(async () =>
         {
-            _reading++;
-            ObjectValue[]?[] all = await Task.WhenAll(_writers.Select(w => w.ReadAllAsync(reader, snapshotModel.Id)));
-            _reading--;
-            if (!all.Contains(null) && Verify(simCluster, snapshotModel, all!))
+            bool isValid = await ReadAndVerifyAsync(simCluster, reader, snapshot);
+            if (isValid)
             {
-                await VerifyDiffsAsync(reader, snapshotModel);
-                if (isLast)
-                {
-                    await VerifyListingAsync(reader, pool, snapshotModel);
-                }
+                await VerifyDiffsAsync(reader, snapshot);
+            }
+
+            if (isValid && isLast)
+            {
+                await VerifyListingAsync(reader, pool, snapshot);
             }
 
             reader.Kill();
         });
     }
 
-    /// <returns>False if the snapshot matches no state, in which case it cannot be checked further.</returns>
-    private bool Verify(SimCluster simCluster, SnapshotModel snapshotModel, ObjectValue[][] all)
+    /// <returns>
+    /// False if the snapshot cannot be read or matches no state, in which case it cannot be checked further.
+    /// </returns>
+    private async Task<bool> ReadAndVerifyAsync(SimCluster simCluster, ClientProcess reader, SnapshotModel snapshot)
     {
+        _reading++;
+        ObjectValue[]?[] valuesByWriter = await Task.WhenAll(_writers.Select(w => w.ReadAllAsync(reader, snapshot.Id)));
+        _reading--;
+        if (valuesByWriter.Contains(null))
+        {
+            return false;
+        }
+
         simCluster.Coverage.Count("path", "snapshot read");
-        var at = new (int First, int Last)[all.Length];
+        return Verify(snapshot, valuesByWriter!);
+    }
+
+    /// <returns>False if the snapshot matches no state.</returns>
+    private bool Verify(SnapshotModel snapshot, ObjectValue[][] valuesByWriter)
+    {
+        var matches = new StateRange[valuesByWriter.Length];
         foreach (SnapshotWriter writer in _writers)
         {
-            int[] possible =
-            [
-                .. Enumerable
-                    .Range(0, writer.States.Count + 1)
-                    .Where(k =>
-                        k >= snapshotModel.NotBefore[writer.Number]
-                        && k <= snapshotModel.NotAfter.GetValueOrDefault(writer.Number, int.MaxValue)
-                    )
-                    .Where(k => writer.CanMatch(k, all[writer.Number])),
-            ];
-            if (possible.Length == 0)
+            ObjectValue[] values = valuesByWriter[writer.Number];
+            List<int> states = FindMatchingStates(snapshot, writer, values);
+            if (states.Count == 0)
             {
-                ReportViolation(
-                    "a snapshot is a point in time",
-                    $"snapshot {snapshotModel.Id} matches no state of writer {writer.Number} from {snapshotModel.NotBefore[writer.Number]} "
-                        + $"to {snapshotModel.NotAfter.GetValueOrDefault(writer.Number, -1)} (of {writer.States.Count}): it contains "
-                        + $"{SnapshotWriter.Describe(all[writer.Number])}, "
-                        + $"and the states are:\n    {writer.DescribeFrom(snapshotModel.NotBefore[writer.Number])}"
-                );
+                ReportNoMatchingState(snapshot, writer, values);
                 return false;
             }
 
-            at[writer.Number] = (possible[0], possible[^1]);
+            matches[writer.Number] = new StateRange(states[0], states[^1]);
         }
 
+        VerifyCausality(snapshot, matches);
+        if (snapshot.Values is not null && !AreEqual(snapshot.Values, valuesByWriter))
+        {
+            ReportViolation("a snapshot is immutable", $"snapshot {snapshot.Id} returned different data on two reads");
+        }
+
+        snapshot.Values = valuesByWriter;
+        return true;
+    }
+
+    private static bool AreEqual(ObjectValue[][] a, ObjectValue[][] b) =>
+        a.Zip(b).All(static pair => pair.First.SequenceEqual(pair.Second));
+
+    /// <summary>
+    /// Returns the writer's states that the snapshot is allowed to contain, and that have these values.
+    /// </summary>
+    private static List<int> FindMatchingStates(SnapshotModel snapshot, SnapshotWriter writer, ObjectValue[] values)
+    {
+        // The state after the last one is that of the in-flight operation.
+        int notAfter = snapshot.NotAfter.GetValueOrDefault(writer.Number, int.MaxValue);
+        int last = Math.Min(writer.States.Count, notAfter);
+        List<int> states = [];
+        for (int state = snapshot.NotBefore[writer.Number]; state <= last; state++)
+        {
+            if (writer.CanMatch(state, values))
+            {
+                states.Add(state);
+            }
+        }
+
+        return states;
+    }
+
+    private void ReportNoMatchingState(SnapshotModel snapshot, SnapshotWriter writer, ObjectValue[] values)
+    {
+        int notBefore = snapshot.NotBefore[writer.Number];
+        int notAfter = snapshot.NotAfter.GetValueOrDefault(writer.Number, -1);
+        ReportViolation(
+            "a snapshot is a point in time",
+            $"snapshot {snapshot.Id} matches no state of writer {writer.Number} from {notBefore} "
+                + $"to {notAfter} (of {writer.States.Count}): it contains {SnapshotWriter.Describe(values)}, "
+                + $"and the states are:\n    {writer.DescribeFrom(notBefore)}"
+        );
+    }
+
+    /// <summary>
+    /// Checks that the snapshot includes everything that each writer's included writes had seen of the others.
+    /// </summary>
+    /// <param name="matches">For each writer, the first and the last state that the snapshot matches.</param>
+    private void VerifyCausality(SnapshotModel snapshot, StateRange[] matches)
+    {
         foreach (SnapshotWriter writer in _writers)
         {
-            foreach (
-                var (other, seen) in writer.GetDependencies(
-                    at[writer.Number].First,
-                    includeOutOfBand: snapshotModel.WasPaused
-                )
-            )
+            int state = matches[writer.Number].First;
+            foreach ((int other, int seen) in writer.GetDependencies(state, includeOutOfBand: snapshot.WasPaused))
             {
-                if (seen > at[other].Last)
+                if (seen > matches[other].Last)
                 {
                     ReportViolation(
                         "a snapshot is causally consistent",
-                        $"snapshot {snapshotModel.Id} has writer {writer.Number} in state {at[writer.Number].First}, "
-                            + $"which had seen state {seen} of writer {other}, but has that writer in state {at[other].Last}"
+                        $"snapshot {snapshot.Id} has writer {writer.Number} in state {state}, "
+                            + $"which had seen state {seen} of writer {other}, "
+                            + $"but has that writer in state {matches[other].Last}"
                     );
                 }
             }
         }
-
-        if (snapshotModel.Values is { } before && before.Zip(all).Any(static v => !v.First.SequenceEqual(v.Second)))
-        {
-            ReportViolation(
-                "a snapshot is immutable",
-                $"snapshot {snapshotModel.Id} returned different data on two reads"
-            );
-        }
-
-        snapshotModel.Values = all;
-        return true;
     }
 
     /// <summary>Checks the diff that the cluster reports between two snapshots against their contents.</summary>
-    private Task VerifyDiffsAsync(ClientProcess reader, SnapshotModel snapshotModel)
+    private Task VerifyDiffsAsync(ClientProcess reader, SnapshotModel snapshot)
     {
-        SnapshotModel? since = _snapshots.FindLast(c =>
-            c.Id < snapshotModel.Id && c is { IsRemoved: false, Values: not null }
-        );
-        return Task.WhenAll(
-            _writers.SelectMany(writer =>
-                writer.Objects.Select(
-                    async (id, i) =>
-                    {
-                        ObjectValue then = since?.Values![writer.Number][i] ?? ObjectValue.Absent,
-                            now = snapshotModel.Values![writer.Number][i];
-                        if (!now.Exists)
-                        {
-                            return;
-                        }
+        SnapshotModel? since = _snapshots.FindLast(older => older.Id < snapshot.Id && older.IsLiveAndKnown);
+        List<Task> checks = [];
+        foreach (SnapshotWriter writer in _writers)
+        {
+            for (int index = 0; index < writer.Objects.Count; index++)
+            {
+                checks.Add(VerifyDiffAsync(reader, since, snapshot, writer, index));
+            }
+        }
 
-                        OsdOpReply reply = await reader.ApplyAsync(
-                            id.AtSnapshot(snapshotModel.Id),
-                            new ListChangedExtentsOp(since?.Id ?? 0, 0, ulong.MaxValue)
-                        );
-                        if (
-                            reply is { Status: OpStatus.Ok, Results: [{ } result] }
-                            && FindUnreportedChange(then.Data, now.Data, result) is { } at
-                        )
-                        {
-                            ReportViolation(
-                                "a diff includes every change",
-                                $"{id} differs at offset {at} between snapshots {since?.Id ?? 0} and {snapshotModel.Id}, "
-                                    + "but the diff does not report it"
-                            );
-                        }
-                    }
-                )
-            )
-        );
+        return Task.WhenAll(checks);
     }
 
-    private async Task VerifyListingAsync(ClientProcess reader, long pool, SnapshotModel snapshotModel)
+    /// <param name="since">The snapshot at which the diff starts, or null to compare with an absent object.</param>
+    private async Task VerifyDiffAsync(
+        ClientProcess reader,
+        SnapshotModel? since,
+        SnapshotModel until,
+        SnapshotWriter writer,
+        int index
+    )
+    {
+        ObjectValue before = since?.Values![writer.Number][index] ?? ObjectValue.Absent;
+        ObjectValue after = until.Values![writer.Number][index];
+        if (!after.Exists)
+        {
+            return;
+        }
+
+        ObjectId id = writer.Objects[index];
+        ulong sinceId = since?.Id ?? 0;
+        OsdOpReply reply = await reader.ApplyAsync(
+            id.AtSnapshot(until.Id),
+            new ListChangedExtentsOp(sinceId, 0, ulong.MaxValue)
+        );
+        if (reply.Status != OpStatus.Ok || reply.Results.Count != 1)
+        {
+            return;
+        }
+
+        int? offset = FindUnreportedChange(before.Data, after.Data, reply.Results[0]);
+        if (offset is not null)
+        {
+            ReportViolation(
+                "a diff includes every change",
+                $"{id} differs at offset {offset} between snapshots {sinceId} and {until.Id}, "
+                    + "but the diff does not report it"
+            );
+        }
+    }
+
+    /// <summary>Checks that a writer's objects are in its last state, or in that of its in-flight operation.</summary>
+    private async Task VerifyCurrentStateAsync(ClientProcess reader, SnapshotWriter writer)
+    {
+        ObjectValue[]? values = await writer.ReadAllAsync(reader, ObjectId.Head);
+        if (values is null)
+        {
+            return;
+        }
+
+        int last = writer.States.Count - 1;
+        if (!writer.CanMatch(last, values) && !writer.CanMatch(last + 1, values))
+        {
+            ReportViolation(
+                "no write is lost during snapshots",
+                $"writer {writer.Number} last wrote {writer.Describe(last)}, "
+                    + $"but the objects contain {SnapshotWriter.Describe(values)}"
+            );
+        }
+    }
+
+    private async Task VerifyListingAsync(ClientProcess reader, long pool, SnapshotModel snapshot)
     {
         SortedSet<string> listed = new(StringComparer.Ordinal);
         PoolContext context = await reader.OpenAsync(pool, Namespace);
-        await foreach (ListedObject found in context.AtSnapshot((long)snapshotModel.Id).ListObjectsAsync())
+        await foreach (ListedObject found in context.AtSnapshot((long)snapshot.Id).ListObjectsAsync())
         {
             listed.Add(found.Name);
         }
 
-        string[] expected =
-        [
-            .. _writers
-                .SelectMany(w => w.Objects.Where((_, i) => snapshotModel.Values![w.Number][i].Exists))
-                .Select(static o => o.Name),
-        ];
+        List<string> expected = [];
+        foreach (SnapshotWriter writer in _writers)
+        {
+            ObjectValue[] values = snapshot.Values![writer.Number];
+            IEnumerable<ObjectId> existing = writer.Objects.Where((_, index) => values[index].Exists);
+            expected.AddRange(existing.Select(static id => id.Name));
+        }
+
         if (!listed.SetEquals(expected))
         {
             ReportViolation(
                 "a snapshot lists its objects",
-                $"snapshot {snapshotModel.Id} lists {string.Join(' ', listed)}, but contains {string.Join(' ', expected)}"
+                $"snapshot {snapshot.Id} lists {string.Join(' ', listed)}, "
+                    + $"but contains {string.Join(' ', expected)}"
             );
         }
     }
 
-    private static int? FindUnreportedChange(byte[] then, byte[] now, StepResult reported)
+    /// <returns>The offset of the first changed byte that is in none of the reported ranges, or null.</returns>
+    private static int? FindUnreportedChange(byte[] before, byte[] after, StepResult reported)
     {
         StoredRange[] ranges = StoredRange.Decode(reported.Data.Span);
-        for (int i = 0; i < now.Length; i++)
+        bool IsReported(ulong offset) => ranges.Any(range => offset >= range.Offset && offset < range.End);
+
+        for (int i = 0; i < after.Length; i++)
         {
-            if (now[i] != (i < then.Length ? then[i] : 0) && !ranges.Any(r => (ulong)i >= r.Offset && (ulong)i < r.End))
+            int oldByte = i < before.Length ? before[i] : 0;
+            if (after[i] != oldByte && !IsReported((ulong)i))
             {
                 return i;
             }
@@ -360,5 +458,10 @@ public sealed class SnapshotWorkload(int writers, int objects, long meanGapUs) :
 
         /// <summary>The values of each writer's objects, once they have been read.</summary>
         public ObjectValue[][]? Values { get; set; }
+
+        /// <summary>Whether it has been read, and is not known to have been removed.</summary>
+        public bool IsLiveAndKnown => !IsRemoved && Values is not null;
     }
+
+    private readonly record struct StateRange(int First, int Last);
 }

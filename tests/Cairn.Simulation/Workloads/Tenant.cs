@@ -25,7 +25,9 @@ internal sealed class Tenant
 
     public Tenant(SimCluster simCluster, SeededRandom random, string entity, long untilUs)
     {
-        (_simCluster, _random, _untilUs) = (simCluster, random, untilUs);
+        _simCluster = simCluster;
+        _random = random;
+        _untilUs = untilUs;
         simCluster.Monitor.Submit(SimCommands.AddClient(entity, AuthorizationChecker.ReadAndWrite));
         StartProcess(entity, generation: 0);
     }
@@ -42,7 +44,8 @@ internal sealed class Tenant
     [MemberNotNull(nameof(Process))]
     private void StartProcess(string entity, uint generation)
     {
-        ClientProcess process = Process = _simCluster.AddClient(entity, generation);
+        ClientProcess process = _simCluster.AddClient(entity, generation);
+        Process = process;
         process.Start(async () =>
         {
             await Task.WhenAll(Enumerable.Range(0, Outstanding).Select(_ => RunAsync(process)));
@@ -50,6 +53,7 @@ internal sealed class Tenant
         });
     }
 
+    /// <summary>Reads and writes until the time is up, or until another process has replaced this one.</summary>
     private async Task RunAsync(ClientProcess process)
     {
         while (true)
