@@ -14,73 +14,144 @@ internal sealed record ActionRequest(
 /// <summary>The validated values of an action's fields.</summary>
 internal sealed class ActionArguments
 {
+    private const int MaxValueLength = 1024;
+
     private readonly ConsoleAction _action;
-    private readonly Dictionary<string, string[]> _values;
+    private readonly Dictionary<string, string[]> _values = [];
 
     /// <exception cref="AdminException">An argument is unknown, is missing, or has the wrong type.</exception>
     public ActionArguments(ConsoleAction action, IReadOnlyDictionary<string, JsonElement> given)
     {
+        string? unknown = given.Keys.Except(action.Fields.Select(static field => field.Key)).FirstOrDefault();
+        if (unknown is not null)
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, $"unknown argument '{unknown}'");
+        }
+
         _action = action;
-        _values = given.Keys.Except(action.Fields.Select(static field => field.Key)).FirstOrDefault() is { } unknown
-            ? throw new AdminException(ErrorCode.InvalidArgument, $"unknown argument '{unknown}'")
-            : action.Fields.ToDictionary(
-                static field => field.Key,
-                field => Read(field, given.GetValueOrDefault(field.Key))
-            );
+        foreach (ActionField field in action.Fields)
+        {
+            _values.Add(field.Key, Read(field, given.GetValueOrDefault(field.Key)));
+        }
     }
 
     /// <summary>The value of a text field, which is empty if an optional one was not given.</summary>
     public string this[string key] => Find(key) ?? "";
 
+    /// <summary>Returns the value of a text field, or null if it was not given.</summary>
     public string? Find(string key) => _values[key].FirstOrDefault();
 
     public string[] GetList(string key) => _values[key];
 
     public bool IsSet(string key) => _values[key].Length > 0;
 
-    public long? GetBytes(string key) =>
-        Find(key) is not { } text
-            ? null
-            : QuantityParser.ParseBytes(text)
-                ?? throw new FormatException($"invalid size '{text}': expected a value such as 100GiB");
+    /// <summary>Parses a text field as a size. Returns null if it was not given.</summary>
+    public long? GetBytes(string key)
+    {
+        string? text = Find(key);
+        if (text is null)
+        {
+            return null;
+        }
 
-    public long? GetNumber(string key) =>
-        Find(key) is not { } text ? null
-        : long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number
-        : throw new FormatException($"invalid number '{text}'");
+        return QuantityParser.ParseBytes(text)
+            ?? throw new FormatException($"invalid size '{text}': expected a value such as 100GiB");
+    }
+
+    /// <summary>Parses a text field as a number without a sign. Returns null if it was not given.</summary>
+    public long? GetNumber(string key)
+    {
+        string? text = Find(key);
+        if (text is null)
+        {
+            return null;
+        }
+
+        if (!long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number))
+        {
+            throw new FormatException($"invalid number '{text}'");
+        }
+
+        return number;
+    }
 
     /// <summary>
     /// Formats the equivalent command, without "cairn", so that a shell passes on every value unchanged.
     /// </summary>
     public string FormatCommand()
     {
-        string[] positional = _action.Positional?.Invoke(this)
-            ??
-            [
-                .. _action.Fields.Where(static field => field.Syntax[0] != '-').SelectMany(field => _values[field.Key]),
-            ];
-        string[] options =
-        [
-            .. from field in _action.Fields
-            where field.Syntax[0] == '-'
-            from value in _values[field.Key]
-            select field.Kind == FieldKind.Flag
-                ? field.Syntax
-                : $"{field.Syntax}{(value[0] == '-' ? '=' : ' ')}{Quote(value)}",
-            .. _action.FixedOptions,
-        ];
-        return string.Join(
-            ' ',
-            positional.Any(static value => value.StartsWith('-'))
-                ? [_action.Command, .. options, "--", .. positional.Select(Quote)]
-                : (string[])[_action.Command, .. positional.Select(Quote), .. options]
-        );
+        string[] positional = GetPositionalValues();
+        List<string> options = FormatOptions();
+
+        List<string> words = [_action.Command];
+        if (positional.Any(static value => value.StartsWith('-')))
+        {
+            // A value that starts with a dash would be parsed as an option, unless it follows "--".
+            words.AddRange(options);
+            words.Add("--");
+            words.AddRange(positional.Select(Quote));
+        }
+        else
+        {
+            words.AddRange(positional.Select(Quote));
+            words.AddRange(options);
+        }
+
+        return string.Join(' ', words);
     }
 
-    private static string Quote(string value) =>
-        value.Length > 0 && value.All(static c => char.IsAsciiLetterOrDigit(c) || "+,-./:=@_".Contains(c))
-            ? value
-            : $"'{value.Replace("'", @"'\''")}'";
+    private string[] GetPositionalValues()
+    {
+        if (_action.Positional is not null)
+        {
+            return _action.Positional(this);
+        }
+
+        return [.. _action.Fields.Where(static field => !IsOption(field)).SelectMany(field => _values[field.Key])];
+    }
+
+    private List<string> FormatOptions()
+    {
+        List<string> options = [];
+        foreach (ActionField field in _action.Fields.Where(IsOption))
+        {
+            foreach (string value in _values[field.Key])
+            {
+                options.Add(FormatOption(field, value));
+            }
+        }
+
+        options.AddRange(_action.FixedOptions);
+        return options;
+    }
+
+    private static bool IsOption(ActionField field) => field.Syntax[0] == '-';
+
+    private static string FormatOption(ActionField field, string value)
+    {
+        if (field.Kind == FieldKind.Flag)
+        {
+            return field.Syntax;
+        }
+
+        // A value that starts with a dash is attached to its option, so that it is not parsed as another option.
+        char separator = value[0] == '-' ? '=' : ' ';
+        return $"{field.Syntax}{separator}{Quote(value)}";
+    }
+
+    private static string Quote(string value)
+    {
+        if (value.Length > 0 && value.All(IsSafeInShell))
+        {
+            return value;
+        }
+
+        string escaped = value.Replace("'", @"'\''");
+        return $"'{escaped}'";
+    }
+
+    private static bool IsSafeInShell(char character) =>
+        char.IsAsciiLetterOrDigit(character) || "+,-./:=@_".Contains(character);
 
     private static string GetText(JsonElement value)
     {
@@ -90,39 +161,75 @@ internal sealed class ActionArguments
         }
         catch (InvalidOperationException e)
         {
-            throw new FormatException(e.Message); // Half of a surrogate pair.
+            // The string contains half of a surrogate pair.
+            throw new FormatException(e.Message);
         }
     }
 
+    /// <summary>Validates an argument, and returns its values. There are none if it was not given.</summary>
     private static string[] Read(ActionField field, JsonElement value)
     {
-        string[]? texts = (field.Kind, value.ValueKind) switch
+        string[]? texts = ToTexts(field.Kind, value);
+        if (texts is null)
         {
-            (_, JsonValueKind.Undefined) or (FieldKind.Flag, JsonValueKind.False) => [],
-            (FieldKind.Flag, JsonValueKind.True) => ["true"],
-            (FieldKind.Text, JsonValueKind.String) => GetText(value) is { Length: > 0 } text ? [text] : [],
-            (FieldKind.List, JsonValueKind.Array)
-                when value.EnumerateArray().All(static v => v.ValueKind == JsonValueKind.String) =>
-            [
-                .. value.EnumerateArray().Select(GetText),
-            ],
-            _ => null,
-        };
+            throw InvalidArgument(field, $"must be a {field.Kind.ToString().ToLowerInvariant()}");
+        }
 
-        // Invisible characters could make the command that is shown and logged read like another one.
-        string? problem =
-            texts is null ? $"must be a {field.Kind.ToString().ToLowerInvariant()}"
-            : texts.Length == 0 && field.IsRequired ? "is required"
-            : texts.Any(static t => t.Length is 0 or > 1024 || t.Any(IsInvisible))
-                ? "must have 1 to 1024 printable characters"
-            : null;
-        return problem is null
-            ? texts!
-            : throw new AdminException(ErrorCode.InvalidArgument, $"the argument '{field.Key}' {problem}");
+        if (texts.Length == 0 && field.IsRequired)
+        {
+            throw InvalidArgument(field, "is required");
+        }
+
+        if (!texts.All(IsValidText))
+        {
+            throw InvalidArgument(field, $"must have 1 to {MaxValueLength} printable characters");
+        }
+
+        return texts;
     }
 
-    private static bool IsInvisible(char c) =>
-        char.GetUnicodeCategory(c)
+    /// <returns>Null if the JSON value has the wrong type for this kind of field.</returns>
+    private static string[]? ToTexts(FieldKind kind, JsonElement value)
+    {
+        if (value.ValueKind == JsonValueKind.Undefined)
+        {
+            return [];
+        }
+
+        if (kind == FieldKind.Flag && value.ValueKind is JsonValueKind.True or JsonValueKind.False)
+        {
+            return value.GetBoolean() ? ["true"] : [];
+        }
+
+        if (kind == FieldKind.Text && value.ValueKind == JsonValueKind.String)
+        {
+            string text = GetText(value);
+            return text.Length > 0 ? [text] : [];
+        }
+
+        if (kind == FieldKind.List && IsArrayOfStrings(value))
+        {
+            return [.. value.EnumerateArray().Select(GetText)];
+        }
+
+        return null;
+    }
+
+    private static bool IsArrayOfStrings(JsonElement value) =>
+        value.ValueKind == JsonValueKind.Array
+        && value.EnumerateArray().All(static item => item.ValueKind == JsonValueKind.String);
+
+    private static AdminException InvalidArgument(ActionField field, string problem) =>
+        new(ErrorCode.InvalidArgument, $"the argument '{field.Key}' {problem}");
+
+    /// <summary>
+    /// Invisible characters are refused, because they could make the command that is shown and logged read like another
+    /// one.
+    /// </summary>
+    private static bool IsValidText(string text) => text.Length is > 0 and <= MaxValueLength && !text.Any(IsInvisible);
+
+    private static bool IsInvisible(char character) =>
+        char.GetUnicodeCategory(character)
             is UnicodeCategory.Control
                 or UnicodeCategory.Format
                 or UnicodeCategory.LineSeparator

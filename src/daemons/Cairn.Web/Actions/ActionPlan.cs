@@ -3,14 +3,14 @@ using Cairn.Web.Api;
 namespace Cairn.Web.Actions;
 
 /// <param name="Admin">The connection, which acts for the user.</param>
-/// <param name="Token">Limits the planning, but not the action.</param>
+/// <param name="Token">Limits the time for planning. The action itself has the token of its job.</param>
 internal sealed record PlanContext(CairnAdmin Admin, ActionArguments Arguments, CancellationToken Token)
 {
     public string this[string key] => Arguments[key];
 }
 
 /// <summary>The monitors' answer to whether a change is safe now. They check again when it is made.</summary>
-/// <param name="Refusal">Null if it is.</param>
+/// <param name="Refusal">Why the change is not safe, or null if it is safe.</param>
 internal sealed record Verdict(string? Refusal);
 
 internal sealed record ActionPreview(
@@ -21,7 +21,7 @@ internal sealed record ActionPreview(
     string? Identity
 );
 
-/// <summary>What an action would do, and the code that does it to the very things that were looked at.</summary>
+/// <summary>What an action would do, and the code that does it to the same objects that were examined.</summary>
 /// <param name="Run">Returns the message for the user.</param>
 /// <param name="Effects">Sentences for the user. A destructive action says what will be lost.</param>
 internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IReadOnlyList<string> Effects)
@@ -34,28 +34,43 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     /// <summary>The ID behind that name. It differs if the name has been reused since the preview.</summary>
     public string? Identity { get; init; }
 
+    /// <summary>Creates a plan for a command whose reply is the message for the user.</summary>
     public static ActionPlan For(
         Func<CancellationToken, Task<CommandOutcome>> change,
         params IReadOnlyList<string> effects
-    ) => new(async job => (await change(job.Token)).Message is { Length: > 0 } message ? message : "done", effects);
+    )
+    {
+        return new ActionPlan(RunChangeAsync, effects);
 
-    /// <param name="message">What to report after the change.</param>
+        async Task<string> RunChangeAsync(JobContext job)
+        {
+            CommandOutcome outcome = await change(job.Token);
+            return string.IsNullOrEmpty(outcome.Message) ? "done" : outcome.Message;
+        }
+    }
+
+    /// <summary>Creates a plan for a change that reports a fixed message when it has succeeded.</summary>
     public static ActionPlan WithResult(
         Func<CancellationToken, Task> change,
         string message,
         params IReadOnlyList<string> effects
-    ) =>
-        new(
-            async job =>
-            {
-                await change(job.Token);
-                return message;
-            },
-            effects
-        );
+    )
+    {
+        return new ActionPlan(RunChangeAsync, effects);
 
+        async Task<string> RunChangeAsync(JobContext job)
+        {
+            await change(job.Token);
+            return message;
+        }
+    }
+
+    /// <summary>Lets a planning method that does not query the cluster return its plan directly.</summary>
     public static implicit operator Task<ActionPlan>(ActionPlan plan) => Task.FromResult(plan);
 
+    /// <summary>
+    /// Throws unless the user has typed the name to confirm, and the name still refers to what was previewed.
+    /// </summary>
     public void RequireConsent(ActionRequest request)
     {
         if (Confirm is not null && request.Confirm != Confirm)
@@ -80,16 +95,19 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     /// </param>
     public async Task<string> RunAsync(CairnAdmin admin, string command, bool needsAudit, JobContext job)
     {
-        await (needsAudit ? admin.Cluster.AuditAsync(command, job.Token) : Task.CompletedTask);
+        if (needsAudit)
+        {
+            await admin.Cluster.AuditAsync(command, job.Token);
+        }
+
         try
         {
             return await Run(job);
         }
         catch (Exception e) when (needsAudit && !job.Token.IsCancellationRequested)
         {
-            await admin
-                .Cluster.AuditAsync($"{command} # failed: {ApiHandler.Explain(e).Code}", job.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            string failure = $"{command} # failed: {ApiHandler.Explain(e).Code}";
+            await admin.Cluster.AuditAsync(failure, job.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
     }

@@ -13,58 +13,110 @@ internal static class BackupActions
 {
     private static readonly ActionField Target = Text("target", "Target");
     private static readonly ActionField Policy = Text("policy", "Policy");
+    private static readonly ActionField NewVolume = Text("--volume", "New volume", "POOL/NAME").Required();
+    private static readonly ActionField Rules = List("rules", "Keep", "hourly=24 daily=7");
+    private static readonly ActionField Sources = List("--from", "Pools or volumes").Required();
 
     public static ConsoleAction[] All { get; } =
-    [new("backup create", "Back up now", [Target, VolumeActions.Volume], static async c =>
+    [
+        new("backup create", "Back up now", [Target, VolumeActions.Volume], PlanBackupAsync) { IsLong = true },
+        new("backup restore", "Restore backup", [Target, Text("backup", "Backup"), NewVolume], PlanRestoreAsync)
         {
-            VolumeInfo volume = (await VolumeActions.FindAsync(c)).Volume;
-            BackupTarget target = (await (await OpenAsync(c, c.Token)).ListTargetsAsync(c.Token)).FirstOrDefault(t =>
-                t.Name == c["target"]
-            ) ?? throw new AdminException(ErrorCode.NotFound, $"target '{c["target"]}' does not exist");
-            return new(
-                async job =>
-                    $"backed up {volume}; read "
-                    + FormatBytes(
-                        (
-                            await (await OpenAsync(c, job.Token)).CreateAsync(
-                                c["target"],
-                                volume,
-                                false,
-                                job.Progress,
-                                job.Token
-                            )
-                        ).Sum(static result => result.ReadBytes)
-                    ),
-                $"The changes since its last backup are copied to {target.Url}."
-            )
-            {
-                Identity = $"{volume.Id} {target.Url}",
-            };
-        }) { IsLong = true }, new("backup restore", "Restore backup", [Target, Text("backup", "Backup"), Text("--volume", "New volume", "POOL/NAME").Required()], static async c =>
-        {
-            VolumePath path = ParsePath(c["volume"]);
-            using BackupRepository target = await (await OpenAsync(c, c.Token)).OpenTargetAsync(c["target"], c.Token);
-            BackupInfo backup = await target.GetAsync(c["backup"], c.Token);
-            return new(
-                job => RestoreAsync(c, path, job),
-                $"The new volume gets the state of {backup.Volume} at {backup.Created:u}."
-            );
-        }) { IsLong = true }, new("backup policy add", "Add policy", [Policy, Target, List("rules", "Keep", "hourly=24 daily=7"), List("--from", "Pools or volumes").Required()], static c => ActionPlan.WithResult(token => c.Admin.Backups.AddPolicyAsync(new(c["policy"], c["target"], c.Arguments.GetList("rules"), c.Arguments.GetList("from"), new Dictionary<string, string>()), replace: false, token), $"added policy {c["policy"]}", "The service cairn-backup carries it out, and gets read access to these pools.")), new("backup policy rm", "Remove policy", [Policy], static c => ActionPlan.WithResult(async token => await (await OpenAsync(c, token)).RemovePolicyAsync(c["policy"], token), $"removed policy {c["policy"]}", "Its volumes are no longer backed up. The existing backups are kept.") with { Confirm = c["policy"] })];
+            IsLong = true,
+        },
+        new("backup policy add", "Add policy", [Policy, Target, Rules, Sources], PlanNewPolicyAsync),
+        new("backup policy rm", "Remove policy", [Policy], PlanPolicyRemovalAsync),
+    ];
 
-    private static Task<BackupCatalog> OpenAsync(PlanContext c, CancellationToken token) =>
-        c.Admin.Backups.OpenAsync(create: false, token);
-
-    private static async Task<string> RestoreAsync(PlanContext c, VolumePath path, JobContext job)
+    private static async Task<ActionPlan> PlanBackupAsync(PlanContext context)
     {
-        using BackupRepository target = await (await OpenAsync(c, job.Token)).OpenTargetAsync(c["target"], job.Token);
-        VolumePool pool = await c.Admin.Volumes.OpenPoolAsync(path.Pool, job.Token);
-        await target.RestoreAsync(
-            await target.GetAsync(c["backup"], job.Token),
-            pool,
-            path.Name,
+        (_, VolumeInfo volume) = await VolumeActions.FindAsync(context);
+
+        string targetName = context["target"];
+        BackupCatalog catalog = await OpenCatalogAsync(context, context.Token);
+        IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(context.Token);
+        BackupTarget target = targets.FirstOrDefault(t => t.Name == targetName)
+            ?? throw new AdminException(ErrorCode.NotFound, $"target '{targetName}' does not exist");
+
+        string effect = $"The changes since its last backup are copied to {target.Url}.";
+        return new ActionPlan(job => BackUpAsync(context, volume, job), effect)
+        {
+            Identity = $"{volume.Id} {target.Url}",
+        };
+    }
+
+    private static async Task<string> BackUpAsync(PlanContext context, VolumeInfo volume, JobContext job)
+    {
+        BackupCatalog catalog = await OpenCatalogAsync(context, job.Token);
+        IReadOnlyList<BackupResult> results = await catalog.CreateAsync(
+            context["target"],
+            volume,
+            isFull: false,
             job.Progress,
             job.Token
         );
+
+        long readBytes = results.Sum(static result => result.ReadBytes);
+        return $"backed up {volume}; read {FormatBytes(readBytes)}";
+    }
+
+    private static async Task<ActionPlan> PlanRestoreAsync(PlanContext context)
+    {
+        VolumePath path = ParsePath(context["volume"]);
+        BackupCatalog catalog = await OpenCatalogAsync(context, context.Token);
+        using BackupRepository target = await catalog.OpenTargetAsync(context["target"], context.Token);
+        BackupInfo backup = await target.GetAsync(context["backup"], context.Token);
+
+        return new ActionPlan(
+            job => RestoreAsync(context, path, job),
+            $"The new volume gets the state of {backup.Volume} at {backup.Created:u}."
+        );
+    }
+
+    private static async Task<string> RestoreAsync(PlanContext context, VolumePath path, JobContext job)
+    {
+        BackupCatalog catalog = await OpenCatalogAsync(context, job.Token);
+        using BackupRepository target = await catalog.OpenTargetAsync(context["target"], job.Token);
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, job.Token);
+        BackupInfo backup = await target.GetAsync(context["backup"], job.Token);
+
+        await target.RestoreAsync(backup, pool, path.Name, job.Progress, job.Token);
         return $"restored the backup to {path}";
     }
+
+    private static Task<ActionPlan> PlanNewPolicyAsync(PlanContext context)
+    {
+        BackupPolicy policy = new(
+            Name: context["policy"],
+            Target: context["target"],
+            Rules: context.Arguments.GetList("rules"),
+            Sources: context.Arguments.GetList("from"),
+            Labels: new Dictionary<string, string>()
+        );
+        return ActionPlan.WithResult(
+            token => context.Admin.Backups.AddPolicyAsync(policy, replace: false, token),
+            $"added policy {policy.Name}",
+            "The service cairn-backup carries it out, and gets read access to these pools."
+        );
+    }
+
+    private static Task<ActionPlan> PlanPolicyRemovalAsync(PlanContext context)
+    {
+        string policy = context["policy"];
+        ActionPlan plan = ActionPlan.WithResult(
+            RemoveAsync,
+            $"removed policy {policy}",
+            "Its volumes are no longer backed up. The existing backups are kept."
+        );
+        return plan with { Confirm = policy };
+
+        async Task RemoveAsync(CancellationToken token)
+        {
+            BackupCatalog catalog = await OpenCatalogAsync(context, token);
+            await catalog.RemovePolicyAsync(policy, token);
+        }
+    }
+
+    private static Task<BackupCatalog> OpenCatalogAsync(PlanContext context, CancellationToken token) =>
+        context.Admin.Backups.OpenAsync(create: false, token);
 }

@@ -1,8 +1,10 @@
 using Cairn.Admin.Auth;
 using Cairn.Admin.Config;
 using Cairn.Admin.Operations;
+using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
 using Cairn.Admin.Status;
+using Cairn.Admin.Volumes;
 using static Cairn.Web.Actions.ActionField;
 
 namespace Cairn.Web.Actions;
@@ -32,230 +34,309 @@ internal static class ClusterActions
         ),
         Text("osd", "OSD capabilities", "allow rw pool=NAME", "profile pool-owner pool=NAME", "allow *").Optional(),
     ];
+    private static readonly ActionField[] NewPool =
+    [
+        Text("pool", "Name"),
+        Text("--size", "Replicas", "3", "2"),
+        Text("--erasure", "Or erasure coding, as K+M", "4+2", "2+2", "8+3"),
+        Text("--rule", "CRUSH rule"),
+    ];
+    private static readonly ActionField Setting = Text("setting", "Setting", PoolAdmin.SettingNames);
+    private static readonly ActionField Value = Text("value", "Value");
 
     public static ConsoleAction[] All { get; } =
     [
-        new(
-            "pool create",
-            "Create pool",
-            [
-                Text("pool", "Name"),
-                Text("--size", "Replicas", "3", "2"),
-                Text("--erasure", "Or erasure coding, as K+M", "4+2", "2+2", "8+3"),
-                Text("--rule", "CRUSH rule"),
-            ],
-            PlanPoolAsync
-        ),
-        new(
-            "pool set",
-            "Change setting",
-            [Pool, Text("setting", "Setting", PoolAdmin.SettingNames), Text("value", "Value")],
-            PlanSettingAsync
-        ),
+        new("pool create", "Create pool", NewPool, PlanNewPoolAsync),
+        new("pool set", "Change setting", [Pool, Setting, Value], PlanSettingAsync),
         new("pool rm", "Remove pool", [Pool], PlanPoolRemovalAsync)
         {
-            Positional = static a => [a["pool"], a["pool"]],
+            Positional = static arguments => [arguments["pool"], arguments["pool"]],
             FixedOptions = ["--yes-i-really-mean-it"],
         },
-        new("health mute", "Mute", [Check, Text("--ttl", "For how long", "1h", "1d")], static c =>
-        {
-            TimeSpan duration = QuantityParser.ParseDuration(c.Arguments.Find("ttl") ?? "0")
-                ?? throw new FormatException($"invalid duration '{c["ttl"]}': expected a value such as 10m or 2h");
-            return ActionPlan.For(
-                token => c.Admin.Cluster.MuteAsync(c["code"], duration, false, token),
-                "The check no longer affects the cluster's health, unless it gets worse. The problem remains."
-            );
-        }),
-        new("health unmute", "Unmute", [Check], static c =>
-            ActionPlan.For(token => c.Admin.Cluster.UnmuteAsync(c["code"], token))
-        ),
-        new("crash archive", "Archive crash reports", [], static c =>
-            ActionPlan.For(
-                token => c.Admin.Cluster.ArchiveCrashesAsync([], token),
-                "The reports are kept, but no longer raise a warning."
-            )
-        )
-        {
-            FixedOptions = ["--all"],
-        },
-        new("encryption set-mode secure", "Encrypt the network", [], static c =>
-            ActionPlan.For(
-                token => c.Admin.Encryption.SetModeAsync(true, token),
-                "Daemons and clients switch to TLS without a restart. That costs CPU time."
-            )
-        ),
-        new("config set", "Set option", [.. Option, Text("value", "Value")], static c =>
-            ActionPlan.For(
-                token => c.Admin.Config.SetAsync(c["who"], c["option"], c["value"], token),
-                [
-                    .. ConfigAdmin
-                        .Describe()
-                        .Where(o => o.Name == c["option"])
-                        .SelectMany(static o =>
-                            new[]
-                            {
-                                o.Description,
-                                o.RequiresRestart
-                                    ? "It takes effect when the daemons are restarted."
-                                    : "It takes effect within seconds.",
-                            }
-                        ),
-                ]
-            )
-        ),
-        new("config rm", "Reset option", Option, static c =>
-            ActionPlan.For(
-                token => c.Admin.Config.RemoveAsync(c["who"], c["option"], token),
-                "The configuration file or the default applies again."
-            )
-        ),
-        new("auth add", "Add client", Capabilities, static c =>
-            ActionPlan.For(
-                token => c.Admin.Auth.AddClientAsync(c["client"], new(c["mon"], c["osd"]), token),
-                "A person needs a name that begins with client.web-, and a link from `cairn web login --user`. A program needs a token "
-                    + "from `cairn auth token`.",
-                DescribeOsdAccess(c)
-            )
-        )
-        {
-            Positional = FormatCapabilities,
-        },
-        new("auth caps", "Change role", Capabilities, static c =>
-            ActionPlan.For(
-                token => c.Admin.Auth.SetCapabilitiesAsync(c["client"], new(c["mon"], c["osd"]), false, token),
-                $"These replace all capabilities of {GetOtherClient(c)}. Its sessions in the console end.",
-                DescribeOsdAccess(c)
-            )
-        )
-        {
-            Positional = FormatCapabilities,
-        },
-        new("auth rm", "Remove client", [Client], static async c =>
-        {
-            ClientInfo client = await c.Admin.Auth.GetClientAsync(GetOtherClient(c), c.Token);
-            return ActionPlan.For(
-                token => c.Admin.Auth.RemoveClientAsync(client.Entity, false, token),
-                $"Its capabilities, its secrets and its {Pluralize(client.Certificates.Count, "known certificate")} are lost. "
-                    + "Programs that use it lose access at once."
-            ) with
-            {
-                Confirm = client.Entity,
-            };
-        }),
+        new("health mute", "Mute", [Check, Text("--ttl", "For how long", "1h", "1d")], PlanMuteAsync),
+        new("health unmute", "Unmute", [Check], PlanUnmuteAsync),
+        new("crash archive", "Archive crash reports", [], PlanCrashArchiveAsync) { FixedOptions = ["--all"] },
+        new("encryption set-mode secure", "Encrypt the network", [], PlanEncryptionAsync),
+        new("config set", "Set option", [.. Option, Value], PlanSetOptionAsync),
+        new("config rm", "Reset option", Option, PlanResetOptionAsync),
+        new("auth add", "Add client", Capabilities, PlanNewClientAsync) { Positional = FormatCapabilities },
+        new("auth caps", "Change role", Capabilities, PlanRoleChangeAsync) { Positional = FormatCapabilities },
+        new("auth rm", "Remove client", [Client], PlanClientRemovalAsync),
     ];
 
-    private static string DescribeOsdAccess(PlanContext c) =>
-        c.Arguments.IsSet("osd") ? "It can access stored data as specified."
-        : c["mon"].Contains("pool=", StringComparison.Ordinal)
-            ? "**This role works only if you repeat it as the OSD capabilities.**"
-        : "It cannot access stored data.";
-
-    private static async Task<ActionPlan> PlanSettingAsync(PlanContext c)
+    private static async Task<ActionPlan> PlanNewPoolAsync(PlanContext context)
     {
-        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(c);
-        (string setting, string value) = (c["setting"], c["value"]);
-        string now = (await c.Admin.Pools.GetSettingsAsync(pool.Name, setting, c.Token))[setting];
+        string name = context["pool"];
+        int? size = checked((int?)context.Arguments.GetNumber("size"));
+        ErasureProfile? erasure = context.Arguments.IsSet("erasure") ? ErasureProfile.Parse(context["erasure"]) : null;
+        PoolLayout layout = new(Size: size, CrushRule: context.Arguments.Find("rule")) { Erasure = erasure };
+
+        PoolPreview preview = await context.Admin.Previews.CreatePoolAsync(name, layout, context.Token);
+        SpaceUsage space = await context.Admin.Cluster.GetSpaceUsageAsync(context.Token);
+
+        ActionPlan plan = ActionPlan.For(token => context.Admin.Pools.CreateAsync(name, layout, force: false, token));
+        if (preview.Refusal is not null)
+        {
+            return plan with { Verdict = new Verdict(preview.Refusal) };
+        }
+
+        return plan with
+        {
+            Effects = DescribeNewPool(preview, space.AvailableBytes),
+        };
+    }
+
+    private static string[] DescribeNewPool(PoolPreview pool, ulong freeBytes)
+    {
+        string failedDomain = $"failed {pool.FailureDomain}";
+        string durability =
+            pool.FailuresWithoutLoss == 0
+                ? "It loses data when any one of its disks fails."
+                : $"It survives {Pluralize(pool.FailuresWithoutLoss, failedDomain)} without losing data.";
+        string availability =
+            pool.FailuresWithoutOutage == 0
+                ? $"Its I/O blocks while any {pool.FailureDomain} is down."
+                : $"Its I/O continues with {Pluralize(pool.FailuresWithoutOutage, failedDomain)}.";
+        string capacity =
+            $"Each GiB takes {pool.Overhead:0.##} GiB of disk space. "
+            + $"The free space holds at most {FormatBytes(freeBytes / pool.Overhead)}.";
+        return [durability, availability, capacity];
+    }
+
+    private static async Task<ActionPlan> PlanSettingAsync(PlanContext context)
+    {
+        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(context);
+        string setting = context["setting"];
+        string value = context["value"];
+        IReadOnlyDictionary<string, string> settings = await context.Admin.Pools.GetSettingsAsync(
+            pool.Name,
+            setting,
+            context.Token
+        );
+        string current = settings[setting];
+
+        bool isWeaker = ReducesRedundancy(setting, current, value);
+        string warning = "";
+        if (isWeaker)
+        {
+            warning = "The pool then survives fewer failures.";
+        }
+        else if (IsQuotaAlreadyReached(setting, value, usage))
+        {
+            warning = "**The pool is then full, and writes block.**";
+        }
+
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Pools.SetAsync(pool, setting, value, token),
+            $"It is {current} now. {warning}"
+        );
+        plan = plan with { Confirm = isWeaker ? pool.Name : null, Identity = $"{pool.Id}" };
+
+        ChangePreview preview = await context.Admin.Previews.SetPoolAsync(pool.Name, setting, value, context.Token);
+        return OsdActions.Describe(plan, preview);
+    }
+
+    private static bool ReducesRedundancy(string setting, string current, string value)
+    {
+        if (setting is not ("size" or "min_size"))
+        {
+            return false;
+        }
+
+        return int.TryParse(value, out int copies) && copies < int.Parse(current, provider: null);
+    }
+
+    /// <summary>Whether the setting is a quota, and the pool already uses at least its new value.</summary>
+    private static bool IsQuotaAlreadyReached(string setting, string value, PoolUsage? usage)
+    {
         ulong? used = setting switch
         {
             "quota_max_bytes" => usage?.Bytes,
             "quota_max_objects" => usage?.Objects,
             _ => null,
         };
-        bool isWeaker =
-            setting is "size" or "min_size" && int.TryParse(value, out int copies) && copies < int.Parse(now, null);
-        string effect =
-            isWeaker ? "The pool then survives fewer failures."
-            : QuantityParser.ParseBytes(value) is > 0 and var quota && (ulong)quota <= used
-                ? "**The pool is then full, and writes block.**"
-            : "";
-        ActionPlan plan = ActionPlan.For(
-            token => c.Admin.Pools.SetAsync(pool, setting, value, token),
-            $"It is {now} now. {effect}"
+        long quota = QuantityParser.ParseBytes(value) ?? 0;
+        return quota > 0 && used is not null && (ulong)quota <= used;
+    }
+
+    private static async Task<ActionPlan> PlanPoolRemovalAsync(PlanContext context)
+    {
+        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(context);
+        IReadOnlyList<VolumeReport> volumes = await context.Admin.Volumes.ListAsync(pool.Name, context.Token);
+
+        // The usage counts a PG that no OSD has reported as empty, so it could understate the loss.
+        IReadOnlyList<PgReport> unreported = await context.Admin.Pgs.ListAsync(
+            pool: pool.Name,
+            states: ["unknown"],
+            cancellationToken: context.Token
         );
-        return OsdActions.Describe(
-            plan with
-            {
-                Confirm = isWeaker ? pool.Name : null,
-                Identity = $"{pool.Id}",
-            },
-            await c.Admin.Previews.SetPoolAsync(pool.Name, setting, value, c.Token)
-        );
-    }
-
-    private static async Task<(PoolInfo Pool, PoolUsage? Usage)> FindPoolAsync(PlanContext c)
-    {
-        PoolInfo pool = (await c.Admin.Pools.ListAsync(c.Token)).FirstOrDefault(p => p.Name == c["pool"])
-            ?? throw new AdminException(ErrorCode.PoolNotFound, $"pool '{c["pool"]}' does not exist");
-        return (pool, (await c.Admin.Cluster.GetSpaceUsageAsync(c.Token)).Pools.FirstOrDefault(p => p.Id == pool.Id));
-    }
-
-    private static string[] FormatCapabilities(ActionArguments a) =>
-        [a["client"], "mon", a["mon"], .. a.IsSet("osd") ? ["osd", a["osd"]] : (string[])[]];
-
-    private static async Task<ActionPlan> PlanPoolAsync(PlanContext c)
-    {
-        PoolLayout layout = new(Size: checked((int?)c.Arguments.GetNumber("size")), CrushRule: c.Arguments.Find("rule"))
-        {
-            Erasure = c.Arguments.IsSet("erasure") ? ErasureProfile.Parse(c["erasure"]) : null,
-        };
-        PoolPreview pool = await c.Admin.Previews.CreatePoolAsync(c["pool"], layout, c.Token);
-        ulong free = (await c.Admin.Cluster.GetSpaceUsageAsync(c.Token)).AvailableBytes;
-        string Count(int failures) => Pluralize(failures, $"failed {pool.FailureDomain}");
-        return ActionPlan.For(
-            token => c.Admin.Pools.CreateAsync(c["pool"], layout, false, token),
-            pool.Refusal is not null
-                ? []
-                :
-                [
-                    pool.FailuresWithoutLoss == 0
-                        ? "It loses data when any one of its disks fails."
-                        : $"It survives {Count(pool.FailuresWithoutLoss)} without losing data.",
-                    pool.FailuresWithoutOutage == 0
-                        ? $"Its I/O blocks while any {pool.FailureDomain} is down."
-                        : $"Its I/O continues with {Count(pool.FailuresWithoutOutage)}.",
-                    $"Each GiB takes {pool.Overhead:0.##} GiB of disk space. The free space holds at most {FormatBytes(free / pool.Overhead)}.",
-                ]
-        ) with
-        {
-            Verdict = pool.Refusal is null ? null : new(pool.Refusal),
-        };
-    }
-
-    private static async Task<ActionPlan> PlanPoolRemovalAsync(PlanContext c)
-    {
-        (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(c);
-        int volumes = (await c.Admin.Volumes.ListAsync(pool.Name, c.Token)).Count;
-
-        // A PG that no OSD has reported counts as empty.
-        bool isKnown =
-            (await c.Admin.Pgs.ListAsync(pool: pool.Name, states: ["unknown"], cancellationToken: c.Token)).Count == 0;
         string amount =
-            isKnown && usage is not null
+            unreported.Count == 0 && usage is not null
                 ? $"{FormatBytes(usage.Bytes)} in {usage.Objects} objects"
                 : "an unknown amount of data, as the OSDs have not reported all PGs";
-        return ActionPlan.For(
-            token => c.Admin.Pools.RemoveAsync(pool, token),
+
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Pools.RemoveAsync(pool, token),
             $"Everything in the pool is lost for good: {amount}.",
-            pool.Name switch
-            {
-                "s3" => "That includes all S3 users, keys and buckets.",
-                Backups.BackupCatalog.PoolName =>
-                    "That includes all backup policies and targets, with their encryption keys.",
-                _ =>
-                    $"That includes {Pluralize(volumes, "volume")}, all snapshots, the trash, and the data of any S3 buckets in it.",
-            }
-        ) with
-        {
-            Confirm = pool.Name,
-            Identity = $"{pool.Id}",
-        };
+            DescribePoolContents(pool.Name, volumes.Count)
+        );
+        return plan with { Confirm = pool.Name, Identity = $"{pool.Id}" };
     }
 
-    private static string GetOtherClient(PlanContext c) =>
-        c["client"] != WebAdmin.Client
-            ? c["client"]
-            : throw new AdminException(
+    private static string DescribePoolContents(string pool, int volumeCount)
+    {
+        if (pool == "s3")
+        {
+            return "That includes all S3 users, keys and buckets.";
+        }
+
+        if (pool == Backups.BackupCatalog.PoolName)
+        {
+            return "That includes all backup policies and targets, with their encryption keys.";
+        }
+
+        string volumes = Pluralize(volumeCount, "volume");
+        return $"That includes {volumes}, all snapshots, the trash, and the data of any S3 buckets in it.";
+    }
+
+    private static async Task<(PoolInfo Pool, PoolUsage? Usage)> FindPoolAsync(PlanContext context)
+    {
+        string name = context["pool"];
+        IReadOnlyList<PoolInfo> pools = await context.Admin.Pools.ListAsync(context.Token);
+        PoolInfo pool = pools.FirstOrDefault(p => p.Name == name)
+            ?? throw new AdminException(ErrorCode.PoolNotFound, $"pool '{name}' does not exist");
+
+        SpaceUsage space = await context.Admin.Cluster.GetSpaceUsageAsync(context.Token);
+        PoolUsage? usage = space.Pools.FirstOrDefault(p => p.Id == pool.Id);
+        return (pool, usage);
+    }
+
+    private static Task<ActionPlan> PlanMuteAsync(PlanContext context)
+    {
+        string ttl = context.Arguments.Find("ttl") ?? "0";
+        TimeSpan duration = QuantityParser.ParseDuration(ttl)
+            ?? throw new FormatException($"invalid duration '{context["ttl"]}': expected a value such as 10m or 2h");
+
+        return ActionPlan.For(
+            token => context.Admin.Cluster.MuteAsync(context["code"], duration, sticky: false, token),
+            "The check no longer affects the cluster's health, unless it gets worse. The problem remains."
+        );
+    }
+
+    private static Task<ActionPlan> PlanUnmuteAsync(PlanContext context) =>
+        ActionPlan.For(token => context.Admin.Cluster.UnmuteAsync(context["code"], token));
+
+    private static Task<ActionPlan> PlanCrashArchiveAsync(PlanContext context)
+    {
+        return ActionPlan.For(
+            token => context.Admin.Cluster.ArchiveCrashesAsync([], token),
+            "The reports are kept, but no longer raise a warning."
+        );
+    }
+
+    private static Task<ActionPlan> PlanEncryptionAsync(PlanContext context)
+    {
+        return ActionPlan.For(
+            token => context.Admin.Encryption.SetModeAsync(isSecure: true, token),
+            "Daemons and clients switch to TLS without a restart. That costs CPU time."
+        );
+    }
+
+    private static Task<ActionPlan> PlanSetOptionAsync(PlanContext context)
+    {
+        string name = context["option"];
+        List<string> effects = [];
+        foreach (OptionDescription option in ConfigAdmin.Describe().Where(o => o.Name == name))
+        {
+            string delay = option.RequiresRestart
+                ? "It takes effect when the daemons are restarted."
+                : "It takes effect within seconds.";
+            effects.Add(option.Description);
+            effects.Add(delay);
+        }
+
+        return ActionPlan.For(
+            token => context.Admin.Config.SetAsync(context["who"], name, context["value"], token),
+            effects
+        );
+    }
+
+    private static Task<ActionPlan> PlanResetOptionAsync(PlanContext context)
+    {
+        return ActionPlan.For(
+            token => context.Admin.Config.RemoveAsync(context["who"], context["option"], token),
+            "The configuration file or the default applies again."
+        );
+    }
+
+    private static Task<ActionPlan> PlanNewClientAsync(PlanContext context)
+    {
+        return ActionPlan.For(
+            token => context.Admin.Auth.AddClientAsync(context["client"], GetCapabilities(context), token),
+            "A person needs a name that begins with client.web-, and a link from `cairn web login --user`. "
+                + "A program needs a token from `cairn auth token`.",
+            DescribeOsdAccess(context)
+        );
+    }
+
+    private static Task<ActionPlan> PlanRoleChangeAsync(PlanContext context)
+    {
+        string client = GetOtherClient(context);
+        return ActionPlan.For(
+            token => context.Admin.Auth.SetCapabilitiesAsync(client, GetCapabilities(context), confirm: false, token),
+            $"These replace all capabilities of {client}. Its sessions in the console end.",
+            DescribeOsdAccess(context)
+        );
+    }
+
+    private static async Task<ActionPlan> PlanClientRemovalAsync(PlanContext context)
+    {
+        ClientInfo client = await context.Admin.Auth.GetClientAsync(GetOtherClient(context), context.Token);
+
+        string certificates = Pluralize(client.Certificates.Count, "known certificate");
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Auth.RemoveClientAsync(client.Entity, confirm: false, token),
+            $"Its capabilities, its secrets and its {certificates} are lost. Programs that use it lose access at once."
+        );
+        return plan with { Confirm = client.Entity };
+    }
+
+    private static ClientCapabilities GetCapabilities(PlanContext context) => new(context["mon"], context["osd"]);
+
+    private static string DescribeOsdAccess(PlanContext context)
+    {
+        if (context.Arguments.IsSet("osd"))
+        {
+            return "It can access stored data as specified.";
+        }
+
+        if (context["mon"].Contains("pool=", StringComparison.Ordinal))
+        {
+            return "**This role works only if you repeat it as the OSD capabilities.**";
+        }
+
+        return "It cannot access stored data.";
+    }
+
+    private static string[] FormatCapabilities(ActionArguments arguments)
+    {
+        string[] words = [arguments["client"], "mon", arguments["mon"]];
+        return arguments.IsSet("osd") ? [.. words, "osd", arguments["osd"]] : words;
+    }
+
+    /// <summary>Returns the client that the action names, and throws if that is the console's own client.</summary>
+    private static string GetOtherClient(PlanContext context)
+    {
+        string client = context["client"];
+        if (client == WebAdmin.Client)
+        {
+            throw new AdminException(
                 ErrorCode.Refused,
-                "this is the console's own client, and changing it could lock everyone out; use 'cairn web allow' or 'deny'"
+                "this is the console's own client, and changing it could lock everyone out; "
+                    + "use 'cairn web allow' or 'deny'"
             );
+        }
+
+        return client;
+    }
 }

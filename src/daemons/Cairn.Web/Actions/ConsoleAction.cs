@@ -61,13 +61,16 @@ internal sealed record ActionField(
 {
     public string Key => Syntax.TrimStart('-');
 
+    /// <summary>Creates a field with one value. A positional argument is required, and an option is not.</summary>
     public static ActionField Text(string syntax, string label, params IReadOnlyList<string> examples) =>
-        new(syntax, label, FieldKind.Text, syntax[0] != '-', examples);
+        new(syntax, label, FieldKind.Text, IsRequired: syntax[0] != '-', examples);
 
+    /// <summary>Creates a field with many values. A positional argument is required, and an option is not.</summary>
     public static ActionField List(string syntax, string label, params IReadOnlyList<string> examples) =>
-        new(syntax, label, FieldKind.List, syntax[0] != '-', examples);
+        new(syntax, label, FieldKind.List, IsRequired: syntax[0] != '-', examples);
 
-    public static ActionField Flag(string syntax, string label) => new(syntax, label, FieldKind.Flag, false, []);
+    public static ActionField Flag(string syntax, string label) =>
+        new(syntax, label, FieldKind.Flag, IsRequired: false, Examples: []);
 
     public ActionField Optional() => this with { IsRequired = false };
 

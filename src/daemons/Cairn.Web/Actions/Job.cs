@@ -30,8 +30,10 @@ internal sealed class Job
 
     public Job(string command, DateTimeOffset started, Func<bool> isAdmitted, Func<JobContext, Task<string>> run)
     {
-        (_command, _started, _isAdmitted) = (command, started, isAdmitted);
-        Result = run(new(_progress, _revoked.Token));
+        _command = command;
+        _started = started;
+        _isAdmitted = isAdmitted;
+        Result = run(new JobContext(_progress, _revoked.Token));
     }
 
     public Task<string> Result { get; }
@@ -41,17 +43,28 @@ internal sealed class Job
     /// </summary>
     public bool IsRevoked => _revoked.IsCancellationRequested;
 
-    public void CancelIfRevoked() => _ = !IsRevoked && !_isAdmitted() ? _revoked.CancelAsync() : null;
+    /// <summary>Cancels the job if its user no longer has the rights with which the session began.</summary>
+    public void CancelIfRevoked()
+    {
+        if (!IsRevoked && !_isAdmitted())
+        {
+            _ = _revoked.CancelAsync();
+        }
+    }
 
     public JobInfo Describe()
     {
-        (bool isRunning, bool hasFailed, string message) = Result.Status switch
+        // The status is read once, because the job can end at any time.
+        TaskStatus status = Result.Status;
+        bool hasFailed = status is TaskStatus.Faulted or TaskStatus.Canceled;
+        bool isRunning = !hasFailed && status != TaskStatus.RanToCompletion;
+        string message = status switch
         {
-            TaskStatus.RanToCompletion => (false, false, Result.Result),
-            TaskStatus.Faulted => (false, true, ApiHandler.Explain(Result.Exception!.InnerException!).Message),
-            TaskStatus.Canceled => (false, true, "it was interrupted; repeat it"),
-            _ => (true, false, ""),
+            TaskStatus.RanToCompletion => Result.Result,
+            TaskStatus.Faulted => ApiHandler.Explain(Result.Exception!.InnerException!).Message,
+            TaskStatus.Canceled => "it was interrupted; repeat it",
+            _ => "",
         };
-        return new($"cairn {_command}", _started, isRunning, hasFailed, message, _progress.Bytes);
+        return new JobInfo($"cairn {_command}", _started, isRunning, hasFailed, message, _progress.Bytes);
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Admin.Crush;
 using Cairn.Admin.Hosts;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
@@ -11,210 +12,322 @@ namespace Cairn.Web.Actions;
 /// </summary>
 internal static class OsdActions
 {
+    private const int MaxListedPgs = 20;
+
+    private static readonly TimeSpan ScrubTimeout = TimeSpan.FromHours(1);
+
     private static readonly ActionField Osds = List("osds", "OSDs or hosts", "osd.3 host2");
     private static readonly ActionField Host = Text("host", "Host");
+    private static readonly ActionField Flags = List("flags", "Flags", OsdManager.FlagNames);
+    private static readonly ActionField[] Replacement =
+    [
+        Text("osd", "OSD", "osd.3"),
+        Flag("--now", "Do not drain it first"),
+    ];
+    private static readonly ActionField[] NewHost =
+    [
+        Text("name", "Short host name"),
+        Flag("--monitor", "Run a monitor on it"),
+    ];
+    private static readonly ActionField[] Scrub =
+    [
+        List("targets", "Pools, PGs or OSDs; all if empty").Optional(),
+        Flag("--deep", "Read and verify all data"),
+        Flag("--repair", "Repair bad replicas"),
+    ];
 
     public static ConsoleAction[] All { get; } =
     [
-        new(
-            "osd replace",
-            "Replace disk",
-            [Text("osd", "OSD", "osd.3"), Flag("--now", "Do not drain it first")],
-            PlanReplacementAsync
-        )
-        {
-            FixedOptions = ["--no-wait"],
-        },
-        new("osd drain", "Drain", [Osds], static async c =>
-            Describe(
-                new(
-                    job => ReportAsync(c.Admin.Operations.DrainAsync(GetOsds(c), false, job.Token)),
-                    "The OSDs keep running, but store nothing afterward. Canceling the operation undoes this."
-                ),
-                await c.Admin.Previews.StartAsync(OperationType.Drain, GetOsds(c), false, c.Token)
-            )
-        ),
-        new("osd retire", "Retire", [Osds], static async c =>
-            Describe(
-                new(
-                    job => ReportAsync(c.Admin.Operations.RetireAsync(GetOsds(c), job.Token)),
-                    "The OSDs are drained, stopped and removed from the cluster for good. Their disks cannot rejoin without being wiped."
-                )
-                {
-                    Confirm = string.Join(' ', GetOsds(c)),
-                },
-                await c.Admin.Previews.StartAsync(OperationType.Retire, GetOsds(c), false, c.Token)
-            )
-        )
-        {
-            FixedOptions = ["--no-wait"],
-        },
-        new("osd out", "Mark out", [Osds], static async c =>
-            Describe(
-                ActionPlan.For(
-                    token => c.Admin.Osds.MarkOutAsync(GetOsds(c), false, token),
-                    "The OSDs stay out until they are marked in."
-                ),
-                await c.Admin.Previews.MarkAsync(GetOsds(c), isIn: false, c.Token)
-            )
-        ),
-        new("osd in", "Mark in", [Osds], static async c =>
-            Describe(
-                ActionPlan.For(token => c.Admin.Osds.MarkInAsync(GetOsds(c), false, token)),
-                await c.Admin.Previews.MarkAsync(GetOsds(c), isIn: true, c.Token)
-            )
-        ),
-        new("osd unset-group noout", "Unset noout", [Osds], static c =>
-            ActionPlan.For(
-                token => c.Admin.Osds.SetNoOutAsync(GetOsds(c), isSet: false, token),
-                "OSDs that stay down are marked out again."
-            )
-        ),
-        new("osd set", "Set flags", [List("flags", "Flags", OsdManager.FlagNames)], static c =>
-            ActionPlan.For(
-                token => c.Admin.Osds.ChangeFlagsAsync(c.Arguments.GetList("flags"), [], token),
-                c.Arguments.GetList("flags").Contains("pause")
-                    ? "All reads and writes of all clients block until the flag is unset."
-                    : "Flags suspend automatic reactions in the whole cluster, until they are unset."
-            )
-        ),
-        new("osd unset", "Unset flags", [List("flags", "Flags", OsdManager.FlagNames)], static c =>
-            ActionPlan.For(token => c.Admin.Osds.ChangeFlagsAsync([], c.Arguments.GetList("flags"), token))
-        ),
-        new("osd balance", "Balance", [], static async c =>
-            new(
-                async job =>
-                    $"moving {(await c.Admin.Balancer.BalanceAsync([], true, cancellationToken: job.Token)).Moves} PG replica(s)",
-                await c.Admin.Balancer.BalanceAsync([], apply: false, cancellationToken: c.Token) is { Moves: > 0 } plan
-                    ? $"{plan.Moves} of {plan.Replicas} PG replicas move to emptier OSDs."
-                    : "The PGs are already distributed evenly."
-            )
-        )
-        {
-            FixedOptions = ["--apply"],
-        },
-        new("host maintenance enter", "Start maintenance", [Host], static async c =>
-            Describe(
-                ActionPlan.WithResult(
-                    token => c.Admin.Hosts.EnterMaintenanceAsync(c["host"], false, token),
-                    $"{c["host"]} is in maintenance mode, and can be shut down",
-                    "The host can then be shut down. Its OSDs are not marked out, so its PGs have less redundancy until it is back."
-                ),
-                await c.Admin.Previews.SetMaintenanceAsync(c["host"], isEntering: true, c.Token)
-            )
-        ),
-        new("host maintenance exit", "End maintenance", [Host], static async c =>
-            Describe(
-                ActionPlan.WithResult(
-                    token => c.Admin.Hosts.ExitMaintenanceAsync(c["host"], false, token),
-                    $"{c["host"]} has left maintenance mode"
-                ),
-                await c.Admin.Previews.SetMaintenanceAsync(c["host"], isEntering: false, c.Token)
-            )
-        ),
-        new(
-            "host add",
-            "Add host",
-            [Text("name", "Short host name"), Flag("--monitor", "Run a monitor on it")],
-            static c => new ActionPlan(
-                async job =>
-                    $"On {c["name"]}, run this as root within an hour:\ncairn-bootstrap --join <<<"
-                    + (
-                        await c.Admin.Hosts.AddAsync(
-                            [c["name"]],
-                            new() { Monitor = c.Arguments.IsSet("monitor") },
-                            job.Token
-                        )
-                    )[0].Token,
-                "You get a command to run on the host. A host that runs OSDs is trusted with all data."
-            )
-        ),
-        new("operation cancel", "Cancel operation", [Text("id", "Operation")], static c =>
-            ActionPlan.For(
-                token => c.Admin.Operations.CancelAsync((ulong)c.Arguments.GetNumber("id")!, false, token),
-                "The weights of its OSDs are restored, and data that has moved moves back."
-            )
-        ),
-        new(
-            "scrub",
-            "Scrub",
-            [
-                List("targets", "Pools, PGs or OSDs; all if empty").Optional(),
-                Flag("--deep", "Read and verify all data"),
-                Flag("--repair", "Repair bad replicas"),
-            ],
-            static c => new ActionPlan(
-                job => ScrubAsync(c, job.Token),
-                "The replicas are compared while clients continue to work."
-            )
-        )
-        {
-            IsLong = true,
-        },
+        new("osd replace", "Replace disk", Replacement, PlanReplacementAsync) { FixedOptions = ["--no-wait"] },
+        new("osd drain", "Drain", [Osds], PlanDrainAsync),
+        new("osd retire", "Retire", [Osds], PlanRetirementAsync) { FixedOptions = ["--no-wait"] },
+        new("osd out", "Mark out", [Osds], PlanMarkOutAsync),
+        new("osd in", "Mark in", [Osds], PlanMarkInAsync),
+        new("osd unset-group noout", "Unset noout", [Osds], PlanUnsetNoOutAsync),
+        new("osd set", "Set flags", [Flags], PlanSetFlagsAsync),
+        new("osd unset", "Unset flags", [Flags], PlanUnsetFlagsAsync),
+        new("osd balance", "Balance", [], PlanBalanceAsync) { FixedOptions = ["--apply"] },
+        new("host maintenance enter", "Start maintenance", [Host], PlanEnterMaintenanceAsync),
+        new("host maintenance exit", "End maintenance", [Host], PlanExitMaintenanceAsync),
+        new("host add", "Add host", NewHost, PlanNewHostAsync),
+        new("operation cancel", "Cancel operation", [Text("id", "Operation")], PlanCancellationAsync),
+        new("scrub", "Scrub", Scrub, PlanScrubAsync) { IsLong = true },
     ];
 
-    private static string[] GetOsds(PlanContext c) => c.Arguments.GetList("osds");
-
-    private static async Task<string> ReportAsync(Task<OperationInfo> start) =>
-        $"operation {(await start).Id} has started";
-
-    public static ActionPlan Describe(ActionPlan plan, ChangePreview preview) =>
-        plan with
-        {
-            Verdict = new(preview.Refusal),
-            Effects = preview.Refusal is not null
-                ? plan.Effects
-                :
-                [
-                    preview.MovedPgs == 0
-                        ? "No data moves."
-                        : $"About {FormatBytes(preview.MovedBytes)} in {Pluralize((int)preview.MovedPgs, "PG")} moves.",
-                    .. plan.Effects,
-                ],
-        };
-
-    private static async Task<ActionPlan> PlanReplacementAsync(PlanContext c)
+    /// <summary>Adds the monitors' verdict to a plan and, unless they refuse it, how much data would move.</summary>
+    public static ActionPlan Describe(ActionPlan plan, ChangePreview preview)
     {
-        int id = OsdManager.ParseId(c["osd"])
-            ?? throw new FormatException($"invalid OSD '{c["osd"]}': expected a name such as osd.3");
-        OsdInfo osd = (await c.Admin.Osds.GetMapAsync(c.Token)).Osds.FirstOrDefault(o => o.Id == id)
+        Verdict verdict = new(preview.Refusal);
+        if (preview.Refusal is not null)
+        {
+            return plan with { Verdict = verdict };
+        }
+
+        string movement =
+            preview.MovedPgs == 0
+                ? "No data moves."
+                : $"About {FormatBytes(preview.MovedBytes)} in {Pluralize((int)preview.MovedPgs, "PG")} moves.";
+        return plan with { Verdict = verdict, Effects = [movement, .. plan.Effects] };
+    }
+
+    private static async Task<ActionPlan> PlanReplacementAsync(PlanContext context)
+    {
+        string name = context["osd"];
+        int id = OsdManager.ParseId(name)
+            ?? throw new FormatException($"invalid OSD '{name}': expected a name such as osd.3");
+
+        OsdMapInfo map = await context.Admin.Osds.GetMapAsync(context.Token);
+        OsdInfo osd = map.Osds.FirstOrDefault(o => o.Id == id)
             ?? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
-        HostInfo? host = (await c.Admin.Hosts.ListAsync(c.Token)).FirstOrDefault(h => h.Osds.Contains(id));
-        bool isNow = c.Arguments.IsSet("now");
+
+        IReadOnlyList<HostInfo> hosts = await context.Admin.Hosts.ListAsync(context.Token);
+        HostInfo? host = hosts.FirstOrDefault(h => h.Osds.Contains(id));
+
+        bool skipDrain = context.Arguments.IsSet("now");
+        string[] effects = DescribeReplacement(osd, host?.Host ?? "its host", skipDrain);
         ActionPlan plan = new(
-            job => ReportAsync(c.Admin.Operations.ReplaceAsync(id, isNow, job.Token)),
-            $"osd.{id} is {(!osd.Up ? "" : isNow ? "stopped and " : "drained, stopped and ")}destroyed as soon as the monitors find that "
-                + "no PG depends on it. Whatever is on its disk is then lost.",
-            osd.Up && !isNow
-                ? "All data keeps its redundancy meanwhile."
-                : "Its PGs have less redundancy until the new disk has been filled. If that will take long, also mark the OSD out.",
-            $"When the operation has completed, swap the disk, and run `cairn-bootstrap-osd --id {id} --block DISK` on "
-                + $"{host?.Host ?? "its host"}."
+            job => ReportAsync(context.Admin.Operations.ReplaceAsync(id, skipDrain, job.Token)),
+            effects
         )
         {
             Confirm = $"osd.{id}",
             Identity = $"{osd.Uuid}",
         };
-        return Describe(plan, await c.Admin.Previews.StartAsync(OperationType.Replace, [c["osd"]], isNow, c.Token));
+
+        ChangePreview preview = await context.Admin.Previews.StartAsync(
+            OperationType.Replace,
+            [name],
+            skipDrain,
+            context.Token
+        );
+        return Describe(plan, preview);
     }
 
-    private static async Task<string> ScrubAsync(PlanContext c, CancellationToken token)
+    private static string[] DescribeReplacement(OsdInfo osd, string host, bool skipDrain)
     {
-        ScrubDepth depth =
-            c.Arguments.IsSet("repair") ? ScrubDepth.Repair
-            : c.Arguments.IsSet("deep") ? ScrubDepth.Deep
-            : ScrubDepth.Shallow;
-        ScrubResult result = await c.Admin.Pgs.ScrubAsync(
-            c.Arguments.GetList("targets"),
-            depth,
-            TimeSpan.FromHours(1),
-            token
+        string firstSteps = "";
+        if (osd.Up)
+        {
+            firstSteps = skipDrain ? "stopped and " : "drained, stopped and ";
+        }
+
+        string loss =
+            $"osd.{osd.Id} is {firstSteps}destroyed as soon as the monitors find that no PG depends on it. "
+            + "Whatever is on its disk is then lost.";
+
+        bool isDrainedFirst = osd.Up && !skipDrain;
+        string redundancy = isDrainedFirst
+            ? "All data keeps its redundancy meanwhile."
+            : "Its PGs have less redundancy until the new disk has been filled. "
+                + "If that will take long, also mark the OSD out.";
+
+        string nextStep =
+            "When the operation has completed, swap the disk, "
+            + $"and run `cairn-bootstrap-osd --id {osd.Id} --block DISK` on {host}.";
+        return [loss, redundancy, nextStep];
+    }
+
+    private static async Task<ActionPlan> PlanDrainAsync(PlanContext context)
+    {
+        string[] osds = GetOsds(context);
+        ActionPlan plan = new(
+            job => ReportAsync(context.Admin.Operations.DrainAsync(osds, force: false, job.Token)),
+            "The OSDs keep running, but store nothing afterward. Canceling the operation undoes this."
         );
-        return result.Errors == 0
-            ? $"scrubbed {Pluralize(result.Pgs, "PG")}; all are consistent"
-            : throw new AdminException(
-                ErrorCode.Refused,
-                $"{result.Errors} error(s) remain in {string.Join(", ", result.Inconsistent.Take(20))}"
+
+        ChangePreview preview = await context.Admin.Previews.StartAsync(
+            OperationType.Drain,
+            osds,
+            skipDrain: false,
+            context.Token
+        );
+        return Describe(plan, preview);
+    }
+
+    private static async Task<ActionPlan> PlanRetirementAsync(PlanContext context)
+    {
+        string[] osds = GetOsds(context);
+        ActionPlan plan = new(
+            job => ReportAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
+            "The OSDs are drained, stopped and removed from the cluster for good. "
+                + "Their disks cannot rejoin without being wiped."
+        )
+        {
+            Confirm = string.Join(' ', osds),
+        };
+
+        ChangePreview preview = await context.Admin.Previews.StartAsync(
+            OperationType.Retire,
+            osds,
+            skipDrain: false,
+            context.Token
+        );
+        return Describe(plan, preview);
+    }
+
+    private static async Task<ActionPlan> PlanMarkOutAsync(PlanContext context)
+    {
+        string[] osds = GetOsds(context);
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Osds.MarkOutAsync(osds, force: false, token),
+            "The OSDs stay out until they are marked in."
+        );
+
+        ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: false, context.Token);
+        return Describe(plan, preview);
+    }
+
+    private static async Task<ActionPlan> PlanMarkInAsync(PlanContext context)
+    {
+        string[] osds = GetOsds(context);
+        ActionPlan plan = ActionPlan.For(token => context.Admin.Osds.MarkInAsync(osds, force: false, token));
+
+        ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: true, context.Token);
+        return Describe(plan, preview);
+    }
+
+    private static Task<ActionPlan> PlanUnsetNoOutAsync(PlanContext context)
+    {
+        return ActionPlan.For(
+            token => context.Admin.Osds.SetNoOutAsync(GetOsds(context), isSet: false, token),
+            "OSDs that stay down are marked out again."
+        );
+    }
+
+    private static Task<ActionPlan> PlanSetFlagsAsync(PlanContext context)
+    {
+        string[] flags = context.Arguments.GetList("flags");
+        string effect = flags.Contains("pause")
+            ? "All reads and writes of all clients block until the flag is unset."
+            : "Flags suspend automatic reactions in the whole cluster, until they are unset.";
+        return ActionPlan.For(token => context.Admin.Osds.ChangeFlagsAsync(set: flags, unset: [], token), effect);
+    }
+
+    private static Task<ActionPlan> PlanUnsetFlagsAsync(PlanContext context)
+    {
+        string[] flags = context.Arguments.GetList("flags");
+        return ActionPlan.For(token => context.Admin.Osds.ChangeFlagsAsync(set: [], unset: flags, token));
+    }
+
+    private static async Task<ActionPlan> PlanBalanceAsync(PlanContext context)
+    {
+        BalanceResult proposal = await context.Admin.Balancer.BalanceAsync(
+            pools: [],
+            apply: false,
+            cancellationToken: context.Token
+        );
+        string effect =
+            proposal.Moves > 0
+                ? $"{proposal.Moves} of {proposal.Replicas} PG replicas move to emptier OSDs."
+                : "The PGs are already distributed evenly.";
+        return new ActionPlan(BalanceAsync, effect);
+
+        async Task<string> BalanceAsync(JobContext job)
+        {
+            BalanceResult result = await context.Admin.Balancer.BalanceAsync(
+                pools: [],
+                apply: true,
+                cancellationToken: job.Token
             );
+            return $"moving {result.Moves} PG replica(s)";
+        }
+    }
+
+    private static async Task<ActionPlan> PlanEnterMaintenanceAsync(PlanContext context)
+    {
+        string host = context["host"];
+        ActionPlan plan = ActionPlan.WithResult(
+            token => context.Admin.Hosts.EnterMaintenanceAsync(host, force: false, token),
+            $"{host} is in maintenance mode, and can be shut down",
+            "The host can then be shut down. "
+                + "Its OSDs are not marked out, so its PGs have less redundancy until it is back."
+        );
+
+        ChangePreview preview = await context.Admin.Previews.SetMaintenanceAsync(host, isEntering: true, context.Token);
+        return Describe(plan, preview);
+    }
+
+    private static async Task<ActionPlan> PlanExitMaintenanceAsync(PlanContext context)
+    {
+        string host = context["host"];
+        ActionPlan plan = ActionPlan.WithResult(
+            token => context.Admin.Hosts.ExitMaintenanceAsync(host, force: false, token),
+            $"{host} has left maintenance mode"
+        );
+
+        ChangePreview preview = await context.Admin.Previews.SetMaintenanceAsync(
+            host,
+            isEntering: false,
+            context.Token
+        );
+        return Describe(plan, preview);
+    }
+
+    private static Task<ActionPlan> PlanNewHostAsync(PlanContext context)
+    {
+        return new ActionPlan(
+            job => AddHostAsync(context, job.Token),
+            "You get a command to run on the host. A host that runs OSDs is trusted with all data."
+        );
+    }
+
+    private static async Task<string> AddHostAsync(PlanContext context, CancellationToken token)
+    {
+        string name = context["name"];
+        HostJoinOptions options = new() { Monitor = context.Arguments.IsSet("monitor") };
+        IReadOnlyList<HostToken> joinTokens = await context.Admin.Hosts.AddAsync([name], options, token);
+        return $"On {name}, run this as root within an hour:\ncairn-bootstrap --join <<<{joinTokens[0].Token}";
+    }
+
+    private static Task<ActionPlan> PlanCancellationAsync(PlanContext context)
+    {
+        return ActionPlan.For(CancelAsync, "The weights of its OSDs are restored, and data that has moved moves back.");
+
+        Task<CommandOutcome> CancelAsync(CancellationToken token)
+        {
+            ulong id = (ulong)context.Arguments.GetNumber("id")!;
+            return context.Admin.Operations.CancelAsync(id, force: false, token);
+        }
+    }
+
+    private static Task<ActionPlan> PlanScrubAsync(PlanContext context)
+    {
+        return new ActionPlan(
+            job => ScrubAsync(context, job.Token),
+            "The replicas are compared while clients continue to work."
+        );
+    }
+
+    private static async Task<string> ScrubAsync(PlanContext context, CancellationToken token)
+    {
+        ScrubDepth depth = GetScrubDepth(context.Arguments);
+        string[] targets = context.Arguments.GetList("targets");
+        ScrubResult result = await context.Admin.Pgs.ScrubAsync(targets, depth, ScrubTimeout, token);
+        if (result.Errors != 0)
+        {
+            string pgs = string.Join(", ", result.Inconsistent.Take(MaxListedPgs));
+            throw new AdminException(ErrorCode.Refused, $"{result.Errors} error(s) remain in {pgs}");
+        }
+
+        return $"scrubbed {Pluralize(result.Pgs, "PG")}; all are consistent";
+    }
+
+    private static ScrubDepth GetScrubDepth(ActionArguments arguments)
+    {
+        if (arguments.IsSet("repair"))
+        {
+            return ScrubDepth.Repair;
+        }
+
+        return arguments.IsSet("deep") ? ScrubDepth.Deep : ScrubDepth.Shallow;
+    }
+
+    private static string[] GetOsds(PlanContext context) => context.Arguments.GetList("osds");
+
+    /// <summary>Waits until the monitors have started an operation, and returns the message for the user.</summary>
+    private static async Task<string> ReportAsync(Task<OperationInfo> start)
+    {
+        OperationInfo operation = await start;
+        return $"operation {operation.Id} has started";
     }
 }

@@ -15,84 +15,121 @@ internal static class S3Actions
         Text("--max-size", "Maximum size", "100GiB"),
         Text("--max-objects", "Maximum objects"),
     ];
+    private static readonly ActionField[] NewUser =
+    [
+        User,
+        Text("--display-name", "Display name"),
+        Text("--email", "Email address"),
+    ];
 
     public static ConsoleAction[] All { get; } =
     [
-        new(
-            "s3 user create",
-            "Create user",
-            [User, Text("--display-name", "Display name"), Text("--email", "Email address")],
-            static c => new ActionPlan(
-                async job =>
-                    Format(
-                        await c.Admin.S3.CreateUserAsync(
-                            c["user"],
-                            new(c.Arguments.Find("display-name"), c.Arguments.Find("email")),
-                            false,
-                            job.Token
-                        )
-                    ),
-                $"The user gets an access key. {ShownOnce}"
-            )
-        ),
-        new("s3 user suspend", "Suspend", [User], static c =>
-            ActionPlan.WithResult(
-                token => c.Admin.S3.SetUserAsync(c["user"], new(IsSuspended: true), token),
-                $"suspended the user {c["user"]}",
-                "The user's keys and buckets are blocked. Nothing is deleted."
-            )
-        ),
-        new("s3 user resume", "Resume", [User], static c =>
-            ActionPlan.WithResult(
-                token => c.Admin.S3.SetUserAsync(c["user"], new(IsSuspended: false), token),
-                $"resumed the user {c["user"]}"
-            )
-        ),
-        new("s3 user rm", "Remove user", [User], static c =>
-            ActionPlan.WithResult(
-                token => c.Admin.S3.RemoveUserAsync(c["user"], token),
-                $"removed the user {c["user"]}",
-                "All of the user's keys are lost. A user who owns buckets cannot be removed."
-            ) with
-            {
-                Confirm = c["user"],
-            }
-        ),
-        new("s3 key create", "Add key", [User], static c => new ActionPlan(
-            async job => Format(await c.Admin.S3.AddKeyAsync(c["user"], null, job.Token)),
-            ShownOnce
-        )),
-        new("s3 key rm", "Remove key", [User, Text("key", "Access key")], static c =>
-            ActionPlan.WithResult(
-                token => c.Admin.S3.RemoveKeyAsync(c["user"], c["key"], token),
-                $"removed the access key {c["key"]}",
-                "The key is lost. Programs that use it, and URLs that were presigned with it, stop working at once."
-            ) with
-            {
-                Confirm = c["key"],
-            }
-        ),
-        DefineQuota("user", User, static (s3, name, quota, token) => s3.SetUserQuotaAsync(name, quota, token)),
-        DefineQuota("bucket", Text("bucket", "Bucket"), static (s3, name, quota, token) =>
-            s3.SetBucketQuotaAsync(name, quota, token)
-        ),
+        new("s3 user create", "Create user", NewUser, PlanNewUserAsync),
+        new("s3 user suspend", "Suspend", [User], PlanSuspendAsync),
+        new("s3 user resume", "Resume", [User], PlanResumeAsync),
+        new("s3 user rm", "Remove user", [User], PlanUserRemovalAsync),
+        new("s3 key create", "Add key", [User], PlanNewKeyAsync),
+        new("s3 key rm", "Remove key", [User, Text("key", "Access key")], PlanKeyRemovalAsync),
+        new("s3 quota user", "Set quota", [User, .. Limits], PlanUserQuotaAsync),
+        new("s3 quota bucket", "Set quota", [Text("bucket", "Bucket"), .. Limits], PlanBucketQuotaAsync),
     ];
 
+    private static Task<ActionPlan> PlanNewUserAsync(PlanContext context)
+    {
+        return new ActionPlan(CreateAsync, $"The user gets an access key. {ShownOnce}");
+
+        async Task<string> CreateAsync(JobContext job)
+        {
+            S3UserSettings settings = new(context.Arguments.Find("display-name"), context.Arguments.Find("email"));
+            S3Credentials key = await context.Admin.S3.CreateUserAsync(
+                context["user"],
+                settings,
+                reuseName: false,
+                job.Token
+            );
+            return Format(key);
+        }
+    }
+
+    private static Task<ActionPlan> PlanSuspendAsync(PlanContext context)
+    {
+        string user = context["user"];
+        return ActionPlan.WithResult(
+            token => context.Admin.S3.SetUserAsync(user, new S3UserSettings(IsSuspended: true), token),
+            $"suspended the user {user}",
+            "The user's keys and buckets are blocked. Nothing is deleted."
+        );
+    }
+
+    private static Task<ActionPlan> PlanResumeAsync(PlanContext context)
+    {
+        string user = context["user"];
+        return ActionPlan.WithResult(
+            token => context.Admin.S3.SetUserAsync(user, new S3UserSettings(IsSuspended: false), token),
+            $"resumed the user {user}"
+        );
+    }
+
+    private static Task<ActionPlan> PlanUserRemovalAsync(PlanContext context)
+    {
+        string user = context["user"];
+        ActionPlan plan = ActionPlan.WithResult(
+            token => context.Admin.S3.RemoveUserAsync(user, token),
+            $"removed the user {user}",
+            "All of the user's keys are lost. A user who owns buckets cannot be removed."
+        );
+        return plan with { Confirm = user };
+    }
+
+    private static Task<ActionPlan> PlanNewKeyAsync(PlanContext context)
+    {
+        return new ActionPlan(AddAsync, ShownOnce);
+
+        async Task<string> AddAsync(JobContext job)
+        {
+            S3Credentials key = await context.Admin.S3.AddKeyAsync(context["user"], existing: null, job.Token);
+            return Format(key);
+        }
+    }
+
+    private static Task<ActionPlan> PlanKeyRemovalAsync(PlanContext context)
+    {
+        string key = context["key"];
+        ActionPlan plan = ActionPlan.WithResult(
+            token => context.Admin.S3.RemoveKeyAsync(context["user"], key, token),
+            $"removed the access key {key}",
+            "The key is lost. Programs that use it, and URLs that were presigned with it, stop working at once."
+        );
+        return plan with { Confirm = key };
+    }
+
+    private static Task<ActionPlan> PlanUserQuotaAsync(PlanContext context)
+    {
+        string user = context["user"];
+        S3Quota quota = GetQuota(context.Arguments);
+        return ActionPlan.WithResult(
+            token => context.Admin.S3.SetUserQuotaAsync(user, quota, token),
+            $"set the quota of user {user}",
+            QuotaEffect
+        );
+    }
+
+    private static Task<ActionPlan> PlanBucketQuotaAsync(PlanContext context)
+    {
+        string bucket = context["bucket"];
+        S3Quota quota = GetQuota(context.Arguments);
+        return ActionPlan.WithResult(
+            token => context.Admin.S3.SetBucketQuotaAsync(bucket, quota, token),
+            $"set the quota of bucket {bucket}",
+            QuotaEffect
+        );
+    }
+
+    private static S3Quota GetQuota(ActionArguments arguments) =>
+        new(arguments.GetBytes("max-size"), arguments.GetNumber("max-objects"));
+
+    /// <summary>The secret is not in the first line, which is all that the list of jobs shows.</summary>
     private static string Format(S3Credentials key) =>
         $"Created a key for {key.User}.\nStore it now:\n"
         + $"export AWS_ACCESS_KEY_ID={key.AccessKey}\nexport AWS_SECRET_ACCESS_KEY={key.SecretKey}";
-
-    private static ConsoleAction DefineQuota(
-        string kind,
-        ActionField name,
-        Func<S3Admin, string, S3Quota, CancellationToken, Task> set
-    ) => new($"s3 quota {kind}", "Set quota", [name, .. Limits], c =>
-        {
-            S3Quota quota = new(c.Arguments.GetBytes("max-size"), c.Arguments.GetNumber("max-objects"));
-            return ActionPlan.WithResult(
-                token => set(c.Admin.S3, c[kind], quota, token),
-                $"set the quota of {kind} {c[kind]}",
-                QuotaEffect
-            );
-        });
 }

@@ -15,89 +15,221 @@ internal static class VolumeActions
 
     private static readonly ActionField Size = Text("size", "Size", "100GiB");
     private static readonly ActionField Snapshot = Text("snapshot", "Snapshot", "POOL/NAME@SNAPSHOT");
+    private static readonly ActionField SnapshotName = Text("name", "Name").Optional();
+    private static readonly ActionField Rules = List("rules", "Keep", "hourly=24 daily=7", "none");
 
     public static ConsoleAction[] All { get; } =
-    [new("volume create", "Create volume", [Volume, Size], static async c =>
+    [
+        new("volume create", "Create volume", [Volume, Size], PlanNewVolumeAsync),
+        new("volume resize", "Grow", [Volume, Size], PlanResizeAsync),
+        new("volume rm", "Remove volume", [Volume], PlanRemovalAsync),
+        new("volume trash restore", "Restore from trash", [Volume], PlanTrashRestoreAsync),
+        new("volume snapshot create", "Take snapshot", [Volume, SnapshotName], PlanNewSnapshotAsync)
         {
-            (VolumePath path, long size) = (ParsePath(c["volume"]), c.Arguments.GetBytes("size")!.Value);
-            VolumePool pool = await c.Admin.Volumes.OpenPoolAsync(path.Pool, c.Token);
-            return ActionPlan.WithResult(
-                token => pool.CreateAsync(path.Name, size, 0, token),
-                $"created volume {path}",
-                "It uses no space until data is written."
-            );
-        }), OnVolume("volume resize", "Grow", [Size], static (c, pool, volume) => ActionPlan.WithResult(token => pool.ResizeAsync(volume, c.Arguments.GetBytes("size")!.Value, cancellationToken: token), $"resized volume {volume}", c.Arguments.GetBytes("size") >= volume.Size ? $"It has {FormatBytes(volume.Size)} now. It can grow while it is in use." : throw new FormatException($"{volume} already has {FormatBytes(volume.Size)}; only the command line can shrink it"))), OnVolume("volume rm", "Remove volume", [], static (c, pool, volume) => ActionPlan.WithResult(token => pool.RemoveAsync(volume, cancellationToken: token), $"removed volume {volume}", $"{volume} ({FormatBytes(volume.Size)}) moves to the trash. After 7 days, its data and its snapshots are lost for good.") with { Confirm = $"{volume}" }), new("volume trash restore", "Restore from trash", [Volume], static async c =>
-        {
-            VolumePath path = ParsePath(c["volume"]);
-            VolumePool pool = await c.Admin.Volumes.OpenPoolAsync(path.Pool, c.Token);
-            return new(async job => $"restored volume {await pool.Trash.RestoreAsync(path.Name, null, job.Token)}");
-        }), OnVolume("volume snapshot create", "Take snapshot", [Text("name", "Name").Optional()], static (c, pool, volume) => new(async job => $"created snapshot {await pool.Snapshots.CreateAsync(volume, c.Arguments.Find("name"), job.Token)}", "If the volume is in use, the snapshot is like its state after a power loss.")) with { Positional = static a => [a.IsSet("name") ? $"{a["volume"]}@{a["name"]}" : a["volume"]] }, new("volume snapshot schedule", "Schedule snapshots", [Volume, List("rules", "Keep", "hourly=24 daily=7", "none")], ScheduleAsync), OnSnapshot("volume snapshot rm", "Remove snapshot", [], static (c, pool, snapshot) => ActionPlan.WithResult(token => pool.Snapshots.RemoveAsync(snapshot.Volume, [$"{snapshot.Id}"], false, token), $"removed snapshot {snapshot}", $"The volume's state of {snapshot.Created:u} is lost for good.") with { Confirm = snapshot.Label }), OnSnapshot("volume clone", "Clone", [Text("new", "New volume", "POOL/NAME")], static (c, pool, snapshot) =>
-        {
-            VolumePath to = ParsePath(c["new"]);
-            return ActionPlan.WithResult(
-                async token =>
-                    await pool.Clones.CreateAsync(
-                        snapshot.Volume,
-                        $"{snapshot.Id}",
-                        to.Name,
-                        await c.Admin.Volumes.OpenPoolAsync(to.Pool, token),
-                        token
-                    ),
-                $"created volume {to} from {snapshot}",
-                "The clone can be used at once, and shares its data until it is written."
-            );
-        }), OnSnapshot("volume restore", "Restore", [], static (c, pool, snapshot) => new(async job => $"restored {snapshot}" + (await pool.Snapshots.RestoreAsync(snapshot.Volume, $"{snapshot.Id}", false, job.Progress, job.Token) is { } before && before.Id != snapshot.Id ? $"; the previous contents are in snapshot {before.Label}" : ""), $"The volume loses everything that was written after {snapshot.Created:u}. It must not be in use.", $"Its size becomes that of the snapshot, {FormatBytes(snapshot.Volume.Size)}.", "Its present contents are saved as a new snapshot first.") { Confirm = $"{snapshot.Volume.Pool}/{snapshot.Volume.Name}" }) with { IsLong = true }];
+            Positional = FormatNewSnapshot,
+        },
+        new("volume snapshot schedule", "Schedule snapshots", [Volume, Rules], PlanScheduleAsync),
+        new("volume snapshot rm", "Remove snapshot", [Snapshot], PlanSnapshotRemovalAsync),
+        new("volume clone", "Clone", [Snapshot, Text("new", "New volume", "POOL/NAME")], PlanCloneAsync),
+        new("volume restore", "Restore", [Snapshot], PlanRestoreAsync) { IsLong = true },
+    ];
 
-    public static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(PlanContext c)
+    /// <summary>Resolves the argument "volume".</summary>
+    public static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(PlanContext context)
     {
-        VolumePath path = ParsePath(c["volume"]);
-        VolumePool pool = await c.Admin.Volumes.OpenPoolAsync(path.Pool, c.Token);
-        return (pool, await pool.GetAsync(path.Name, c.Token));
+        VolumePath path = ParsePath(context["volume"]);
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, context.Token);
+        VolumeInfo volume = await pool.GetAsync(path.Name, context.Token);
+        return (pool, volume);
     }
 
-    private static ConsoleAction OnVolume(
-        string command,
-        string title,
-        ActionField[] fields,
-        Func<PlanContext, VolumePool, VolumeInfo, ActionPlan> plan
-    ) => new(command, title, [Volume, .. fields], async c =>
-        {
-            (VolumePool pool, VolumeInfo volume) = await FindAsync(c);
-            return plan(c, pool, volume) with { Identity = volume.Id };
-        });
-
-    private static ConsoleAction OnSnapshot(
-        string command,
-        string title,
-        ActionField[] fields,
-        Func<PlanContext, VolumePool, VolumeSnapshot, ActionPlan> plan
-    ) => new(command, title, [Snapshot, .. fields], async c =>
-        {
-            VolumePath path = ParsePath(c["snapshot"], hasSnapshot: true);
-            VolumePool pool = await c.Admin.Volumes.OpenPoolAsync(path.Pool, c.Token);
-            VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(path.Name, path.Snapshot!, c.Token);
-            return plan(c, pool, snapshot) with { Identity = $"{snapshot.Volume.Id}@{snapshot.Id}" };
-        });
-
-    private static async Task<ActionPlan> ScheduleAsync(PlanContext c)
+    /// <summary>Resolves the argument "snapshot".</summary>
+    private static async Task<(VolumePool Pool, VolumeSnapshot Snapshot)> FindSnapshotAsync(PlanContext context)
     {
-        (VolumePool pool, VolumeInfo volume) = await FindAsync(c);
-        int existing = (await pool.Snapshots.ListAsync(volume, c.Token)).Count(static snapshot => snapshot.IsScheduled);
-        SnapshotRule[] rules = c.Arguments.GetList("rules") is var given and not ["none"]
-            ? [.. given.Select(SnapshotRule.Parse)]
-            : [];
-        return new(
-            async job =>
-                await pool.Snapshots.SetRulesAsync(volume, rules, job.Token) is > 0 and var expired
-                    ? $"changed the schedule; its next run removes {Pluralize(expired, "existing snapshot")}"
-                    : "changed the schedule",
-            rules.Length == 0 ? "The schedule stops, and its snapshots are kept."
-                : existing == 0 ? "The cluster takes a snapshot in each period, and removes the oldest."
-                : $"These rules replace the present ones. Of {Pluralize(existing, "scheduled snapshot")}, any that they do not keep are lost."
-        )
+        VolumePath path = ParsePath(context["snapshot"], hasSnapshot: true);
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, context.Token);
+        VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(path.Name, path.Snapshot!, context.Token);
+        return (pool, snapshot);
+    }
+
+    private static string GetIdentity(VolumeSnapshot snapshot) => $"{snapshot.Volume.Id}@{snapshot.Id}";
+
+    private static async Task<ActionPlan> PlanNewVolumeAsync(PlanContext context)
+    {
+        VolumePath path = ParsePath(context["volume"]);
+        long size = context.Arguments.GetBytes("size")!.Value;
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, context.Token);
+
+        return ActionPlan.WithResult(
+            token => pool.CreateAsync(path.Name, size, objectSize: 0, token),
+            $"created volume {path}",
+            "It uses no space until data is written."
+        );
+    }
+
+    private static async Task<ActionPlan> PlanResizeAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(context);
+        long size = context.Arguments.GetBytes("size")!.Value;
+        string currentSize = FormatBytes(volume.Size);
+        if (size < volume.Size)
         {
-            Confirm = rules.Length > 0 && existing > 0 ? $"{volume}" : null,
+            throw new FormatException($"{volume} already has {currentSize}; only the command line can shrink it");
+        }
+
+        ActionPlan plan = ActionPlan.WithResult(
+            token => pool.ResizeAsync(volume, size, cancellationToken: token),
+            $"resized volume {volume}",
+            $"It has {currentSize} now. It can grow while it is in use."
+        );
+        return plan with { Identity = volume.Id };
+    }
+
+    private static async Task<ActionPlan> PlanRemovalAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(context);
+        ActionPlan plan = ActionPlan.WithResult(
+            token => pool.RemoveAsync(volume, cancellationToken: token),
+            $"removed volume {volume}",
+            $"{volume} ({FormatBytes(volume.Size)}) moves to the trash. "
+                + "After 7 days, its data and its snapshots are lost for good."
+        );
+        return plan with { Confirm = $"{volume}", Identity = volume.Id };
+    }
+
+    private static async Task<ActionPlan> PlanTrashRestoreAsync(PlanContext context)
+    {
+        VolumePath path = ParsePath(context["volume"]);
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, context.Token);
+        return new ActionPlan(RestoreAsync);
+
+        async Task<string> RestoreAsync(JobContext job)
+        {
+            VolumeInfo volume = await pool.Trash.RestoreAsync(path.Name, newName: null, job.Token);
+            return $"restored volume {volume}";
+        }
+    }
+
+    private static async Task<ActionPlan> PlanNewSnapshotAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(context);
+        const string Effect = "If the volume is in use, the snapshot is like its state after a power loss.";
+        return new ActionPlan(CreateAsync, Effect) { Identity = volume.Id };
+
+        async Task<string> CreateAsync(JobContext job)
+        {
+            string? name = context.Arguments.Find("name");
+            VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, name, job.Token);
+            return $"created snapshot {snapshot}";
+        }
+    }
+
+    private static string[] FormatNewSnapshot(ActionArguments arguments)
+    {
+        string volume = arguments["volume"];
+        return arguments.IsSet("name") ? [$"{volume}@{arguments["name"]}"] : [volume];
+    }
+
+    private static async Task<ActionPlan> PlanScheduleAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(context);
+        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, context.Token);
+        int scheduledCount = snapshots.Count(static snapshot => snapshot.IsScheduled);
+
+        string[] ruleTexts = context.Arguments.GetList("rules");
+        SnapshotRule[] rules = ruleTexts is ["none"] ? [] : [.. ruleTexts.Select(SnapshotRule.Parse)];
+
+        bool canLoseSnapshots = rules.Length > 0 && scheduledCount > 0;
+        return new ActionPlan(SetRulesAsync, DescribeSchedule(rules, scheduledCount))
+        {
+            Confirm = canLoseSnapshots ? $"{volume}" : null,
             Identity = volume.Id,
         };
+
+        async Task<string> SetRulesAsync(JobContext job)
+        {
+            int expired = await pool.Snapshots.SetRulesAsync(volume, rules, job.Token);
+            return expired > 0
+                ? $"changed the schedule; its next run removes {Pluralize(expired, "existing snapshot")}"
+                : "changed the schedule";
+        }
+    }
+
+    private static string DescribeSchedule(SnapshotRule[] rules, int scheduledCount)
+    {
+        if (rules.Length == 0)
+        {
+            return "The schedule stops, and its snapshots are kept.";
+        }
+
+        if (scheduledCount == 0)
+        {
+            return "The cluster takes a snapshot in each period, and removes the oldest.";
+        }
+
+        string snapshots = Pluralize(scheduledCount, "scheduled snapshot");
+        return $"These rules replace the present ones. Of {snapshots}, any that they do not keep are lost.";
+    }
+
+    private static async Task<ActionPlan> PlanSnapshotRemovalAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeSnapshot snapshot) = await FindSnapshotAsync(context);
+        ActionPlan plan = ActionPlan.WithResult(
+            token => pool.Snapshots.RemoveAsync(snapshot.Volume, [$"{snapshot.Id}"], force: false, token),
+            $"removed snapshot {snapshot}",
+            $"The volume's state of {snapshot.Created:u} is lost for good."
+        );
+        return plan with { Confirm = snapshot.Label, Identity = GetIdentity(snapshot) };
+    }
+
+    private static async Task<ActionPlan> PlanCloneAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeSnapshot snapshot) = await FindSnapshotAsync(context);
+        VolumePath clonePath = ParsePath(context["new"]);
+        ActionPlan plan = ActionPlan.WithResult(
+            CloneAsync,
+            $"created volume {clonePath} from {snapshot}",
+            "The clone can be used at once, and shares its data until it is written."
+        );
+        return plan with { Identity = GetIdentity(snapshot) };
+
+        async Task CloneAsync(CancellationToken token)
+        {
+            VolumePool clonePool = await context.Admin.Volumes.OpenPoolAsync(clonePath.Pool, token);
+            await pool.Clones.CreateAsync(snapshot.Volume, $"{snapshot.Id}", clonePath.Name, clonePool, token);
+        }
+    }
+
+    private static async Task<ActionPlan> PlanRestoreAsync(PlanContext context)
+    {
+        (VolumePool pool, VolumeSnapshot snapshot) = await FindSnapshotAsync(context);
+        string[] effects =
+        [
+            $"The volume loses everything that was written after {snapshot.Created:u}. It must not be in use.",
+            $"Its size becomes that of the snapshot, {FormatBytes(snapshot.Volume.Size)}.",
+            "Its present contents are saved as a new snapshot first.",
+        ];
+        return new ActionPlan(job => RestoreSnapshotAsync(pool, snapshot, job), effects)
+        {
+            Confirm = $"{snapshot.Volume.Pool}/{snapshot.Volume.Name}",
+            Identity = GetIdentity(snapshot),
+        };
+    }
+
+    private static async Task<string> RestoreSnapshotAsync(VolumePool pool, VolumeSnapshot snapshot, JobContext job)
+    {
+        VolumeSnapshot? previous = await pool.Snapshots.RestoreAsync(
+            snapshot.Volume,
+            $"{snapshot.Id}",
+            force: false,
+            job.Progress,
+            job.Token
+        );
+        if (previous is null || previous.Id == snapshot.Id)
+        {
+            return $"restored {snapshot}";
+        }
+
+        return $"restored {snapshot}; the previous contents are in snapshot {previous.Label}";
     }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Client;
@@ -5,6 +6,7 @@ using Cairn.Web.Actions;
 using Cairn.Web.Hosting;
 using Cairn.Web.Login;
 using Cairn.Web.Queries;
+using Microsoft.Extensions.Primitives;
 
 namespace Cairn.Web.Api;
 
@@ -26,12 +28,20 @@ internal sealed class ApiHandler(
     /// </summary>
     public const string CsrfHeader = "Cairn-Console";
 
-    private const int MaxAuditedLength = 450,
-        MaxLength = 4096;
+    private const int MaxAuditedCommandLength = 450;
+    private const int MaxCommandLength = 4096;
+    private const int MaxParameterLength = 1024;
 
     private static readonly TimeSpan PlanTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>How long a request waits for its action, before it answers that the job continues.</summary>
+    private static readonly TimeSpan ActionWait = TimeSpan.FromSeconds(20);
+
+    /// <summary>How long a request waits for an action that is expected to take long.</summary>
+    private static readonly TimeSpan LongActionWait = TimeSpan.FromSeconds(2);
+
     private static readonly Lazy<ResponseBody> Description = new(static () =>
-        new(System.Text.Encoding.UTF8.GetBytes(OpenApiDocument.Text))
+        new ResponseBody(Encoding.UTF8.GetBytes(OpenApiDocument.Text))
     );
 
     public async Task ServeAsync(HttpContext context)
@@ -43,7 +53,8 @@ internal sealed class ApiHandler(
         catch (Exception e) when (!context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested)
         {
             AdminException error = Explain(e);
-            await ResponseBody.From(new ApiError(error.Code, error.Message)).WriteAsync(context, GetHttpStatus(error));
+            ResponseBody body = ResponseBody.From(new ApiError(error.Code, error.Message));
+            await body.WriteAsync(context, GetHttpStatus(error));
         }
         catch (Exception) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -51,6 +62,7 @@ internal sealed class ApiHandler(
         }
     }
 
+    /// <summary>Converts any exception to the error that the user is shown.</summary>
     public static AdminException Explain(Exception e) =>
         e switch
         {
@@ -64,16 +76,31 @@ internal sealed class ApiHandler(
     public static bool IsOutage(AdminException error) =>
         error.Status is CairnStatus.Unreachable or CairnStatus.TimedOut || error.Reason == ErrorCode.PgUnavailable;
 
-    private static int GetHttpStatus(AdminException error) =>
-        error switch
+    private static int GetHttpStatus(AdminException error)
+    {
+        if (error.Reason == ErrorCode.TokenInvalid)
         {
-            { Reason: ErrorCode.TokenInvalid } => StatusCodes.Status401Unauthorized,
-            { Status: CairnStatus.PermissionDenied } => StatusCodes.Status403Forbidden,
-            { Status: CairnStatus.InvalidArgument } => StatusCodes.Status400BadRequest,
-            { Status: CairnStatus.NotFound } or { InnerException: CairnException { Status: CairnStatus.NotFound } } =>
-                StatusCodes.Status404NotFound,
-            _ => IsOutage(error) ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status409Conflict,
-        };
+            return StatusCodes.Status401Unauthorized;
+        }
+
+        if (error.Status == CairnStatus.PermissionDenied)
+        {
+            return StatusCodes.Status403Forbidden;
+        }
+
+        if (error.Status == CairnStatus.InvalidArgument)
+        {
+            return StatusCodes.Status400BadRequest;
+        }
+
+        bool isCauseNotFound = error.InnerException is CairnException { Status: CairnStatus.NotFound };
+        if (error.Status == CairnStatus.NotFound || isCauseNotFound)
+        {
+            return StatusCodes.Status404NotFound;
+        }
+
+        return IsOutage(error) ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status409Conflict;
+    }
 
     private static async Task<T> ReadAsync<T>(HttpContext context, JsonTypeInfo<T> type) =>
         await JsonSerializer.DeserializeAsync(context.Request.Body, type, context.RequestAborted)
@@ -82,10 +109,7 @@ internal sealed class ApiHandler(
     private async Task RouteAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        if (
-            !HttpMethods.IsGet(request.Method)
-            && (request.Headers[CsrfHeader] != "1" || request.Headers["Sec-Fetch-Site"] is [not "same-origin", ..])
-        )
+        if (!HttpMethods.IsGet(request.Method) && !IsFromConsole(request))
         {
             throw new AdminException(
                 ErrorCode.PermissionDenied,
@@ -93,7 +117,8 @@ internal sealed class ApiHandler(
             );
         }
 
-        // Such a console receives no more maps, so it would never learn that a user has been removed.
+        // A console that the monitors refuse receives no more maps, so it would never learn that a user has been
+        // removed.
         if (sampler.IsRefused && request.Path != "/api/openapi.json")
         {
             throw new AdminException(
@@ -102,129 +127,215 @@ internal sealed class ApiHandler(
             );
         }
 
-        await (
-            (request.Method, (request.Path.Value ?? "").Split('/')) switch
-            {
-                ("GET", ["", "api", "openapi.json"]) => Description.Value.WriteAsync(context),
-                ("GET", ["", "api", "session"]) => WriteSessionAsync(context, sessions.Find(context)?.User),
-                ("POST", ["", "api", "session"]) => WriteSessionAsync(
-                    context,
-                    await sessions.LogInAsync(
-                        context,
-                        (await ReadAsync(context, WebJsonContext.Default.LoginRequest)).Token
-                    )
-                ),
-                ("DELETE", ["", "api", "session"]) => WriteSessionAsync(context, sessions.LogOut(context)),
-                ("GET", ["", "api", "jobs"]) => ResponseBody
-                    .From(sessions.Require(context).Account.ListJobs())
-                    .WriteAsync(context),
-                ("GET", ["", "api", var name]) when QueryCatalog.Find(name) is { } query => QueryAsync(context, query),
-                ("POST", ["", "api", "actions", var id, .. ([] or ["preview"]) and var rest])
-                    when ActionCatalog.Find(id) is { } action => ActAsync(context, action, isPreview: rest.Length > 0),
-                _ => throw new AdminException(
-                    ErrorCode.NotFound,
-                    "there is no such resource; /api/openapi.json describes the API"
-                ),
-            }
-        );
+        await DispatchAsync(context);
     }
 
-    private Task WriteSessionAsync(HttpContext context, WebUser? user) =>
-        ResponseBody.From(new SessionInfo(user, hasOidc, user is null ? [] : ActionCatalog.All)).WriteAsync(context);
-
-    private async Task QueryAsync(HttpContext context, ConsoleQuery query)
+    /// <summary>
+    /// Whether the request has the CSRF header, and the browser does not report that it comes from another origin.
+    /// </summary>
+    private static bool IsFromConsole(HttpRequest request)
     {
-        Session session = sessions.Require(context);
-        IQueryCollection given = context.Request.Query;
-        if (given.Any(p => !query.Parameters.Contains(p.Key) || p.Value is not [{ Length: <= 1024 }]))
+        if (request.Headers[CsrfHeader] != "1")
         {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"the parameters are: {string.Join(", ", query.Parameters)}"
-            );
+            return false;
         }
 
-        string[] values = [.. query.Parameters.Select(name => $"{given[name]}")];
-        bool isShared = query.IsShared && session.User.CanReadStatus;
-        QueryKey key = new(
-            query.Name,
-            isShared ? "" : $"{session.User}",
-            string.Join('/', values.Select(Uri.EscapeDataString))
-        );
-        Task<ResponseBody> FetchAsync(CairnAdmin admin, CancellationToken token) =>
-            query.FetchAsync(new(admin, sampler, isShared, values, time, token));
+        StringValues site = request.Headers["Sec-Fetch-Site"];
+        return site.Count == 0 || site[0] == "same-origin";
+    }
 
-        // A shared answer must not depend on who has asked for it first, so the console fetches it as itself.
-        CachedResult result = await session.Account.UseAsync(_ =>
-            cache.GetAsync(
-                key,
-                token =>
-                    isShared ? FetchAsync(console, token) : session.Account.UseAsync(user => FetchAsync(user, token)),
-                sampler.Outage
-            )
-        );
-        if (result.Problem is { } problem)
+    private Task DispatchAsync(HttpContext context)
+    {
+        string[] path = (context.Request.Path.Value ?? "").Split('/');
+        return (context.Request.Method, path) switch
         {
-            context.Response.Headers["Cairn-Stale"] = Uri.EscapeDataString(problem);
+            ("GET", ["", "api", "openapi.json"]) => Description.Value.WriteAsync(context),
+            ("GET", ["", "api", "session"]) => WriteSessionAsync(context, sessions.Find(context)?.User),
+            ("POST", ["", "api", "session"]) => LogInAsync(context),
+            ("DELETE", ["", "api", "session"]) => LogOutAsync(context),
+            ("GET", ["", "api", "jobs"]) => ListJobsAsync(context),
+            ("GET", ["", "api", string name]) => QueryAsync(context, name),
+            ("POST", ["", "api", "actions", string id]) => ActAsync(context, id, isPreview: false),
+            ("POST", ["", "api", "actions", string id, "preview"]) => ActAsync(context, id, isPreview: true),
+            _ => throw NoSuchResource(),
+        };
+    }
+
+    private static AdminException NoSuchResource() =>
+        new(ErrorCode.NotFound, "there is no such resource; /api/openapi.json describes the API");
+
+    private async Task LogInAsync(HttpContext context)
+    {
+        LoginRequest request = await ReadAsync(context, WebJsonContext.Default.LoginRequest);
+        WebUser user = await sessions.LogInAsync(context, request.Token);
+        await WriteSessionAsync(context, user);
+    }
+
+    private Task LogOutAsync(HttpContext context)
+    {
+        sessions.LogOut(context);
+        return WriteSessionAsync(context, user: null);
+    }
+
+    private Task WriteSessionAsync(HttpContext context, WebUser? user)
+    {
+        IReadOnlyList<ConsoleAction> actions = user is null ? [] : ActionCatalog.All;
+        SessionInfo info = new(user, hasOidc, actions);
+        return ResponseBody.From(info).WriteAsync(context);
+    }
+
+    private Task ListJobsAsync(HttpContext context)
+    {
+        Session session = sessions.Require(context);
+        IReadOnlyList<JobInfo> jobs = session.Account.ListJobs();
+        return ResponseBody.From(jobs).WriteAsync(context);
+    }
+
+    private async Task QueryAsync(HttpContext context, string name)
+    {
+        ConsoleQuery query = QueryCatalog.Find(name) ?? throw NoSuchResource();
+        Session session = sessions.Require(context);
+        string[] values = ReadParameters(context.Request.Query, query);
+
+        CachedResult result = await GetResultAsync(session, query, values);
+        if (result.Problem is not null)
+        {
+            context.Response.Headers["Cairn-Stale"] = Uri.EscapeDataString(result.Problem);
         }
 
         context.Response.Headers["Cairn-Age"] = $"{(long)result.Age.TotalSeconds}";
         await result.Body.WriteAsync(context);
     }
 
-    private async Task ActAsync(HttpContext context, ConsoleAction action, bool isPreview)
+    /// <returns>The values, in the order in which the query declares its parameters. An absent one is empty.</returns>
+    private static string[] ReadParameters(IQueryCollection given, ConsoleQuery query)
     {
+        foreach ((string name, StringValues values) in given)
+        {
+            bool isOneShortValue = values.Count == 1 && values[0] is { Length: <= MaxParameterLength };
+            if (!query.Parameters.Contains(name) || !isOneShortValue)
+            {
+                string expected = string.Join(", ", query.Parameters);
+                throw new AdminException(ErrorCode.InvalidArgument, $"the parameters are: {expected}");
+            }
+        }
+
+        return [.. query.Parameters.Select(name => $"{given[name]}")];
+    }
+
+    /// <summary>Answers a query through the cache. The wait counts as one of the user's calls.</summary>
+    private Task<CachedResult> GetResultAsync(Session session, ConsoleQuery query, string[] values)
+    {
+        bool isShared = query.IsShared && session.User.CanReadStatus;
+        string reader = isShared ? "" : $"{session.User}";
+        string parameters = string.Join('/', values.Select(Uri.EscapeDataString));
+        QueryKey key = new(query.Name, reader, parameters);
+        return session.Account.UseAsync(_ => cache.GetAsync(key, FetchAsync, sampler.Outage));
+
+        Task<ResponseBody> FetchAsync(CancellationToken token)
+        {
+            // A shared answer must not depend on who has asked for it first, so the console fetches it as itself.
+            if (isShared)
+            {
+                return FetchWithAsync(console, token);
+            }
+
+            return session.Account.UseAsync(user => FetchWithAsync(user, token));
+        }
+
+        Task<ResponseBody> FetchWithAsync(CairnAdmin admin, CancellationToken token) =>
+            query.FetchAsync(new QueryContext(admin, sampler, CanReadStatus: isShared, values, time, token));
+    }
+
+    /// <summary>Plans an action as the user, and then either shows the plan or runs it.</summary>
+    private async Task ActAsync(HttpContext context, string id, bool isPreview)
+    {
+        ConsoleAction action = ActionCatalog.Find(id) ?? throw NoSuchResource();
         Session session = sessions.Require(context);
         ActionRequest request = await ReadAsync(context, WebJsonContext.Default.ActionRequest);
         ActionArguments arguments = new(action, request.Arguments);
-        string command =
-            arguments.FormatCommand() is var line && line.Length <= (action.NeedsAudit ? MaxAuditedLength : MaxLength)
-                ? line
-                : throw new AdminException(
-                    ErrorCode.InvalidArgument,
-                    "the command would be too long for the log; select fewer items"
-                );
+        string command = FormatCommandForLog(action, arguments);
+
         using CancellationTokenSource limit = new(PlanTimeout, time);
-        ActionPlan plan = sampler.Outage is { } outage
-            ? throw new AdminException(ErrorCode.MonitorUnreachable, $"nothing can be changed now: {outage}")
-            : await session.Account.UseAsync(admin => action.Plan(new(admin, arguments, limit.Token)));
+        string? outage = sampler.Outage;
+        if (outage is not null)
+        {
+            throw new AdminException(ErrorCode.MonitorUnreachable, $"nothing can be changed now: {outage}");
+        }
+
+        ActionPlan plan = await session.Account.UseAsync(admin =>
+            action.Plan(new PlanContext(admin, arguments, limit.Token))
+        );
         if (isPreview)
         {
-            await ResponseBody
-                .From(new ActionPreview($"cairn {command}", plan.Effects, plan.Verdict, plan.Confirm, plan.Identity))
-                .WriteAsync(context);
+            ActionPreview preview = new($"cairn {command}", plan.Effects, plan.Verdict, plan.Confirm, plan.Identity);
+            await ResponseBody.From(preview).WriteAsync(context);
             return;
         }
 
-        // The caller decides how long its request takes to arrive.
+        // The session is checked again, because the caller decides how long the body of its request takes to arrive.
         sessions.Require(context);
         plan.RequireConsent(request);
+
         logger.ActionStarted(session.User.Name, context.Connection.RemoteIpAddress?.ToString(), command);
-        Job job = session.Account.StartJob(session, command, action.IsLong, async (admin, run) =>
+        Job job = StartJob(session, action, plan, command);
+        await WriteJobAsync(context, session, job, action.IsLong ? LongActionWait : ActionWait);
+    }
+
+    private static string FormatCommandForLog(ConsoleAction action, ActionArguments arguments)
+    {
+        string command = arguments.FormatCommand();
+        int maxLength = action.NeedsAudit ? MaxAuditedCommandLength : MaxCommandLength;
+        if (command.Length > maxLength)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "the command would be too long for the log; select fewer items"
+            );
+        }
+
+        return command;
+    }
+
+    private Job StartJob(Session session, ConsoleAction action, ActionPlan plan, string command)
+    {
+        return session.Account.StartJob(session, command, action.IsLong, RunAsync);
+
+        async Task<string> RunAsync(CairnAdmin admin, JobContext job)
         {
             try
             {
-                return await plan.RunAsync(admin, command, action.NeedsAudit, run);
+                return await plan.RunAsync(admin, command, action.NeedsAudit, job);
             }
             finally
             {
                 cache.Invalidate();
             }
-        });
+        }
+    }
 
-        // The job continues if the tab is closed. A result that has been delivered is not kept, because it may contain
-        // a secret.
-        await Task.WhenAny(job.Result, Task.Delay(TimeSpan.FromSeconds(action.IsLong ? 2 : 20), time));
+    /// <summary>
+    /// Waits a limited time for a job, and answers with its result or with the fact that it is still running. The job
+    /// continues if the tab is closed.
+    /// </summary>
+    private async Task WriteJobAsync(HttpContext context, Session session, Job job, TimeSpan wait)
+    {
+        await Task.WhenAny(job.Result, Task.Delay(wait, time));
         if (job.Result.IsCompleted)
         {
+            // A result that has been delivered is not kept, because it may contain a secret.
             session.Account.Forget(job);
-            _ = job.IsRevoked ? sessions.Require(context) : null;
+            if (job.IsRevoked)
+            {
+                sessions.Require(context);
+            }
+
+            // If the job has failed, this throws its exception, which becomes the response.
             await job.Result;
         }
 
         JobInfo info = job.Describe();
-        await ResponseBody
-            .From(info)
-            .WriteAsync(context, info.IsRunning ? StatusCodes.Status202Accepted : StatusCodes.Status200OK);
+        int status = info.IsRunning ? StatusCodes.Status202Accepted : StatusCodes.Status200OK;
+        await ResponseBody.From(info).WriteAsync(context, status);
     }
 }

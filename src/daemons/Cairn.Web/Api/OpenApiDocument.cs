@@ -15,8 +15,8 @@ internal sealed class OpenApiDocument
 {
     private const string Introduction =
         "Log in with the token of a link from 'cairn web login'. Any method other than GET needs the "
-        + $"header '{ApiHandler.CsrfHeader}: 1'. The header Cairn-Age has the age of an answer in seconds. If the answer is the last known "
-        + "state, Cairn-Stale has the reason, percent-encoded.";
+        + $"header '{ApiHandler.CsrfHeader}: 1'. The header Cairn-Age has the age of an answer in seconds. "
+        + "If the answer is the last known state, Cairn-Stale has the reason, percent-encoded.";
 
     private readonly JsonObject _schemas = [];
 
@@ -31,21 +31,30 @@ internal sealed class OpenApiDocument
     private static JsonArray ToArray(IEnumerable<string> items) =>
         new([.. items.Select(static item => JsonValue.Create(item))]);
 
+    private static JsonObject DescribeField(ActionField field) =>
+        field.Kind switch
+        {
+            FieldKind.Flag => new JsonObject { ["type"] = "boolean", ["description"] = field.Label },
+            FieldKind.List => new JsonObject { ["type"] = "array", ["items"] = DescribeText(field.Label) },
+            _ => DescribeText(field.Label),
+        };
+
+    private static JsonObject DescribeParameter(string name) =>
+        new()
+        {
+            ["name"] = name,
+            ["in"] = "query",
+            ["schema"] = DescribeText(),
+        };
+
     private static JsonObject DescribeRequest(ConsoleAction action)
     {
-        JsonObject fields = new(
-            action.Fields.Select(static field =>
-                KeyValuePair.Create<string, JsonNode?>(
-                    field.Key,
-                    field.Kind switch
-                    {
-                        FieldKind.Flag => new JsonObject { ["type"] = "boolean", ["description"] = field.Label },
-                        FieldKind.List => new JsonObject { ["type"] = "array", ["items"] = DescribeText(field.Label) },
-                        _ => DescribeText(field.Label),
-                    }
-                )
-            )
-        );
+        JsonObject fields = [];
+        foreach (ActionField field in action.Fields)
+        {
+            fields.Add(field.Key, DescribeField(field));
+        }
+
         JsonArray required = ToArray(
             action.Fields.Where(static field => field.IsRequired).Select(static field => field.Key)
         );
@@ -70,7 +79,7 @@ internal sealed class OpenApiDocument
         };
     }
 
-    private JsonObject Build()
+    private JsonObject DescribePaths()
     {
         JsonObject paths = new()
         {
@@ -85,17 +94,11 @@ internal sealed class OpenApiDocument
                 ["get"] = Describe("List your long actions", typeof(IReadOnlyList<JobInfo>)),
             },
         };
+
         foreach (ConsoleQuery query in QueryCatalog.All)
         {
             JsonObject get = Describe(query.Summary, query.Result);
-            get["parameters"] = new JsonArray([
-                .. query.Parameters.Select(static name => new JsonObject
-                {
-                    ["name"] = name,
-                    ["in"] = "query",
-                    ["schema"] = DescribeText(),
-                }),
-            ]);
+            get["parameters"] = new JsonArray([.. query.Parameters.Select(DescribeParameter)]);
             paths[$"/api/{query.Name}"] = new JsonObject { ["get"] = get };
         }
 
@@ -110,6 +113,12 @@ internal sealed class OpenApiDocument
             };
         }
 
+        return paths;
+    }
+
+    private JsonObject Build()
+    {
+        JsonObject paths = DescribePaths();
         JsonObject cookie = new()
         {
             ["type"] = "apiKey",
@@ -154,23 +163,25 @@ internal sealed class OpenApiDocument
     private JsonObject DescribeResponse(string description, Type type) =>
         new() { ["description"] = description, ["content"] = Content(GetSchema(type)) };
 
-    private JsonNode GetSchema(Type type) =>
-        WebJsonContext
-            .Default.GetTypeInfo(type)!
-            .GetJsonSchemaAsNode(
-                new() { TreatNullObliviousAsNonNullable = true, TransformSchemaNode = MoveToComponents }
-            );
+    private JsonNode GetSchema(Type type)
+    {
+        JsonTypeInfo typeInfo = WebJsonContext.Default.GetTypeInfo(type)!;
+        JsonSchemaExporterOptions options = new()
+        {
+            TreatNullObliviousAsNonNullable = true,
+            TransformSchemaNode = MoveToComponents,
+        };
+        return typeInfo.GetJsonSchemaAsNode(options);
+    }
 
+    /// <summary>Adds the schema of an object type to the components, and returns a reference in its place.</summary>
     private JsonNode MoveToComponents(JsonSchemaExporterContext context, JsonNode schema)
     {
         if (context.TypeInfo.Kind != JsonTypeInfoKind.Object)
         {
             // The exporter allows null for a property without a setter.
-            if (
-                context.PropertyInfo is { IsGetNullable: false }
-                && schema is JsonObject
-                && schema["type"] is JsonArray types
-            )
+            bool isNeverNull = context.PropertyInfo is { IsGetNullable: false };
+            if (isNeverNull && schema is JsonObject && schema["type"] is JsonArray types)
             {
                 schema["type"] = types[0]!.DeepClone();
             }
@@ -194,8 +205,11 @@ internal sealed class OpenApiDocument
         }
 
         JsonObject reference = new() { ["$ref"] = $"#/components/schemas/{name}" };
-        return context.PropertyInfo is not { IsGetNullable: true }
-            ? reference
-            : new JsonObject { ["anyOf"] = new JsonArray(reference, new JsonObject { ["type"] = "null" }) };
+        if (context.PropertyInfo is not { IsGetNullable: true })
+        {
+            return reference;
+        }
+
+        return new JsonObject { ["anyOf"] = new JsonArray(reference, new JsonObject { ["type"] = "null" }) };
     }
 }

@@ -8,29 +8,29 @@ namespace Cairn.Web.Api;
 /// </summary>
 internal sealed class ResponseBody(byte[] bytes, string contentType = "application/json")
 {
-    private readonly string _etag = $"\"{Convert.ToHexStringLower(SHA256.HashData(bytes), 0, 12)}\"";
+    private const int ETagBytes = 12;
+
+    private readonly string _etag = $"\"{Convert.ToHexStringLower(SHA256.HashData(bytes), 0, ETagBytes)}\"";
 
     public static ResponseBody From<T>(T value) =>
         new(JsonSerializer.SerializeToUtf8Bytes(value, WebJsonContext.Default.GetTypeInfo(typeof(T))!));
 
     public Task WriteAsync(HttpContext context, int status = StatusCodes.Status200OK)
     {
-        context.Response.Headers.ETag = _etag;
-        if (
-            status == StatusCodes.Status200OK
-            && HttpMethods.IsGet(context.Request.Method)
-            && context.Request.Headers.IfNoneMatch == _etag
-        )
+        HttpResponse response = context.Response;
+        response.Headers.ETag = _etag;
+        if (status == StatusCodes.Status200OK && IsCachedByBrowser(context.Request))
         {
-            context.Response.StatusCode = StatusCodes.Status304NotModified;
+            response.StatusCode = StatusCodes.Status304NotModified;
             return Task.CompletedTask;
         }
 
-        (context.Response.StatusCode, context.Response.ContentType, context.Response.ContentLength) = (
-            status,
-            contentType,
-            bytes.Length
-        );
-        return context.Response.Body.WriteAsync(bytes).AsTask();
+        response.StatusCode = status;
+        response.ContentType = contentType;
+        response.ContentLength = bytes.Length;
+        return response.Body.WriteAsync(bytes).AsTask();
     }
+
+    private bool IsCachedByBrowser(HttpRequest request) =>
+        HttpMethods.IsGet(request.Method) && request.Headers.IfNoneMatch == _etag;
 }

@@ -6,7 +6,7 @@ namespace Cairn.Web.Hosting;
 /// <summary>Keeps one host from taking all connections, which it could do without logging in.</summary>
 internal sealed class AddressLimiter
 {
-    /// <summary>Enough for a reverse proxy.</summary>
+    /// <summary>The limit for one address. It is high enough for a reverse proxy.</summary>
     private const int MaxConnections = 256;
 
     private readonly Dictionary<IPAddress, int> _open = [];
@@ -16,7 +16,11 @@ internal sealed class AddressLimiter
         IPAddress address = ((IPEndPoint)connection.RemoteEndPoint!).Address;
         try
         {
-            await (Add(address, 1) <= MaxConnections ? next(connection) : Task.CompletedTask);
+            int connections = Add(address, 1);
+            if (connections <= MaxConnections)
+            {
+                await next(connection);
+            }
         }
         finally
         {
@@ -24,12 +28,22 @@ internal sealed class AddressLimiter
         }
     }
 
+    /// <returns>The number of connections that the address has after the change.</returns>
     private int Add(IPAddress address, int change)
     {
         lock (_open)
         {
-            int count = _open.Remove(address, out int before) ? before + change : change;
-            return count == 0 ? 0 : _open[address] = count;
+            int count = _open.GetValueOrDefault(address) + change;
+            if (count == 0)
+            {
+                _open.Remove(address);
+            }
+            else
+            {
+                _open[address] = count;
+            }
+
+            return count;
         }
     }
 }

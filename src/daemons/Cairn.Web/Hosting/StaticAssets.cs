@@ -10,7 +10,8 @@ internal static class StaticAssets
     /// </summary>
     private const string ContentSecurityPolicy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
-        + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+        + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        + "require-trusted-types-for 'script'";
 
     private static readonly Dictionary<string, ResponseBody> Files = new()
     {
@@ -23,20 +24,15 @@ internal static class StaticAssets
     public static Task ServeAsync(HttpContext context, RequestDelegate next)
     {
         IHeaderDictionary headers = context.Response.Headers;
-        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (
-            ContentSecurityPolicy,
-            "nosniff",
-            "no-store"
-        );
-        (headers["Referrer-Policy"], headers["Cross-Origin-Opener-Policy"], headers["Cross-Origin-Resource-Policy"]) = (
-            "same-origin",
-            "same-origin",
-            "same-origin"
-        );
-        if (
-            !HttpMethods.IsGet(context.Request.Method)
-            || !Files.TryGetValue(context.Request.Path.Value ?? "", out ResponseBody? file)
-        )
+        headers.ContentSecurityPolicy = ContentSecurityPolicy;
+        headers.XContentTypeOptions = "nosniff";
+        headers.CacheControl = "no-store";
+        headers["Referrer-Policy"] = "same-origin";
+        headers["Cross-Origin-Opener-Policy"] = "same-origin";
+        headers["Cross-Origin-Resource-Policy"] = "same-origin";
+
+        string path = context.Request.Path.Value ?? "";
+        if (!HttpMethods.IsGet(context.Request.Method) || !Files.TryGetValue(path, out ResponseBody? file))
         {
             return next(context);
         }

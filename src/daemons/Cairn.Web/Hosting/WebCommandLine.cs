@@ -7,6 +7,7 @@ using Cairn.Web.Login;
 using Cairn.Web.Queries;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using static Cairn.Daemons.ServiceCommand;
@@ -16,6 +17,10 @@ namespace Cairn.Web.Hosting;
 /// <summary>The command line of <c>cairn-web</c>.</summary>
 internal static class WebCommandLine
 {
+    private const int MaxReadBufferBytes = 64 << 10;
+    private const int MaxRequestBodyBytes = 64 << 10;
+    private const int MaxConnections = 2048;
+
     private static readonly Option<string> Conf = CreateConfOption();
     private static readonly Option<string> Tls = CreateTlsOption(WebAdmin.Client);
     private static readonly Option<IPEndPoint[]> Https = CreateAddressOption(
@@ -29,7 +34,8 @@ internal static class WebCommandLine
     private static readonly Option<string> Certificate = new("--cert")
     {
         Description =
-            "PEM file with the certificate and its chain. Changes apply without a restart. Default: the client's certificate.",
+            "PEM file with the certificate and its chain. Changes apply without a restart. "
+            + "Default: the client's certificate.",
     };
     private static readonly Option<string> Key = new("--key")
     {
@@ -48,8 +54,9 @@ internal static class WebCommandLine
         Description = "Print the description of the JSON API, and exit.",
     };
 
-    public static RootCommand Build() =>
-        new RootCommand("Serve the web console.")
+    public static RootCommand Build()
+    {
+        RootCommand command = new("Serve the web console.")
         {
             Conf,
             Tls,
@@ -60,7 +67,9 @@ internal static class WebCommandLine
             Oidc,
             State,
             OpenApi,
-        }.RunsService("cairn-web", "Cairn.Web", RunAsync);
+        };
+        return command.RunsService("cairn-web", "Cairn.Web", RunAsync);
+    }
 
     private static async Task RunAsync(
         ParseResult parsed,
@@ -76,17 +85,18 @@ internal static class WebCommandLine
         }
 
         // Without a timeout, requests would pile up during an outage.
-        await using CairnAdmin admin = new(
-            CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), WebAdmin.Client) with
-            {
-                OperationTimeout = TimeSpan.FromSeconds(30),
-                TlsDirectory = parsed.GetValue(Tls),
-            }
-        );
+        CairnClientOptions options = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), WebAdmin.Client) with
+        {
+            OperationTimeout = TimeSpan.FromSeconds(30),
+            TlsDirectory = parsed.GetValue(Tls),
+        };
+        await using CairnAdmin admin = new(options);
         await using SessionRegistry sessions = new(admin, admin.Web.OpenGate(), time, logger);
         QueryCache cache = new(time);
         ClusterSampler sampler = new(admin, cache, parsed.GetValue(State), time, logger);
-        OidcLogin? oidc = parsed.GetValue(Oidc) is { } path ? new(path, sessions, time, logger) : null;
+        string? oidcPath = parsed.GetValue(Oidc);
+        OidcLogin? oidc = oidcPath is null ? null : new OidcLogin(oidcPath, sessions, time, logger);
+
         await using WebApplication server = CreateServer(parsed, admin.Auth.TlsDirectory, oidc, time, logger);
         server.Use(StaticAssets.ServeAsync);
         if (oidc is not null)
@@ -94,14 +104,27 @@ internal static class WebCommandLine
             OidcLogin.AddTo(server);
         }
 
-        server.Run(new ApiHandler(admin, sessions, cache, sampler, oidc is not null, time, logger).ServeAsync);
+        ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
+        server.Run(api.ServeAsync);
         await server.StartAsync(stopping);
-        server.Urls.ToList().ForEach(logger.Listening);
+        foreach (string url in server.Urls.ToList())
+        {
+            logger.Listening(url);
+        }
 
-        // If any of these fails, the process must exit, so that it is restarted.
+        // If the server or one of the background loops fails, the process must exit, so that it is restarted.
         Task serving = server.WaitForShutdownAsync(stopping);
-        Task first = await Task.WhenAny(serving, sampler.RunAsync(stopping), sessions.RunAsync(stopping));
-        await (stopping.IsCancellationRequested ? serving : first);
+        Task sampling = sampler.RunAsync(stopping);
+        Task checkingSessions = sessions.RunAsync(stopping);
+        Task firstEnded = await Task.WhenAny(serving, sampling, checkingSessions);
+        if (stopping.IsCancellationRequested)
+        {
+            await serving;
+        }
+        else
+        {
+            await firstEnded;
+        }
     }
 
     private static WebApplication CreateServer(
@@ -113,20 +136,19 @@ internal static class WebCommandLine
     )
     {
         IPEndPoint[] http = parsed.GetValue(Http) ?? [];
-        IPEndPoint[] https =
-            parsed.GetValue(Https) is [_, ..] given ? given
-            : http.Length == 0 ? [new(IPAddress.Loopback, WebAdmin.DefaultPort)]
-            : [];
+        IPEndPoint[] https = parsed.GetValue(Https) ?? [];
+        if (http.Length == 0 && https.Length == 0)
+        {
+            https = [new IPEndPoint(IPAddress.Loopback, WebAdmin.DefaultPort)];
+        }
+
         if (!http.All(static address => IPAddress.IsLoopback(address.Address)))
         {
             throw new AdminException(ErrorCode.Usage, "--http accepts only loopback addresses; use --https");
         }
 
-        string own = Path.Combine(tlsDirectory, WebAdmin.Client);
-        ServerCertificate? certificate =
-            https.Length == 0 ? null
-            : parsed.GetValue(Certificate) is { } path ? new(path, parsed.GetValue(Key) ?? path, logger)
-            : new($"{own}.crt", $"{own}.key", logger);
+        ServerCertificate? certificate = https.Length == 0 ? null : LoadCertificate(parsed, tlsDirectory, logger);
+
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
             new WebApplicationOptions { ApplicationName = "cairn" }
         );
@@ -134,25 +156,60 @@ internal static class WebCommandLine
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(3));
         oidc?.Register(builder);
-        builder
-            .WebHost.UseKestrelCore()
-            .UseKestrelHttpsConfiguration()
-            .UseSockets(static sockets => sockets.MaxReadBufferSize = 64 << 10);
+
+        builder.WebHost.UseKestrelCore();
+        builder.WebHost.UseKestrelHttpsConfiguration();
+        builder.WebHost.UseSockets(static sockets => sockets.MaxReadBufferSize = MaxReadBufferBytes);
         AddressLimiter limiter = new();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            (kestrel.Limits.MaxRequestBodySize, kestrel.Limits.MaxConcurrentConnections) = (64 << 10, 2048);
-            (kestrel.Limits.RequestHeadersTimeout, kestrel.Limits.KeepAliveTimeout) = (
-                TimeSpan.FromSeconds(10),
-                TimeSpan.FromSeconds(20)
-            );
-            kestrel.ConfigureEndpointDefaults(listen =>
-                listen.Use(next => connection => limiter.ServeAsync(connection, next))
-            );
-            Array.ForEach(http, kestrel.Listen);
-            Array.ForEach(https, address => kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls)));
+            SetLimits(kestrel, limiter);
+            Listen(kestrel, http, https, certificate);
         });
         return builder.Build();
+    }
+
+    /// <summary>Loads the certificate that was given with --cert, or else that of the console's own client.</summary>
+    private static ServerCertificate LoadCertificate(ParseResult parsed, string tlsDirectory, ILogger logger)
+    {
+        string? path = parsed.GetValue(Certificate);
+        if (path is not null)
+        {
+            string keyPath = parsed.GetValue(Key) ?? path;
+            return new ServerCertificate(path, keyPath, logger);
+        }
+
+        string clientPath = Path.Combine(tlsDirectory, WebAdmin.Client);
+        return new ServerCertificate($"{clientPath}.crt", $"{clientPath}.key", logger);
+    }
+
+    private static void SetLimits(KestrelServerOptions kestrel, AddressLimiter limiter)
+    {
+        kestrel.Limits.MaxRequestBodySize = MaxRequestBodyBytes;
+        kestrel.Limits.MaxConcurrentConnections = MaxConnections;
+        kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
+        kestrel.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(20);
+        kestrel.ConfigureEndpointDefaults(listen =>
+            listen.Use(next => connection => limiter.ServeAsync(connection, next))
+        );
+    }
+
+    private static void Listen(
+        KestrelServerOptions kestrel,
+        IPEndPoint[] http,
+        IPEndPoint[] https,
+        ServerCertificate? certificate
+    )
+    {
+        foreach (IPEndPoint address in http)
+        {
+            kestrel.Listen(address);
+        }
+
+        foreach (IPEndPoint address in https)
+        {
+            kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls));
+        }
     }
 }

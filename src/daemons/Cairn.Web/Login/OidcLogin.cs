@@ -28,6 +28,9 @@ internal sealed record OidcSettings(
 internal sealed class OidcLogin
 {
     private const string Scheme = "oidc";
+    private const int MaxFailureLength = 300;
+
+    private static readonly TimeSpan RereadInterval = TimeSpan.FromSeconds(1);
 
     private readonly string _path;
     private readonly SessionRegistry _sessions;
@@ -36,17 +39,24 @@ internal sealed class OidcLogin
     private readonly OidcSettings _settings;
     private readonly Lock _lock = new();
     private IReadOnlyDictionary<string, string> _users;
-    private (long At, string? Problem) _lastRead;
+    private long _lastReadAt;
+
+    /// <summary>Why the last attempt to read the file failed, or null.</summary>
+    private string? _lastReadProblem;
 
     public OidcLogin(string path, SessionRegistry sessions, TimeProvider time, ILogger logger)
     {
-        (_path, _sessions, _time, _logger, _settings) = (path, sessions, time, logger, Read(path));
+        _path = path;
+        _sessions = sessions;
+        _time = time;
+        _logger = logger;
+        _settings = Read(path);
         _users = _settings.Users;
     }
 
     public void Register(WebApplicationBuilder builder)
     {
-        // Failures are shown to the user, and anyone can cause them.
+        // Failed logins are not logged, because they are shown to the user, and anyone can cause them.
         builder.Logging.AddFilter("Microsoft.AspNetCore.Authentication", LogLevel.None);
 
         // The only scheme would otherwise be asked to authenticate every request.
@@ -55,58 +65,89 @@ internal sealed class OidcLogin
 
         // The keys protect only logins in progress, so they are not stored.
         builder.Services.AddSingleton<IDataProtectionProvider>(new EphemeralDataProtectionProvider());
-        builder.Services.Remove(
-            builder.Services.Single(static s => s.ImplementationType?.Name == "DataProtectionHostedService")
+        ServiceDescriptor keyLoader = builder.Services.Single(static service =>
+            service.ImplementationType?.Name == "DataProtectionHostedService"
         );
-        authentication.AddOpenIdConnect(Scheme, options =>
-        {
-            (options.Authority, options.ClientId, options.ClientSecret) = (
-                _settings.Issuer,
-                _settings.ClientId,
-                _settings.ClientSecret
-            );
-            (options.ResponseType, options.ResponseMode, options.CallbackPath) = ("code", "query", "/oidc/callback");
-            options.SignInScheme = "unused"; // The session is started below.
-            (options.MapInboundClaims, options.GetClaimsFromUserInfoEndpoint) = (false, true);
-            (options.RemoteSignOutPath, options.SignedOutCallbackPath) = (null, null);
-            options.RequireHttpsMetadata = !new Uri(_settings.Issuer).IsLoopback;
-            options.BackchannelTimeout = TimeSpan.FromSeconds(10);
-            options.Scope.Add("email");
-            options.ClaimActions.Clear();
-            options.ClaimActions.MapAll();
-            foreach (CookieBuilder cookie in new[] { options.NonceCookie, options.CorrelationCookie })
-            {
-                (cookie.SameSite, cookie.SecurePolicy) = (SameSiteMode.Lax, CookieSecurePolicy.SameAsRequest);
-            }
+        builder.Services.Remove(keyLoader);
 
-            // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
-            options.Events.OnTokenValidated = token =>
-                token.SecurityToken.RawSignature is { Length: > 0 }
-                    ? RequireAddressWithVerificationAsync(
-                        JsonElement.Parse(token.SecurityToken.Payload.SerializeToJson())
-                    )
-                    : throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
-            options.Events.OnUserInformationReceived = info =>
-                RequireAddressWithVerificationAsync(info.User.RootElement);
-            options.Events.OnTicketReceived = ticket =>
-            {
-                ticket.HandleResponse();
-                LogIn(ticket.HttpContext, ticket.Principal!);
-                return Task.CompletedTask;
-            };
-        });
+        authentication.AddOpenIdConnect(Scheme, Configure);
     }
 
-    public static void AddTo(WebApplication server) =>
-        server
-            .Use(ShowFailureAsync)
-            .UseAuthentication()
-            .Use(
-                static (context, next) =>
-                    context.Request.Path == "/oidc/login"
-                        ? context.ChallengeAsync(Scheme, new() { RedirectUri = "/" })
-                        : next(context)
-            );
+    public static void AddTo(WebApplication server)
+    {
+        server.Use(ShowFailureAsync);
+        server.UseAuthentication();
+        server.Use(StartLoginAsync);
+    }
+
+    private void Configure(OpenIdConnectOptions options)
+    {
+        options.Authority = _settings.Issuer;
+        options.ClientId = _settings.ClientId;
+        options.ClientSecret = _settings.ClientSecret;
+        options.ResponseType = "code";
+        options.ResponseMode = "query";
+        options.CallbackPath = "/oidc/callback";
+
+        // The handler never signs anyone in, because OnTicketReceivedAsync starts the session instead.
+        options.SignInScheme = "unused";
+        options.MapInboundClaims = false;
+        options.GetClaimsFromUserInfoEndpoint = true;
+        options.RemoteSignOutPath = null;
+        options.SignedOutCallbackPath = null;
+        options.RequireHttpsMetadata = !new Uri(_settings.Issuer).IsLoopback;
+        options.BackchannelTimeout = TimeSpan.FromSeconds(10);
+
+        options.Scope.Add("email");
+        options.ClaimActions.Clear();
+        options.ClaimActions.MapAll();
+
+        foreach (CookieBuilder cookie in new[] { options.NonceCookie, options.CorrelationCookie })
+        {
+            cookie.SameSite = SameSiteMode.Lax;
+            cookie.SecurePolicy = CookieSecurePolicy.SameAsRequest;
+        }
+
+        options.Events.OnTokenValidated = OnTokenValidatedAsync;
+        options.Events.OnUserInformationReceived = OnUserInformationReceivedAsync;
+        options.Events.OnTicketReceived = OnTicketReceivedAsync;
+    }
+
+    private Task OnTokenValidatedAsync(TokenValidatedContext context)
+    {
+        // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
+        if (string.IsNullOrEmpty(context.SecurityToken.RawSignature))
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
+        }
+
+        JsonElement claims = JsonElement.Parse(context.SecurityToken.Payload.SerializeToJson());
+        RequireAddressWithVerification(claims);
+        return Task.CompletedTask;
+    }
+
+    private Task OnUserInformationReceivedAsync(UserInformationReceivedContext context)
+    {
+        RequireAddressWithVerification(context.User.RootElement);
+        return Task.CompletedTask;
+    }
+
+    private Task OnTicketReceivedAsync(TicketReceivedContext context)
+    {
+        context.HandleResponse();
+        LogIn(context.HttpContext, context.Principal!);
+        return Task.CompletedTask;
+    }
+
+    private static Task StartLoginAsync(HttpContext context, RequestDelegate next)
+    {
+        if (context.Request.Path != "/oidc/login")
+        {
+            return next(context);
+        }
+
+        return context.ChallengeAsync(Scheme, new AuthenticationProperties { RedirectUri = "/" });
+    }
 
     private static async Task ShowFailureAsync(HttpContext context, RequestDelegate next)
     {
@@ -120,7 +161,7 @@ internal sealed class OidcLogin
             Exception cause = e.GetBaseException();
             string reason = cause is AuthenticationFailureException or OpenIdConnectProtocolException
                 ? "the provider refused the login, or the attempt has expired"
-                : PrintableText.Truncate(cause.Message, 300);
+                : PrintableText.Truncate(cause.Message, MaxFailureLength);
             context.Response.Cookies.Append("cairn-login-error", reason, new() { MaxAge = TimeSpan.FromSeconds(10) });
             context.Response.Redirect("/");
         }
@@ -130,18 +171,16 @@ internal sealed class OidcLogin
     {
         try
         {
-            return
-                JsonSerializer.Deserialize(File.ReadAllBytes(path), WebJsonContext.Default.OidcSettings) is { } settings
-                && Uri.TryCreate(settings.Issuer, UriKind.Absolute, out Uri? issuer)
-                && issuer is { Scheme: "https" } or { Scheme: "http", IsLoopback: true }
-                && settings.ClientId.Length > 0
-                && settings.Users.Values.All(static user =>
-                    EntityName.TryParse(user, out var name) && name.Type == EntityType.Client
-                )
-                ? settings
-                : throw new JsonException(
+            byte[] json = File.ReadAllBytes(path);
+            OidcSettings? settings = JsonSerializer.Deserialize(json, WebJsonContext.Default.OidcSettings);
+            if (settings is null || !IsValid(settings))
+            {
+                throw new JsonException(
                     "expected an HTTPS URL as the issuer, a client ID, and client.NAME for each user"
                 );
+            }
+
+            return settings;
         }
         catch (Exception e) when (e is JsonException or IOException or UnauthorizedAccessException)
         {
@@ -149,35 +188,56 @@ internal sealed class OidcLogin
         }
     }
 
+    private static bool IsValid(OidcSettings settings) =>
+        IsSecureIssuer(settings.Issuer) && settings.ClientId.Length > 0 && settings.Users.Values.All(IsClientName);
+
+    private static bool IsSecureIssuer(string url)
+    {
+        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? issuer))
+        {
+            return false;
+        }
+
+        return issuer.Scheme == "https" || (issuer.Scheme == "http" && issuer.IsLoopback);
+    }
+
+    private static bool IsClientName(string user) =>
+        EntityName.TryParse(user, out EntityName name) && name.Type == EntityType.Client;
+
     /// <summary>
-    /// The claims of both responses are merged, so one of them must not vouch for an address that only the other names.
+    /// The claims of the ID token and of the user information are merged, so one of them must not vouch for an address
+    /// that only the other names.
     /// </summary>
-    private Task RequireAddressWithVerificationAsync(JsonElement claims) =>
-        _settings.Claim == "email"
-        && claims.TryGetProperty("email_verified", out _)
-        && !(claims.TryGetProperty("email", out JsonElement address) && address.ValueKind == JsonValueKind.String)
-            ? throw new AdminException(
+    private void RequireAddressWithVerification(JsonElement claims)
+    {
+        if (_settings.Claim != "email" || !claims.TryGetProperty("email_verified", out _))
+        {
+            return;
+        }
+
+        if (!claims.TryGetProperty("email", out JsonElement address) || address.ValueKind != JsonValueKind.String)
+        {
+            throw new AdminException(
                 ErrorCode.PermissionDenied,
                 "the provider has sent 'email_verified' without the address"
-            )
-            : Task.CompletedTask;
+            );
+        }
+    }
 
     private void LogIn(HttpContext context, ClaimsPrincipal principal)
     {
-        string identity = principal.FindAll(_settings.Claim).Select(static c => c.Value).Distinct().ToArray()
-            is [var value]
-            ? value
-            : throw new AdminException(
+        string[] identities = [.. principal.FindAll(_settings.Claim).Select(static claim => claim.Value).Distinct()];
+        if (identities.Length != 1)
+        {
+            throw new AdminException(
                 ErrorCode.PermissionDenied,
                 $"the provider did not send exactly one claim '{_settings.Claim}'"
             );
+        }
 
-        // At many providers, anyone can enter any address.
-        if (
-            _settings.Claim == "email"
-            && principal.FindAll("email_verified").Select(static c => c.Value.ToUpperInvariant()).Distinct().ToArray()
-                is not ["TRUE"]
-        )
+        // At many providers, anyone can enter any address, so only a verified address identifies a person.
+        string identity = identities[0];
+        if (_settings.Claim == "email" && !IsEmailVerified(principal))
         {
             throw new AdminException(
                 ErrorCode.PermissionDenied,
@@ -194,31 +254,49 @@ internal sealed class OidcLogin
         context.Response.Redirect("/");
     }
 
+    /// <summary>Whether there is at least one claim "email_verified", and all of them are true.</summary>
+    private static bool IsEmailVerified(ClaimsPrincipal principal)
+    {
+        string[] values = [.. principal.FindAll("email_verified").Select(static claim => claim.Value)];
+        return values.Length > 0 && values.All(static value => value.ToUpperInvariant() == "TRUE");
+    }
+
     /// <summary>
-    /// The users are read again every second, so that removing one ends the sessions. An unusable file admits nobody.
+    /// Returns the client that an identity logs in as, or null. The users are read again every second, so that removing
+    /// one ends the sessions.
     /// </summary>
     private string? FindUser(string identity)
     {
         lock (_lock)
         {
-            if (_time.GetElapsedTime(_lastRead.At) > TimeSpan.FromSeconds(1))
+            if (_time.GetElapsedTime(_lastReadAt) > RereadInterval)
             {
-                try
-                {
-                    (_users, _lastRead) = (Read(_path).Users, (_time.GetTimestamp(), null));
-                }
-                catch (AdminException e)
-                {
-                    if (_lastRead.Problem != e.Message)
-                    {
-                        _logger.Failed("read the users of OpenID Connect", e.Message);
-                    }
-
-                    (_users, _lastRead) = (new Dictionary<string, string>(), (_time.GetTimestamp(), e.Message));
-                }
+                ReloadUsers();
             }
 
             return _users.GetValueOrDefault(identity);
         }
+    }
+
+    /// <summary>Reads the users from the file. An unusable file admits nobody. The caller holds the lock.</summary>
+    private void ReloadUsers()
+    {
+        try
+        {
+            _users = Read(_path).Users;
+            _lastReadProblem = null;
+        }
+        catch (AdminException e)
+        {
+            if (_lastReadProblem != e.Message)
+            {
+                _logger.Failed("read the users of OpenID Connect", e.Message);
+            }
+
+            _users = new Dictionary<string, string>();
+            _lastReadProblem = e.Message;
+        }
+
+        _lastReadAt = _time.GetTimestamp();
     }
 }

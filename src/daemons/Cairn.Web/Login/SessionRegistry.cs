@@ -19,25 +19,30 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     public const string SecureCookie = "__Host-cairn-session";
 
     private const int MaxSessionsPerUser = 20;
+    private const int IdLength = 64;
 
     private static readonly TimeSpan Lifetime = TimeSpan.FromHours(12);
+    private static readonly TimeSpan RedeemTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Session> _sessions = [];
     private readonly Dictionary<string, UserAccount> _accounts = [];
 
+    /// <summary>Starts a session for the bearer of a login link.</summary>
     public async Task<WebUser> LogInAsync(HttpContext context, string token)
     {
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(30), time);
-        return Start(context, await gate.RedeemAsync(token, limit.Token), "a link", static () => true);
+        using CancellationTokenSource limit = new(RedeemTimeout, time);
+        WebUser user = await gate.RedeemAsync(token, limit.Token);
+        return Start(context, user, "a link", isStillMapped: static () => true);
     }
 
+    /// <summary>Starts a session for a user whom the OpenID Connect provider has authenticated.</summary>
     /// <param name="isStillMapped">Whether the provider's identity still belongs to this client.</param>
     public WebUser LogIn(HttpContext context, string user, string identity, Func<bool> isStillMapped) =>
         Start(context, gate.Admit(user), $"OpenID Connect as {identity}", isStillMapped);
 
-    /// <returns>Null, which is the user from now on.</returns>
-    public WebUser? LogOut(HttpContext context)
+    public void LogOut(HttpContext context)
     {
         lock (_lock)
         {
@@ -45,21 +50,30 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         }
 
         context.Response.Cookies.Delete(GetCookieName(context), GetCookieOptions(context));
-        return null;
     }
 
+    /// <summary>Returns the request's session, or null. A session that is no longer valid is removed.</summary>
     public Session? Find(HttpContext context)
     {
         lock (_lock)
         {
-            return
-                _sessions.TryGetValue(GetId(context), out Session? session)
-                && (IsValid(session) || !_sessions.Remove(GetId(context)))
-                ? session
-                : null;
+            string id = GetId(context);
+            if (!_sessions.TryGetValue(id, out Session? session))
+            {
+                return null;
+            }
+
+            if (!IsValid(session))
+            {
+                _sessions.Remove(id);
+                return null;
+            }
+
+            return session;
         }
     }
 
+    /// <summary>Returns the request's session, and throws if there is no valid one.</summary>
     public Session Require(HttpContext context) =>
         Find(context)
         ?? throw new AdminException(
@@ -75,21 +89,10 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         gate.Changed += EndRevoked;
         while (true)
         {
-            await Task.Delay(TimeSpan.FromSeconds(1), time, stopping);
+            await Task.Delay(CheckInterval, time, stopping);
             EndRevoked();
-            List<UserAccount> unused = [];
-            lock (_lock)
-            {
-                HashSet<UserAccount> used = [.. _sessions.Values.Select(static s => s.Account)];
-                foreach ((string name, UserAccount account) in _accounts)
-                {
-                    if (!used.Contains(account) && account.TryClose() && _accounts.Remove(name))
-                    {
-                        unused.Add(account);
-                    }
-                }
-            }
 
+            List<UserAccount> unused = RemoveUnusedAccounts();
             await Task.WhenAll(unused.Select(static account => account.DisposeAsync().AsTask()));
         }
     }
@@ -122,32 +125,87 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     {
         lock (_lock)
         {
-            _sessions.Where(s => !IsValid(s.Value)).ToList().ForEach(s => _sessions.Remove(s.Key));
-            _accounts.Values.ToList().ForEach(static account => account.CancelRevokedJobs());
+            string[] ended = [.. _sessions.Where(entry => !IsValid(entry.Value)).Select(static entry => entry.Key)];
+            foreach (string id in ended)
+            {
+                _sessions.Remove(id);
+            }
+
+            foreach (UserAccount account in _accounts.Values.ToList())
+            {
+                account.CancelRevokedJobs();
+            }
         }
+    }
+
+    /// <summary>Removes the accounts that have no session, call or running job. The caller disposes of them.</summary>
+    private List<UserAccount> RemoveUnusedAccounts()
+    {
+        List<UserAccount> unused = [];
+        lock (_lock)
+        {
+            HashSet<UserAccount> withSession = [.. _sessions.Values.Select(static session => session.Account)];
+            foreach ((string name, UserAccount account) in _accounts)
+            {
+                if (withSession.Contains(account))
+                {
+                    continue;
+                }
+
+                if (account.TryClose())
+                {
+                    _accounts.Remove(name);
+                    unused.Add(account);
+                }
+            }
+        }
+
+        return unused;
     }
 
     private bool IsValid(Session session) => time.GetElapsedTime(session.Started) < Lifetime && session.IsAdmitted();
 
     private WebUser Start(HttpContext context, WebUser user, string method, Func<bool> isStillMapped)
     {
-        string id = RandomNumberGenerator.GetHexString(64);
+        string id = RandomNumberGenerator.GetHexString(IdLength);
         lock (_lock)
         {
+            // The new session replaces any that this browser already has.
             _sessions.Remove(GetId(context));
-            _sessions
-                .Where(s => s.Value.User.Name == user.Name)
-                .OrderByDescending(static s => s.Value.Started)
-                .Skip(MaxSessionsPerUser - 1)
-                .ToList()
-                .ForEach(s => _sessions.Remove(s.Key));
-            UserAccount account = _accounts.GetValueOrDefault(user.Name)
-                ?? (_accounts[user.Name] = new(gateway.ActAs(user.Name), time));
-            _sessions.Add(id, new(user, account, time.GetTimestamp(), () => gate.IsAdmitted(user) && isStillMapped()));
+            MakeRoomForSession(user.Name);
+
+            UserAccount account = GetOrAddAccount(user.Name);
+            Session session = new(user, account, time.GetTimestamp(), () => gate.IsAdmitted(user) && isStillMapped());
+            _sessions.Add(id, session);
         }
 
         context.Response.Cookies.Append(GetCookieName(context), id, GetCookieOptions(context));
         logger.LoggedIn(user.Name, context.Connection.RemoteIpAddress?.ToString(), method);
         return user;
+    }
+
+    /// <summary>Ends a user's oldest sessions, until one more is within the limit. The caller holds the lock.</summary>
+    private void MakeRoomForSession(string user)
+    {
+        List<KeyValuePair<string, Session>> newestFirst = _sessions
+            .Where(entry => entry.Value.User.Name == user)
+            .OrderByDescending(static entry => entry.Value.Started)
+            .ToList();
+        foreach ((string id, _) in newestFirst.Skip(MaxSessionsPerUser - 1))
+        {
+            _sessions.Remove(id);
+        }
+    }
+
+    /// <summary>Returns the account that all sessions of a user share. The caller holds the lock.</summary>
+    private UserAccount GetOrAddAccount(string user)
+    {
+        if (!_accounts.TryGetValue(user, out UserAccount? account))
+        {
+            account = new UserAccount(gateway.ActAs(user), time);
+            _accounts[user] = account;
+        }
+
+        return account;
     }
 }

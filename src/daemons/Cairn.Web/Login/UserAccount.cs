@@ -21,13 +21,15 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
     {
         lock (_lock)
         {
-            _calls +=
-                _calls < MaxCalls && !_isClosed
-                    ? 1
-                    : throw new AdminException(
-                        ErrorCode.Unavailable,
-                        "too many of your requests are waiting for the cluster"
-                    );
+            if (_calls >= MaxCalls || _isClosed)
+            {
+                throw new AdminException(
+                    ErrorCode.Unavailable,
+                    "too many of your requests are waiting for the cluster"
+                );
+            }
+
+            _calls++;
         }
 
         try
@@ -43,6 +45,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
         }
     }
 
+    /// <summary>Starts a job as the user. A long one is refused if too many jobs are running.</summary>
     public Job StartJob(Session session, string command, bool isLong, Func<CairnAdmin, JobContext, Task<string>> run)
     {
         lock (_lock)
@@ -55,14 +58,18 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
                 );
             }
 
-            _ = _jobs.Count >= MaxJobs && _jobs.Remove(_jobs.First(static job => job.Result.IsCompleted));
-            _jobs.Add(
-                new(command, time.GetUtcNow(), session.IsAdmitted, context =>
-                    Task.Run(() => UseAsync(user => run(user, context)))
-                )
-            );
-            return _jobs[^1];
+            if (_jobs.Count >= MaxJobs)
+            {
+                Job oldestCompleted = _jobs.First(static job => job.Result.IsCompleted);
+                _jobs.Remove(oldestCompleted);
+            }
+
+            Job started = new(command, time.GetUtcNow(), session.IsAdmitted, RunAsUserAsync);
+            _jobs.Add(started);
+            return started;
         }
+
+        Task<string> RunAsUserAsync(JobContext context) => Task.Run(() => UseAsync(user => run(user, context)));
     }
 
     public void Forget(Job job)
@@ -76,22 +83,39 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
     /// <summary>
     /// The list has only the first line of a result. The others, such as a secret key, are for the request that waited.
     /// </summary>
-    public IReadOnlyList<JobInfo> ListJobs() =>
-        [
-            .. GetJobs()
-                .Where(static job => !job.IsRevoked)
-                .Select(static job => job.Describe())
-                .Select(static job => job with { Message = job.Message.Split('\n')[0] }),
-        ];
+    public IReadOnlyList<JobInfo> ListJobs()
+    {
+        List<JobInfo> listed = [];
+        foreach (Job job in GetJobs())
+        {
+            if (job.IsRevoked)
+            {
+                continue;
+            }
 
-    public void CancelRevokedJobs() => Array.ForEach(GetJobs(), static job => job.CancelIfRevoked());
+            JobInfo info = job.Describe();
+            string firstLine = info.Message.Split('\n')[0];
+            listed.Add(info with { Message = firstLine });
+        }
 
-    /// <summary>Refuses further calls, unless one is in progress.</summary>
+        return listed;
+    }
+
+    public void CancelRevokedJobs()
+    {
+        foreach (Job job in GetJobs())
+        {
+            job.CancelIfRevoked();
+        }
+    }
+
+    /// <summary>Refuses further calls and returns true, unless a call or a job is in progress.</summary>
     public bool TryClose()
     {
         lock (_lock)
         {
-            return _isClosed = _calls == 0 && _jobs.TrueForAll(static job => job.Result.IsCompleted);
+            _isClosed = _calls == 0 && _jobs.TrueForAll(static job => job.Result.IsCompleted);
+            return _isClosed;
         }
     }
 

@@ -11,33 +11,49 @@ internal sealed record CapacityForecast(double BytesPerDay, long BasisSeconds, d
 /// Hourly samples of the raw space that the pools take, for the last week. Unlike the OSDs' usage, that does not change
 /// when an OSD fails.
 /// </summary>
-internal sealed record CapacityHistory(ImmutableArray<(long UnixSeconds, long Bytes)> Samples)
+internal sealed record CapacityHistory(ImmutableArray<CapacitySample> Samples)
 {
-    private const long Hour = 3600,
-        Day = 24 * Hour,
-        MinBasis = 300;
+    private const long Hour = 3600;
+    private const long Day = 24 * Hour;
+    private const long Week = 7 * Day;
+    private const long MinBasisSeconds = 300;
 
-    /// <summary>Samples from the future are dropped too, because the clock was wrong.</summary>
+    /// <summary>
+    /// Drops the samples that are older than a week, and adds one unless the last is less than an hour old. Samples
+    /// from the future are dropped too, because the clock was wrong.
+    /// </summary>
+    /// <returns>The same instance if nothing has changed.</returns>
     public CapacityHistory Add(long now, long bytes)
     {
-        ImmutableArray<(long UnixSeconds, long)> kept = Samples.RemoveAll(s =>
-            s.UnixSeconds > now || s.UnixSeconds < now - (7 * Day)
-        );
-        return kept is [.., var last] && now - last.UnixSeconds < Hour
-            ? (kept.Length == Samples.Length ? this : new(kept))
-            : new(kept.Add((now, bytes)));
+        ImmutableArray<CapacitySample> kept = Samples.RemoveAll(s => s.UnixSeconds > now || s.UnixSeconds < now - Week);
+        bool hasRecentSample = !kept.IsEmpty && now - kept[^1].UnixSeconds < Hour;
+        if (!hasRecentSample)
+        {
+            return new CapacityHistory(kept.Add(new CapacitySample(now, bytes)));
+        }
+
+        return kept.Length == Samples.Length ? this : new CapacityHistory(kept);
     }
 
+    /// <summary>Extrapolates the growth from the oldest sample to the present.</summary>
     /// <param name="room">The raw space that can still be used.</param>
     /// <returns>Null until there are five minutes of history.</returns>
     public CapacityForecast? Forecast(long now, long bytes, double room)
     {
-        if (Samples is not [var first, ..] || now - first.UnixSeconds < MinBasis)
+        if (Samples.IsEmpty)
         {
             return null;
         }
 
-        double perDay = (double)(bytes - first.Bytes) * Day / (now - first.UnixSeconds);
-        return new(perDay, now - first.UnixSeconds, perDay > 0 ? room / perDay : null);
+        CapacitySample oldest = Samples[0];
+        long basisSeconds = now - oldest.UnixSeconds;
+        if (basisSeconds < MinBasisSeconds)
+        {
+            return null;
+        }
+
+        double bytesPerDay = (double)(bytes - oldest.Bytes) * Day / basisSeconds;
+        double? daysLeft = bytesPerDay > 0 ? room / bytesPerDay : null;
+        return new CapacityForecast(bytesPerDay, basisSeconds, daysLeft);
     }
 }

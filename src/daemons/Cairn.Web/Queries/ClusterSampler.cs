@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using Cairn.Admin.Monitors;
 using Cairn.Admin.Status;
 using Cairn.Client;
 using Cairn.Web.Api;
@@ -32,6 +33,11 @@ internal sealed class ClusterSampler(
     ILogger logger
 )
 {
+    /// <summary>The load is sampled at every tick, and the rest of the state once a minute.</summary>
+    private const int TicksPerStateSample = 12;
+
+    private const long LoadHistorySeconds = 3600;
+
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
     private static readonly string[] LastKnownQueries = ["overview", "topology", "pools"];
 
@@ -45,7 +51,7 @@ internal sealed class ClusterSampler(
     public string? Outage { get; private set; }
 
     /// <summary>
-    /// Whether their last answer was that the console's own certificate or client is no longer valid.
+    /// Whether the monitors' last answer was that the console's own certificate or client is no longer valid.
     /// </summary>
     public bool IsRefused { get; private set; }
 
@@ -61,57 +67,71 @@ internal sealed class ClusterSampler(
                 IsRefused = false;
                 if (Outage is not null)
                 {
-                    (Outage, tick) = (null, 0);
+                    Outage = null;
+                    tick = 0;
                     logger.Reconnected();
                 }
 
-                _ = tick % 12 == 0 ? SampleStateAsync() : null;
+                if (tick % TicksPerStateSample == 0)
+                {
+                    _ = SampleStateAsync();
+                }
             }
             catch (Exception e) when (e is AdminException or OperationCanceledException)
             {
-                string? reason = await DiagnoseAsync(ApiHandler.Explain(e));
-                if (Outage is null && reason is not null)
-                {
-                    logger.Failed("query the monitors", reason);
-                }
-
-                (Outage, IsRefused) = (
-                    reason,
-                    IsRefused || ApiHandler.Explain(e).Status == CairnStatus.PermissionDenied
-                );
+                await RecordFailureAsync(ApiHandler.Explain(e));
             }
 
             await timer.WaitForNextTickAsync(stopping);
         }
     }
 
-    private static double? GetLatency(IoStats[] pools) =>
-        pools.Sum(static p => p.OpsPerSecond) is > 0 and var ops
-            ? Math.Round(pools.Sum(static p => p.LatencyMs * p.OpsPerSecond) / ops, 2)
-            : null;
+    private async Task RecordFailureAsync(AdminException error)
+    {
+        string? reason = await DiagnoseAsync(error);
+        if (Outage is null && reason is not null)
+        {
+            logger.Failed("query the monitors", reason);
+        }
+
+        Outage = reason;
+        if (error.Status == CairnStatus.PermissionDenied)
+        {
+            IsRefused = true;
+        }
+    }
+
+    /// <returns>The mean latency in milliseconds over all operations, or null if there are none.</returns>
+    private static double? GetLatency(IoStats[] pools)
+    {
+        double opsPerSecond = pools.Sum(static p => p.OpsPerSecond);
+        double weightedSum = pools.Sum(static p => p.LatencyMs * p.OpsPerSecond);
+        return opsPerSecond > 0 ? Math.Round(weightedSum / opsPerSecond, 2) : null;
+    }
 
     private async Task SampleLoadAsync()
     {
         using CancellationTokenSource limit = new(Interval, time);
-        IReadOnlyList<LoadRow> pools = (await admin.Cluster.GetLoadAsync(rows: 1, limit.Token)).Pools;
-        (IoStats[] reads, IoStats[] writes) = (
-            [.. pools.Select(static p => p.Reads)],
-            [.. pools.Select(static p => p.Writes)]
-        );
+        ClusterLoad load = await admin.Cluster.GetLoadAsync(rows: 1, limit.Token);
+        IoStats[] reads = [.. load.Pools.Select(static p => p.Reads)];
+        IoStats[] writes = [.. load.Pools.Select(static p => p.Writes)];
+
         long now = time.GetUtcNow().ToUnixTimeSeconds();
         LoadSample sample = new(
-            now,
-            Math.Round(reads.Sum(static p => p.OpsPerSecond), 1),
-            Math.Round(writes.Sum(static p => p.OpsPerSecond), 1),
-            Math.Round(reads.Sum(static p => p.BytesPerSecond)),
-            Math.Round(writes.Sum(static p => p.BytesPerSecond)),
-            GetLatency(reads),
-            GetLatency(writes)
+            UnixSeconds: now,
+            ReadOps: Math.Round(reads.Sum(static p => p.OpsPerSecond), 1),
+            WriteOps: Math.Round(writes.Sum(static p => p.OpsPerSecond), 1),
+            ReadBytes: Math.Round(reads.Sum(static p => p.BytesPerSecond)),
+            WriteBytes: Math.Round(writes.Sum(static p => p.BytesPerSecond)),
+            ReadMs: GetLatency(reads),
+            WriteMs: GetLatency(writes)
         );
-        History = new(
-            History.Samples.RemoveAll(s => s.UnixSeconds >= now || s.UnixSeconds < now - 3600).Add(sample),
-            _forecast
+
+        long oldest = now - LoadHistorySeconds;
+        ImmutableArray<LoadSample> kept = History.Samples.RemoveAll(s =>
+            s.UnixSeconds >= now || s.UnixSeconds < oldest
         );
+        History = new ClusterHistory(kept.Add(sample), _forecast);
     }
 
     private async Task SampleStateAsync()
@@ -119,39 +139,8 @@ internal sealed class ClusterSampler(
         using CancellationTokenSource limit = new(4 * Interval, time);
         try
         {
-            foreach (ConsoleQuery query in QueryCatalog.All.Where(static q => LastKnownQueries.Contains(q.Name)))
-            {
-                await cache.GetAsync(new(query.Name), token =>
-                    query.FetchAsync(new(admin, this, true, [], time, token))
-                );
-            }
-
-            // A new leader has no statistics for a few seconds, and would report empty pools.
-            SpaceUsage space = await admin.Cluster.GetSpaceUsageAsync(limit.Token);
-            if ((await admin.Cluster.GetStatusAsync(limit.Token)).Data.PgStates.ContainsKey("unknown"))
-            {
-                return;
-            }
-
-            (long now, long used) = (
-                time.GetUtcNow().ToUnixTimeSeconds(),
-                space.Pools.Sum(static p => (long)p.UsedBytes)
-            );
-            double room = space
-                .Pools.Where(static p => p.Bytes > 0)
-                .Select(static p => (double)p.AvailableBytes * p.UsedBytes / p.Bytes)
-                .Append(space.AvailableBytes)
-                .Min();
-            (CapacityHistory before, _capacity) = (_capacity, _capacity.Add(now, used));
-            _forecast = _capacity.Forecast(now, used, room);
-            if (_path is not null && !ReferenceEquals(before, _capacity))
-            {
-                await File.WriteAllLinesAsync(
-                    $"{_path}.new",
-                    _capacity.Samples.Select(static s => $"{s.UnixSeconds} {s.Bytes}")
-                );
-                File.Move($"{_path}.new", _path, overwrite: true);
-            }
+            await RefreshLastKnownStateAsync();
+            await SampleCapacityAsync(limit.Token);
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or UnauthorizedAccessException)
         {
@@ -159,16 +148,76 @@ internal sealed class ClusterSampler(
         }
     }
 
-    /// <returns>Null if the leader is merely slow.</returns>
+    /// <summary>Puts the answers into the cache that the console shows during an outage.</summary>
+    private async Task RefreshLastKnownStateAsync()
+    {
+        foreach (ConsoleQuery query in QueryCatalog.All.Where(static q => LastKnownQueries.Contains(q.Name)))
+        {
+            await cache.GetAsync(new QueryKey(query.Name), token => FetchAsync(query, token));
+        }
+
+        Task<ResponseBody> FetchAsync(ConsoleQuery query, CancellationToken token) =>
+            query.FetchAsync(new QueryContext(admin, this, CanReadStatus: true, Values: [], time, token));
+    }
+
+    private async Task SampleCapacityAsync(CancellationToken token)
+    {
+        SpaceUsage space = await admin.Cluster.GetSpaceUsageAsync(token);
+        ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
+
+        // A new leader has no statistics for a few seconds, and would report empty pools.
+        if (status.Data.PgStates.ContainsKey("unknown"))
+        {
+            return;
+        }
+
+        long now = time.GetUtcNow().ToUnixTimeSeconds();
+        long used = space.Pools.Sum(static p => (long)p.UsedBytes);
+        double room = GetRoom(space);
+
+        CapacityHistory before = _capacity;
+        _capacity = before.Add(now, used);
+        _forecast = _capacity.Forecast(now, used, room);
+        if (_path is not null && !ReferenceEquals(before, _capacity))
+        {
+            string newPath = $"{_path}.new";
+            await File.WriteAllLinesAsync(newPath, _capacity.Samples.Select(FormatSample));
+            File.Move(newPath, _path, overwrite: true);
+        }
+    }
+
+    /// <summary>Returns the raw space that can be used before the first pool, or the cluster, is full.</summary>
+    private static double GetRoom(SpaceUsage space)
+    {
+        double room = space.AvailableBytes;
+        foreach (Admin.Status.PoolUsage pool in space.Pools.Where(static p => p.Bytes > 0))
+        {
+            double rawBytesAvailable = (double)pool.AvailableBytes * pool.UsedBytes / pool.Bytes;
+            room = Math.Min(room, rawBytesAvailable);
+        }
+
+        return room;
+    }
+
+    /// <returns>Why the monitors do not answer, or null if the leader is merely slow.</returns>
     private async Task<string?> DiagnoseAsync(AdminException error)
     {
+        if (!ApiHandler.IsOutage(error))
+        {
+            return error.Message;
+        }
+
         using CancellationTokenSource limit = new(Interval, time);
         try
         {
-            return !ApiHandler.IsOutage(error) ? error.Message
-                : await admin.Monitors.GetQuorumAsync(limit.Token) is { Leader: "" } quorum
-                    ? $"the monitors have no quorum; {quorum.Monitors.Count(m => m.Reachable == true)} of {quorum.Monitors.Count} respond"
-                : null;
+            QuorumStatus quorum = await admin.Monitors.GetQuorumAsync(limit.Token);
+            if (quorum.Leader != "")
+            {
+                return null;
+            }
+
+            int responding = quorum.Monitors.Count(static monitor => monitor.Reachable == true);
+            return $"the monitors have no quorum; {responding} of {quorum.Monitors.Count} respond";
         }
         catch (Exception e) when (e is AdminException or OperationCanceledException)
         {
@@ -178,20 +227,31 @@ internal sealed class ClusterSampler(
 
     private CapacityHistory Load()
     {
-        static long Parse(string text) => long.Parse(text, CultureInfo.InvariantCulture);
         try
         {
-            return new([
-                .. (File.Exists(_path) ? File.ReadAllLines(_path) : []).Select(static line =>
-                    line.Split(' ') is [var at, var bytes] ? (Parse(at), Parse(bytes)) : throw new FormatException()
-                ),
-            ]);
+            string[] lines = File.Exists(_path) ? File.ReadAllLines(_path) : [];
+            return new CapacityHistory([.. lines.Select(ParseSample)]);
         }
         catch (Exception e)
             when (e is IOException or UnauthorizedAccessException or FormatException or OverflowException)
         {
             logger.Failed($"read {_path}, so the forecast starts again", e.Message);
-            return new([]);
+            return new CapacityHistory([]);
         }
+    }
+
+    private static string FormatSample(CapacitySample sample) => $"{sample.UnixSeconds} {sample.Bytes}";
+
+    private static CapacitySample ParseSample(string line)
+    {
+        string[] fields = line.Split(' ');
+        if (fields.Length != 2)
+        {
+            throw new FormatException();
+        }
+
+        long unixSeconds = long.Parse(fields[0], CultureInfo.InvariantCulture);
+        long bytes = long.Parse(fields[1], CultureInfo.InvariantCulture);
+        return new CapacitySample(unixSeconds, bytes);
     }
 }

@@ -19,6 +19,10 @@ internal sealed class QueryCache(TimeProvider time)
     private const int MaxEntries = 200;
     private const int MinSlotSeconds = 2;
     private const int MaxSlotSeconds = 32;
+
+    /// <summary>An answer is reported as stale when it is older than this many slots.</summary>
+    private const int MaxFreshSlots = 3;
+
     private const string Slow = "the cluster is slow to answer";
 
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(20);
@@ -33,6 +37,10 @@ internal sealed class QueryCache(TimeProvider time)
     /// <summary>Makes every query fetch again, so that a change is visible at once.</summary>
     public void Invalidate() => Interlocked.Increment(ref _generation);
 
+    /// <summary>
+    /// Starts a fetch if one is needed, waits a limited time for it, and returns the latest answer. It throws if there
+    /// is none.
+    /// </summary>
     /// <param name="outage">
     /// Why the cluster is known not to answer, or null. The last answer is then returned without waiting.
     /// </param>
@@ -43,53 +51,117 @@ internal sealed class QueryCache(TimeProvider time)
     )
     {
         Entry entry;
-        (Task fetching, TimeSpan wait) = (Task.CompletedTask, TimeSpan.Zero);
+        Task fetching;
+        TimeSpan wait;
         lock (_lock)
         {
             entry = GetEntry(key);
-            long now = entry.Used = time.GetTimestamp(),
-                slot = entry.SlotSeconds * time.TimestampFrequency;
-            if (
-                entry.Fetching is not { IsCompleted: false }
-                && (entry.Fetching is null || entry.Generation != _generation || entry.Started / slot != now / slot)
-            )
+            long now = time.GetTimestamp();
+            entry.Used = now;
+            if (NeedsFetch(entry, now))
             {
-                (entry.Started, entry.Generation) = (now, _generation);
+                entry.Started = now;
+                entry.Generation = _generation;
                 entry.Fetching = Task.Run(() => FetchAsync(entry, fetch));
             }
 
-            fetching = entry.Fetching;
-            wait =
-                entry.Body is null ? (outage is null ? FetchTimeout : RefreshWait)
-                : outage is null ? RefreshWait - time.GetElapsedTime(entry.Started)
-                : TimeSpan.Zero;
+            fetching = entry.Fetching!;
+            wait = GetWait(entry, outage);
         }
 
-        await fetching
-            .WaitAsync(wait > TimeSpan.Zero ? wait : TimeSpan.Zero, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await fetching.WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_lock)
         {
-            TimeSpan age = time.GetElapsedTime(entry.Fetched);
-            return entry.Body is null
-                ? throw (outage is null ? entry.Error : null) ?? new AdminException(ErrorCode.TimedOut, outage ?? Slow)
-                : new(
-                    entry.Body,
-                    age,
-                    outage ?? entry.Error?.Message ?? (age.TotalSeconds > 3 * entry.SlotSeconds ? Slow : null)
-                );
+            return GetResult(entry, outage);
         }
     }
 
+    /// <summary>Finds or adds an entry. The caller holds the lock.</summary>
     private Entry GetEntry(QueryKey key)
     {
-        // One user's searches cannot displace the last known state.
-        if (!_entries.ContainsKey(key) && _entries.Count >= MaxEntries)
+        if (_entries.TryGetValue(key, out Entry? entry))
         {
-            _entries.Remove(_entries.MinBy(static e => (e.Key == new QueryKey(e.Key.Name), e.Value.Used)).Key);
+            return entry;
         }
 
-        return _entries.GetValueOrDefault(key) ?? (_entries[key] = new());
+        if (_entries.Count >= MaxEntries)
+        {
+            EvictOneEntry();
+        }
+
+        entry = new Entry();
+        _entries[key] = entry;
+        return entry;
+    }
+
+    /// <summary>
+    /// Removes the least recently used entry. Shared entries without parameters go last, so that one user's searches
+    /// cannot displace the last known state.
+    /// </summary>
+    private void EvictOneEntry()
+    {
+        // False sorts before true.
+        QueryKey victim = _entries.MinBy(static pair => (IsSharedWithoutParameters(pair.Key), pair.Value.Used)).Key;
+        _entries.Remove(victim);
+    }
+
+    private static bool IsSharedWithoutParameters(QueryKey key) => key.Reader == "" && key.Parameters == "";
+
+    private bool NeedsFetch(Entry entry, long now)
+    {
+        if (entry.Fetching is null)
+        {
+            return true;
+        }
+
+        if (!entry.Fetching.IsCompleted)
+        {
+            return false;
+        }
+
+        long slotLength = entry.SlotSeconds * time.TimestampFrequency;
+        bool isNewSlot = entry.Started / slotLength != now / slotLength;
+        bool isInvalidated = entry.Generation != _generation;
+        return isInvalidated || isNewSlot;
+    }
+
+    /// <summary>Returns how long a request waits for the entry's current fetch.</summary>
+    private TimeSpan GetWait(Entry entry, string? outage)
+    {
+        if (entry.Body is null)
+        {
+            return outage is null ? FetchTimeout : RefreshWait;
+        }
+
+        if (outage is not null)
+        {
+            return TimeSpan.Zero;
+        }
+
+        TimeSpan remaining = RefreshWait - time.GetElapsedTime(entry.Started);
+        return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
+    }
+
+    private CachedResult GetResult(Entry entry, string? outage)
+    {
+        TimeSpan age = time.GetElapsedTime(entry.Fetched);
+        if (entry.Body is not null)
+        {
+            string? problem = outage ?? entry.Error?.Message;
+            if (problem is null && age.TotalSeconds > MaxFreshSlots * entry.SlotSeconds)
+            {
+                problem = Slow;
+            }
+
+            return new CachedResult(entry.Body, age, problem);
+        }
+
+        if (outage is not null)
+        {
+            throw new AdminException(ErrorCode.TimedOut, outage);
+        }
+
+        throw entry.Error ?? new AdminException(ErrorCode.TimedOut, Slow);
     }
 
     private async Task FetchAsync(Entry entry, Func<CancellationToken, Task<ResponseBody>> fetch)
@@ -100,42 +172,70 @@ internal sealed class QueryCache(TimeProvider time)
             ResponseBody body = await fetch(limit.Token);
             lock (_lock)
             {
-                // The cluster spends at most a quarter of its time on a query. One slow answer only doubles the slots.
-                bool isSlow = 4 * time.GetElapsedTime(entry.Started).TotalSeconds > entry.SlotSeconds;
-                bool isFast = 8 * time.GetElapsedTime(entry.Started).TotalSeconds < entry.SlotSeconds;
-                entry.SlotSeconds = Math.Clamp(
-                    entry.SlotSeconds
-                        * (
-                            isSlow ? 4
-                            : isFast ? 1
-                            : 2
-                        )
-                        / 2,
-                    MinSlotSeconds,
-                    MaxSlotSeconds
-                );
-                (entry.Body, entry.Error, entry.Fetched) = (body, null, time.GetTimestamp());
+                TimeSpan duration = time.GetElapsedTime(entry.Started);
+                entry.SlotSeconds = AdaptSlotSeconds(entry.SlotSeconds, duration);
+                entry.Body = body;
+                entry.Error = null;
+                entry.Fetched = time.GetTimestamp();
             }
         }
         catch (Exception e)
         {
             lock (_lock)
             {
+                // The last answer outlasts an outage, but not any other error, such as a refusal.
                 entry.Error = ApiHandler.Explain(e);
-                entry.Body = ApiHandler.IsOutage(entry.Error) ? entry.Body : null;
+                if (!ApiHandler.IsOutage(entry.Error))
+                {
+                    entry.Body = null;
+                }
             }
         }
     }
 
+    /// <summary>
+    /// Adapts the length of the slots, so that the cluster spends at most a quarter of its time on a query. One slow
+    /// answer only doubles the length.
+    /// </summary>
+    private static int AdaptSlotSeconds(int slotSeconds, TimeSpan fetchDuration)
+    {
+        if (4 * fetchDuration.TotalSeconds > slotSeconds)
+        {
+            return Math.Min(slotSeconds * 2, MaxSlotSeconds);
+        }
+
+        if (8 * fetchDuration.TotalSeconds < slotSeconds)
+        {
+            return Math.Max(slotSeconds / 2, MinSlotSeconds);
+        }
+
+        return slotSeconds;
+    }
+
+    /// <summary>The state of one query. The cache's lock guards all of its fields.</summary>
     private sealed class Entry
     {
+        /// <summary>The last answer, or null.</summary>
         public ResponseBody? Body;
+
+        /// <summary>Why the last fetch failed, or null.</summary>
         public AdminException? Error;
+
+        /// <summary>The latest fetch, which may have ended.</summary>
         public Task? Fetching;
-        public long Started,
-            Fetched,
-            Used,
-            Generation;
+
+        /// <summary>The timestamp at which the latest fetch started.</summary>
+        public long Started;
+
+        /// <summary>The timestamp at which the last answer arrived.</summary>
+        public long Fetched;
+
+        /// <summary>The timestamp of the last request.</summary>
+        public long Used;
+
+        /// <summary>The cache's generation when the latest fetch started.</summary>
+        public long Generation;
+
         public int SlotSeconds = MinSlotSeconds;
     }
 }

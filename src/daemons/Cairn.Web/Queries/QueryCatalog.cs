@@ -1,4 +1,5 @@
 using Cairn.Admin.Config;
+using Cairn.Admin.Hosts;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pools;
 using Cairn.Admin.S3;
@@ -36,73 +37,48 @@ internal sealed record ConsoleQuery(
 /// <summary>Everything that the console reads. Each query is served at /api/NAME.</summary>
 internal static class QueryCatalog
 {
+    private const int MaxLoadRows = 200;
+    private const int MaxLogRecords = 500;
+
     public static IReadOnlyList<ConsoleQuery> All { get; } =
     [
-        Define("overview", "Show the state of the cluster and its causes", static async q =>
-            Overview.From(
-                await q.Admin.Cluster.GetStatusAsync(q.Token),
-                await q.Admin.Cluster.GetHealthAsync(detail: true, q.Token)
-            )
-        ),
-        Define("history", "Show the load of the last hour, and the capacity forecast", static q =>
-            Task.FromResult(
-                q.CanReadStatus
-                    ? q.Sampler.History
-                    : throw new AdminException(ErrorCode.PermissionDenied, "this requires 'allow r'")
-            )
-        ),
-        Define("load", "Show the busiest pools, clients, OSDs and volumes", static q =>
-            q.Admin.Cluster.GetLoadAsync(200, q.Token)
-        ),
+        Define("overview", "Show the state of the cluster and its causes", GetOverviewAsync),
+        Define("history", "Show the load of the last hour, and the capacity forecast", GetHistoryAsync),
+        Define("load", "Show the busiest pools, clients, OSDs and volumes", GetLoadAsync),
         Define("topology", "Show the CRUSH tree, with the state and usage of each OSD", GetTopologyAsync),
-        Define(
-            "disks host",
-            "List the disks of a host",
-            static q => q.Admin.Hosts.ListDisksAsync(q.Values, q.Token),
-            isShared: false
-        ),
+        Define("disks host", "List the disks of a host", ListDisksAsync, isShared: false),
         Define("pools", "List the pools", ListPoolsAsync),
-        Define("pgs", "List the PGs that are not active and clean", static q =>
-            TroubledPgs.FetchAsync(q.Admin, q.Token)
-        ),
+        Define("pgs", "List the PGs that are not active and clean", ListTroubledPgsAsync),
         Define("operations", "List the monitors' long operations", static q => q.Admin.Operations.ListAsync(q.Token)),
         Define("clients", "List the clients", static q => q.Admin.Auth.ListClientsAsync(q.Token)),
-        Define("options", "List the options", static async q => new OptionOverview(
-            await q.Admin.Config.ListAsync(cancellationToken: q.Token),
-            ConfigAdmin.Describe()
-        )),
+        Define("options", "List the options", ListOptionsAsync),
         Define("log text type", "Search the cluster log; the type is command, health or osd", SearchLogAsync),
         Define("volumes", "List the volumes", ListVolumesAsync),
         Define("volume path", "Show a volume with its users and snapshots", GetVolumeAsync),
         Define("trash", "List the volumes in the trash", ListTrashAsync),
         Define("backups", "List the backup targets and policies, and their status", GetBackupsAsync, isShared: false),
         Define("backup-list target volume", "List a volume's backups in a target", ListBackupsAsync, isShared: false),
-        Define(
-            "s3",
-            "List the S3 users and buckets",
-            static async q => new S3Overview(
-                await q.Admin.S3.ListUsersAsync(q.Token),
-                await q.Admin.S3.ListBucketsAsync(null, q.Token)
-            ),
-            isShared: false
-        ),
-        Define(
-            "objects bucket prefix after",
-            "List a page of a bucket's objects",
-            static q => q.Admin.S3.ListObjectsAsync(q.Values[0], q.Values[1], q.Values[2], q.Token),
-            isShared: false
-        ),
+        Define("s3", "List the S3 users and buckets", GetS3OverviewAsync, isShared: false),
+        Define("objects bucket prefix after", "List a page of a bucket's objects", ListObjectsAsync, isShared: false),
     ];
 
     public static ConsoleQuery? Find(string name) => All.FirstOrDefault(query => query.Name == name);
 
-    public static VolumePath ParsePath(string text, bool hasSnapshot = false) =>
-        VolumePath.Parse(text) is { } path && hasSnapshot == path.Snapshot is not null
-            ? path
-            : throw new AdminException(
-                ErrorCode.InvalidName,
-                $"invalid name '{text}': expected POOL/NAME{(hasSnapshot ? "@SNAPSHOT" : "")}"
-            );
+    /// <summary>
+    /// Parses a path, which must name a snapshot if and only if <paramref name="hasSnapshot"/> is set.
+    /// </summary>
+    public static VolumePath ParsePath(string text, bool hasSnapshot = false)
+    {
+        VolumePath? path = VolumePath.Parse(text);
+        bool namesSnapshot = path?.Snapshot is not null;
+        if (path is null || namesSnapshot != hasSnapshot)
+        {
+            string expected = hasSnapshot ? "POOL/NAME@SNAPSHOT" : "POOL/NAME";
+            throw new AdminException(ErrorCode.InvalidName, $"invalid name '{text}': expected {expected}");
+        }
+
+        return path;
+    }
 
     /// <param name="signature">The name, followed by the names of the parameters.</param>
     private static ConsoleQuery Define<T>(
@@ -110,47 +86,80 @@ internal static class QueryCatalog
         string summary,
         Func<QueryContext, Task<T>> fetch,
         bool isShared = true
-    ) =>
-        new(signature.Split(' ')[0], summary, signature.Split(' ')[1..], isShared, typeof(T), async q =>
-            ResponseBody.From(await fetch(q))
-        );
-
-    private static async Task<IReadOnlyList<TopologyRow>> GetTopologyAsync(QueryContext q)
+    )
     {
-        Dictionary<int, OsdUsage> usage = (await q.Admin.Osds.GetUsageAsync(q.Token)).Osds.ToDictionary(static osd =>
-            osd.Id
-        );
-        return
-        [
-            .. from item in await q.Admin.Osds.GetTreeAsync(q.Token)
-            let osd = usage.GetValueOrDefault(item.Id)
-            select new TopologyRow(
-                item,
-                osd,
-                osd?.InMaintenance ?? false,
-                osd?.ReadErrors ?? 0,
-                osd?.CommitLatencyMs ?? 0
-            ),
-        ];
+        string[] words = signature.Split(' ');
+        return new ConsoleQuery(Name: words[0], summary, Parameters: words[1..], isShared, typeof(T), FetchAsync);
+
+        async Task<ResponseBody> FetchAsync(QueryContext context)
+        {
+            T result = await fetch(context);
+            return ResponseBody.From(result);
+        }
     }
 
-    private static async Task<IReadOnlyList<PoolRow>> ListPoolsAsync(QueryContext q)
+    private static async Task<Overview> GetOverviewAsync(QueryContext context)
     {
-        Dictionary<long, PoolUsage> usage = (await q.Admin.Cluster.GetSpaceUsageAsync(q.Token)).Pools.ToDictionary(
-            static p => p.Id
-        );
-        return
-        [
-            .. (await q.Admin.Pools.ListAsync(q.Token)).Select(pool => new PoolRow(
-                pool,
-                usage.GetValueOrDefault(pool.Id)
-            )),
-        ];
+        ClusterStatus status = await context.Admin.Cluster.GetStatusAsync(context.Token);
+        ClusterHealth health = await context.Admin.Cluster.GetHealthAsync(detail: true, context.Token);
+        return Overview.From(status, health);
     }
 
-    private static async Task<IReadOnlyList<LogRecord>> SearchLogAsync(QueryContext q)
+    private static Task<ClusterHistory> GetHistoryAsync(QueryContext context)
     {
-        LogRecordType type = q.Values[1] switch
+        // The history is in the console's memory, so no daemon checks the user's capabilities.
+        if (!context.CanReadStatus)
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, "this requires 'allow r'");
+        }
+
+        return Task.FromResult(context.Sampler.History);
+    }
+
+    private static Task<ClusterLoad> GetLoadAsync(QueryContext context) =>
+        context.Admin.Cluster.GetLoadAsync(MaxLoadRows, context.Token);
+
+    private static async Task<IReadOnlyList<TopologyRow>> GetTopologyAsync(QueryContext context)
+    {
+        OsdUsageReport report = await context.Admin.Osds.GetUsageAsync(context.Token);
+        Dictionary<int, OsdUsage> usageById = report.Osds.ToDictionary(static osd => osd.Id);
+        IReadOnlyList<OsdTreeRow> tree = await context.Admin.Osds.GetTreeAsync(context.Token);
+
+        List<TopologyRow> rows = [];
+        foreach (OsdTreeRow item in tree)
+        {
+            OsdUsage? usage = usageById.GetValueOrDefault(item.Id);
+            bool inMaintenance = usage?.InMaintenance ?? false;
+            rows.Add(new TopologyRow(item, usage, inMaintenance, usage?.ReadErrors ?? 0, usage?.CommitLatencyMs ?? 0));
+        }
+
+        return rows;
+    }
+
+    private static Task<DiskListing> ListDisksAsync(QueryContext context) =>
+        context.Admin.Hosts.ListDisksAsync(context.Values, context.Token);
+
+    private static async Task<IReadOnlyList<PoolRow>> ListPoolsAsync(QueryContext context)
+    {
+        SpaceUsage space = await context.Admin.Cluster.GetSpaceUsageAsync(context.Token);
+        Dictionary<long, PoolUsage> usageById = space.Pools.ToDictionary(static usage => usage.Id);
+        IReadOnlyList<PoolInfo> pools = await context.Admin.Pools.ListAsync(context.Token);
+        return [.. pools.Select(pool => new PoolRow(pool, usageById.GetValueOrDefault(pool.Id)))];
+    }
+
+    private static Task<TroubledPgs> ListTroubledPgsAsync(QueryContext context) =>
+        TroubledPgs.FetchAsync(context.Admin, context.Token);
+
+    private static async Task<OptionOverview> ListOptionsAsync(QueryContext context)
+    {
+        IReadOnlyList<CentralOption> central = await context.Admin.Config.ListAsync(cancellationToken: context.Token);
+        return new OptionOverview(central, ConfigAdmin.Describe());
+    }
+
+    private static async Task<IReadOnlyList<LogRecord>> SearchLogAsync(QueryContext context)
+    {
+        string text = context.Values[0];
+        LogRecordType type = context.Values[1] switch
         {
             "" => LogRecordType.Any,
             "command" => LogRecordType.Command,
@@ -158,56 +167,70 @@ internal static class QueryCatalog
             "osd" => LogRecordType.Osd,
             _ => throw new FormatException("the type must be command, health or osd"),
         };
-        return await q
-            .Admin.Cluster.ReadLogAsync(new(q.Values[0], Type: type, Last: 500), false, q.Token)
-            .Reverse()
-            .ToListAsync(q.Token);
+
+        LogFilter filter = new(text, Type: type, Last: MaxLogRecords);
+        IAsyncEnumerable<LogRecord> records = context.Admin.Cluster.ReadLogAsync(filter, follow: false, context.Token);
+        return await records.Reverse().ToListAsync(context.Token);
     }
 
-    private static async Task<IReadOnlyList<VolumeRow>> ListVolumesAsync(QueryContext q) =>
-        [
-            .. (await q.Admin.Volumes.ListAsync(null, q.Token)).Select(report => new VolumeRow(
-                $"{report.Volume}",
-                report.Volume.Size,
-                report.GetState(q.Time.GetUtcNow()),
-                [.. report.Volume.Users.Select(static user => user.Host).Distinct()]
-            )),
-        ];
-
-    private static async Task<VolumeDetail> GetVolumeAsync(QueryContext q)
+    private static async Task<IReadOnlyList<VolumeRow>> ListVolumesAsync(QueryContext context)
     {
-        VolumeReport report = await q.Admin.Volumes.GetAsync(ParsePath(q.Values[0]), countSpace: false, q.Token);
-        VolumeInfo v = report.Volume;
-        return new(
-            $"{v}",
-            v.Size,
-            v.Created,
-            report.GetState(q.Time.GetUtcNow()),
-            v.Origin,
-            v.Limits,
-            v.Labels,
-            v.Users,
-            [.. report.Schedule!.Select(static rule => $"{rule}")],
-            [
-                .. report
-                    .Snapshots!.Select(static s => s.Snapshot)
-                    .Select(static s => new SnapshotRow(s.Label, s.Created, s.Volume.Size, s.IsScheduled, s.Clones)),
-            ]
+        IReadOnlyList<VolumeReport> reports = await context.Admin.Volumes.ListAsync(pool: null, context.Token);
+
+        List<VolumeRow> rows = [];
+        foreach (VolumeReport report in reports)
+        {
+            VolumeInfo volume = report.Volume;
+            string state = report.GetState(context.Time.GetUtcNow());
+            string[] hosts = [.. volume.Users.Select(static user => user.Host).Distinct()];
+            rows.Add(new VolumeRow($"{volume}", volume.Size, state, hosts));
+        }
+
+        return rows;
+    }
+
+    private static async Task<VolumeDetail> GetVolumeAsync(QueryContext context)
+    {
+        VolumePath path = ParsePath(context.Values[0]);
+        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: false, context.Token);
+
+        VolumeInfo volume = report.Volume;
+        string state = report.GetState(context.Time.GetUtcNow());
+        string[] schedule = [.. report.Schedule!.Select(static rule => $"{rule}")];
+        SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot))];
+        return new VolumeDetail(
+            $"{volume}",
+            volume.Size,
+            volume.Created,
+            state,
+            volume.Origin,
+            volume.Limits,
+            volume.Labels,
+            volume.Users,
+            schedule,
+            snapshots
         );
     }
 
-    private static async Task<IReadOnlyList<TrashRow>> ListTrashAsync(QueryContext q)
+    private static SnapshotRow ToRow(VolumeSnapshot snapshot) =>
+        new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, snapshot.IsScheduled, snapshot.Clones);
+
+    private static async Task<IReadOnlyList<TrashRow>> ListTrashAsync(QueryContext context)
     {
+        IReadOnlyList<PoolInfo> pools = await context.Admin.Pools.ListAsync(context.Token);
+
         List<TrashRow> rows = [];
-        foreach (PoolInfo pool in await q.Admin.Pools.ListAsync(q.Token))
+        foreach (PoolInfo pool in pools)
         {
             try
             {
-                rows.AddRange(
-                    from t in await (await q.Admin.Volumes.OpenPoolAsync(pool.Id, q.Token)).Trash.ListAsync(q.Token)
-                    where !t.IsBeingDeleted
-                    select new TrashRow($"{t.Volume}", $"{pool.Name}/{t.Volume.Id}", t.Volume.Size, t.Removed)
-                );
+                VolumePool volumePool = await context.Admin.Volumes.OpenPoolAsync(pool.Id, context.Token);
+                IReadOnlyList<TrashedVolume> trash = await volumePool.Trash.ListAsync(context.Token);
+                foreach (TrashedVolume entry in trash.Where(static t => !t.IsBeingDeleted))
+                {
+                    VolumeInfo volume = entry.Volume;
+                    rows.Add(new TrashRow($"{volume}", $"{pool.Name}/{volume.Id}", volume.Size, entry.Removed));
+                }
             }
             catch (Client.CairnException e) when (e.Status == Client.CairnStatus.PermissionDenied)
             {
@@ -218,34 +241,52 @@ internal static class QueryCatalog
         return rows;
     }
 
-    private static async Task<BackupOverview> GetBackupsAsync(QueryContext q)
+    private static async Task<BackupOverview> GetBackupsAsync(QueryContext context)
     {
-        BackupCatalog catalog = await q.Admin.Backups.OpenAsync(create: false, q.Token);
-        return new(
-            await catalog.ListTargetsAsync(q.Token),
-            await catalog.ListPoliciesAsync(q.Token),
-            await q.Admin.Backups.GetStatusAsync(q.Token)
-        );
+        BackupCatalog catalog = await context.Admin.Backups.OpenAsync(create: false, context.Token);
+        IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(context.Token);
+        IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(context.Token);
+        IReadOnlyList<BackupStatus> status = await context.Admin.Backups.GetStatusAsync(context.Token);
+        return new BackupOverview(targets, policies, status);
     }
 
-    private static async Task<IReadOnlyList<BackupRow>> ListBackupsAsync(QueryContext q)
+    private static async Task<IReadOnlyList<BackupRow>> ListBackupsAsync(QueryContext context)
     {
-        using BackupRepository target = await (await q.Admin.Backups.OpenAsync(create: false, q.Token)).OpenTargetAsync(
-            q.Values[0],
-            q.Token
-        );
-        return await target
-            .ListAsync($"{ParsePath(q.Values[1])}", q.Token)
-            .Select(static b => new BackupRow(
-                b.Id,
-                b.Created,
-                b.Size,
-                b.Policy,
-                b.Damage != "" ? $"damaged: {b.Damage}"
-                    : b.IsComplete ? "complete"
-                    : "incomplete"
-            ))
-            .ToListAsync(q.Token);
+        string targetName = context.Values[0];
+        BackupCatalog catalog = await context.Admin.Backups.OpenAsync(create: false, context.Token);
+        using BackupRepository target = await catalog.OpenTargetAsync(targetName, context.Token);
+
+        VolumePath volume = ParsePath(context.Values[1]);
+        IAsyncEnumerable<BackupInfo> backups = target.ListAsync($"{volume}", context.Token);
+        return await backups.Select(static backup => ToRow(backup)).ToListAsync(context.Token);
+    }
+
+    private static BackupRow ToRow(BackupInfo backup) =>
+        new(backup.Id, backup.Created, backup.Size, backup.Policy, DescribeState(backup));
+
+    private static string DescribeState(BackupInfo backup)
+    {
+        if (backup.Damage != "")
+        {
+            return $"damaged: {backup.Damage}";
+        }
+
+        return backup.IsComplete ? "complete" : "incomplete";
+    }
+
+    private static async Task<S3Overview> GetS3OverviewAsync(QueryContext context)
+    {
+        IReadOnlyList<S3User> users = await context.Admin.S3.ListUsersAsync(context.Token);
+        IReadOnlyList<S3BucketInfo> buckets = await context.Admin.S3.ListBucketsAsync(user: null, context.Token);
+        return new S3Overview(users, buckets);
+    }
+
+    private static Task<S3ObjectPage> ListObjectsAsync(QueryContext context)
+    {
+        string bucket = context.Values[0];
+        string prefix = context.Values[1];
+        string after = context.Values[2];
+        return context.Admin.S3.ListObjectsAsync(bucket, prefix, after, context.Token);
     }
 }
 

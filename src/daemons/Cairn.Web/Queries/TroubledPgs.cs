@@ -1,5 +1,6 @@
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
+using Cairn.Admin.Status;
 
 namespace Cairn.Web.Queries;
 
@@ -18,27 +19,90 @@ internal sealed record TroubledPg(
     public static TroubledPg From(PgReport pg, PoolInfo? pool)
     {
         string[] states = pg.State.Split('+');
-        int[] acting = [.. pg.Acting.Where(static osd => osd is >= 0 and < int.MaxValue)];
-        bool Is(params string[] any) => states.Intersect(any).Any();
-        string copies = $"{acting.Length} of {pool?.Size} {(pool?.DataShards > 0 ? "shards" : "replicas")}";
-        string reason =
-            pg.BlockedBy.Length > 0
-                ? $"Waiting for {string.Join(", ", pg.BlockedBy.Select(static osd => $"osd.{osd}"))}, which may have its latest writes"
-            : Is("stale", "unknown") ? "No OSD is reporting it; start the OSDs that store it"
-            : Is("incomplete") ? "No running OSD has its complete history; start the OSDs that are down"
-            : !Is("active") && acting.Length < pool?.MinSize
-                ? $"Only {copies} are running, and I/O needs {pool.MinSize}"
-            : !Is("active") ? "Its OSDs are peering"
-            : pg.Unfound > 0 ? $"{Pluralize((int)pg.Unfound, "object")} cannot be found on any running OSD"
-            : Is("inconsistent") ? $"A scrub found {Pluralize((int)pg.ScrubErrors, "bad replica")}; repair it"
-            : Is("backfill_toofull", "recovery_toofull") ? "The OSD that should receive its data is too full"
-            : Is("recovering", "backfilling") ? $"Copying {Pluralize((int)(pg.Degraded + pg.Misplaced), "object")}"
-            : Is("recovery_wait", "backfill_wait") ? "Waiting for its turn to copy data"
-            : Is("undersized")
-                ? $"Only {copies} are running; it recovers when the OSD returns, or is marked out and replaced"
-            : Is("remapped") ? "It is stored on other OSDs than CRUSH selects"
-            : "It is catching up";
-        return new(pg.Pgid, pool?.Name ?? "", pg.State, Is("active") && !Is("stale"), reason, acting, pg.Objects);
+        int[] acting = [.. pg.Acting.Where(IsOsd)];
+        bool isServing = states.Contains("active") && !states.Contains("stale");
+
+        string copyKind = pool?.DataShards > 0 ? "shards" : "replicas";
+        string copies = $"{acting.Length} of {pool?.Size} {copyKind}";
+        string reason = ExplainInactive(pg, states, pool, acting.Length, copies) ?? ExplainActive(pg, states, copies);
+        return new TroubledPg(pg.Pgid, pool?.Name ?? "", pg.State, isServing, reason, acting, pg.Objects);
+    }
+
+    /// <summary>Whether an entry of an acting set is an OSD, and not the marker of an empty position.</summary>
+    private static bool IsOsd(int id) => id is >= 0 and < int.MaxValue;
+
+    /// <returns>Why the PG is blocked, unreported or not active, or null if it is none of these.</returns>
+    private static string? ExplainInactive(PgReport pg, string[] states, PoolInfo? pool, int running, string copies)
+    {
+        if (pg.BlockedBy.Length > 0)
+        {
+            string osds = string.Join(", ", pg.BlockedBy.Select(static osd => $"osd.{osd}"));
+            return $"Waiting for {osds}, which may have its latest writes";
+        }
+
+        if (states.Contains("stale") || states.Contains("unknown"))
+        {
+            return "No OSD is reporting it; start the OSDs that store it";
+        }
+
+        if (states.Contains("incomplete"))
+        {
+            return "No running OSD has its complete history; start the OSDs that are down";
+        }
+
+        if (states.Contains("active"))
+        {
+            return null;
+        }
+
+        if (pool is not null && running < pool.MinSize)
+        {
+            return $"Only {copies} are running, and I/O needs {pool.MinSize}";
+        }
+
+        return "Its OSDs are peering";
+    }
+
+    /// <summary>Names the worst reason why an active PG is not clean.</summary>
+    private static string ExplainActive(PgReport pg, string[] states, string copies)
+    {
+        if (pg.Unfound > 0)
+        {
+            return $"{Pluralize((int)pg.Unfound, "object")} cannot be found on any running OSD";
+        }
+
+        if (states.Contains("inconsistent"))
+        {
+            return $"A scrub found {Pluralize((int)pg.ScrubErrors, "bad replica")}; repair it";
+        }
+
+        if (states.Contains("backfill_toofull") || states.Contains("recovery_toofull"))
+        {
+            return "The OSD that should receive its data is too full";
+        }
+
+        if (states.Contains("recovering") || states.Contains("backfilling"))
+        {
+            int objects = (int)(pg.Degraded + pg.Misplaced);
+            return $"Copying {Pluralize(objects, "object")}";
+        }
+
+        if (states.Contains("recovery_wait") || states.Contains("backfill_wait"))
+        {
+            return "Waiting for its turn to copy data";
+        }
+
+        if (states.Contains("undersized"))
+        {
+            return $"Only {copies} are running; it recovers when the OSD returns, or is marked out and replaced";
+        }
+
+        if (states.Contains("remapped"))
+        {
+            return "It is stored on other OSDs than CRUSH selects";
+        }
+
+        return "It is catching up";
     }
 }
 
@@ -46,38 +110,61 @@ internal sealed record TroubledPg(
 /// <param name="Pgs">Up to 2,000 PGs that are not active and clean, those that do not serve I/O first.</param>
 internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IReadOnlyList<TroubledPg> Pgs)
 {
+    private const int MaxPgs = 2000;
+
     /// <summary>The monitors select the PGs, so a healthy cluster costs nothing however many it has.</summary>
     public static async Task<TroubledPgs> FetchAsync(CairnAdmin admin, CancellationToken token)
     {
-        IReadOnlyDictionary<string, uint> states = (await admin.Cluster.GetStatusAsync(token)).Data.PgStates;
-        string[][] troubled = [.. states.Keys.Where(IsTroubled).Select(static state => state.Split('+'))];
-        Dictionary<string, PoolInfo> pools = (
-            troubled.Length == 0 ? [] : await admin.Pools.ListAsync(token)
-        ).ToDictionary(p => $"{p.Id}");
-        IReadOnlyList<PgReport>[] found = await Task.WhenAll(
-            troubled
-                .Where(state => !troubled.Any(other => other.Length < state.Length && other.All(state.Contains)))
-                .Select(state => admin.Pgs.ListAsync(states: state, cancellationToken: token))
-        );
-        return new(
-            states,
-            [
-                .. found
-                    .SelectMany(static pgs => pgs)
-                    .Where(static pg => IsTroubled(pg.State))
-                    .DistinctBy(static pg => pg.Pgid)
-                    .Select(pg => TroubledPg.From(pg, pools.GetValueOrDefault(pg.Pgid.Split('.')[0])))
-                    .OrderBy(static pg => pg.IsServing)
-                    .Take(2000),
-            ]
-        );
+        ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
+        IReadOnlyDictionary<string, uint> states = status.Data.PgStates;
+        string[][] troubledStates = [.. states.Keys.Where(IsTroubled).Select(static state => state.Split('+'))];
+        if (troubledStates.Length == 0)
+        {
+            return new TroubledPgs(states, []);
+        }
+
+        IReadOnlyList<PoolInfo> pools = await admin.Pools.ListAsync(token);
+        Dictionary<string, PoolInfo> poolsById = pools.ToDictionary(static pool => $"{pool.Id}");
+
+        List<TroubledPg> pgs = [];
+        foreach (PgReport pg in await ListPgsAsync(admin, troubledStates, token))
+        {
+            string poolId = pg.Pgid.Split('.')[0];
+            pgs.Add(TroubledPg.From(pg, poolsById.GetValueOrDefault(poolId)));
+        }
+
+        return new TroubledPgs(states, [.. pgs.OrderBy(static pg => pg.IsServing).Take(MaxPgs)]);
     }
 
-    private static bool IsTroubled(string state) =>
-        state.Split('+') is var all
-        && !(
-            all.Contains("active")
-            && all.Contains("clean")
-            && !all.Intersect(["inconsistent", "stale", "remapped"]).Any()
-        );
+    /// <summary>Lists each troubled PG in these states once. A state is given as its parts.</summary>
+    private static async Task<IEnumerable<PgReport>> ListPgsAsync(
+        CairnAdmin admin,
+        string[][] states,
+        CancellationToken token
+    )
+    {
+        // A query finds the PGs that have all of its parts, so the query for "active+degraded" also covers
+        // "active+degraded+remapped".
+        List<Task<IReadOnlyList<PgReport>>> queries = [];
+        foreach (string[] state in states)
+        {
+            bool isCovered = states.Any(other => other.Length < state.Length && other.All(state.Contains));
+            if (!isCovered)
+            {
+                queries.Add(admin.Pgs.ListAsync(states: state, cancellationToken: token));
+            }
+        }
+
+        IReadOnlyList<PgReport>[] answers = await Task.WhenAll(queries);
+        IEnumerable<PgReport> found = answers.SelectMany(static pgs => pgs);
+        return found.Where(static pg => IsTroubled(pg.State)).DistinctBy(static pg => pg.Pgid);
+    }
+
+    private static bool IsTroubled(string state)
+    {
+        string[] parts = state.Split('+');
+        bool isActiveAndClean = parts.Contains("active") && parts.Contains("clean");
+        bool hasProblem = parts.Any(static part => part is "inconsistent" or "stale" or "remapped");
+        return !isActiveAndClean || hasProblem;
+    }
 }

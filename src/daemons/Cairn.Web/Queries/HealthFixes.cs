@@ -1,0 +1,124 @@
+using System.Text.RegularExpressions;
+using Cairn.Admin.Status;
+
+namespace Cairn.Web.Queries;
+
+/// <summary>
+/// Maps a failed health check to the actions that can fix it. Only names are taken from a check's text, never commands,
+/// because daemons and clients contribute to that text.
+/// </summary>
+internal static class HealthFixes
+{
+    /// <summary>The most OSDs, PGs, pools or other subjects of one check for which the same fix is offered.</summary>
+    private const int MaxSubjects = 3;
+
+    // Each pattern captures the subject at the start of a line of detail.
+    private const string OsdPattern = @"^(osd\.\d+)\b";
+    private const string PoolPattern = @"^pool '([\w.-]+)'";
+    private const string PgPattern = @"^pg (\d+\.[0-9a-f]+)\b";
+    private const string FlagPattern = @"^([\w-]+)$";
+    private const string HostPattern = @"^(\S+) is in";
+    private const string OperationPattern = @"^operation (\d+)";
+
+    public static IReadOnlyList<Fix> For(FailedHealthCheck check)
+    {
+        switch (check.Code)
+        {
+            case "OSD_DOWN":
+            case "OSD_SLOW_DISK":
+            case "OSD_TOO_MANY_REPAIRS":
+            case "FAILED_DAEMON":
+                return ForFailedOsds(check);
+            case "PG_DAMAGED":
+                return ForSubjects(check, PgPattern, pg => Repair($"Repair PG {pg}", pg));
+            case "OSD_SCRUB_ERRORS":
+                return ForSubjects(check, OsdPattern, osd => Repair($"Repair the PGs of {osd}", osd));
+            case "PG_NOT_SCRUBBED":
+                return [Create("scrub", "Scrub now")];
+            case "PG_NOT_DEEP_SCRUBBED":
+                return [Create("scrub", "Deep scrub now", ("deep", "true"))];
+            case "OSDMAP_FLAGS":
+                return ForSubjects(check, FlagPattern, UnsetFlag);
+            case "OSD_FLAGS":
+                return ForSubjects(check, OsdPattern, UnsetNoOut);
+            case "HOST_IN_MAINTENANCE":
+                return ForSubjects(check, HostPattern, EndMaintenance);
+            case "OPERATION_STALLED":
+                return ForSubjects(check, OperationPattern, CancelOperation);
+            case "RECENT_CRASH":
+                return [Create("crash-archive", "Archive the reports")];
+            case "POOL_FULL":
+            case "POOL_NEAR_FULL":
+                return ForFullPools(check);
+            case "POOL_NO_REDUNDANCY":
+                return ForSubjects(check, PoolPattern, Replicate);
+            case "OSD_NEARFULL":
+            case "OSD_BACKFILLFULL":
+            case "OSD_FULL":
+            case "PG_BACKFILL_FULL":
+            case "PG_RECOVERY_FULL":
+            case "POOL_BACKFILLFULL":
+                return [Create("osd-balance", "Balance the OSDs"), AddHost()];
+            case "TOO_FEW_OSDS":
+            case "TOO_MANY_PGS":
+                return [AddHost()];
+            case "NETWORK_UNENCRYPTED":
+                return [Create("encryption-set-mode-secure", "Encrypt the network")];
+            default:
+                return [];
+        }
+    }
+
+    private static Fix[] ForFailedOsds(FailedHealthCheck check)
+    {
+        Fix[] replacements = ForSubjects(check, $"{OsdPattern}(?!.*destroyed)", Replace);
+        Fix[] markOuts = ForSubjects(check, OsdPattern, MarkOut);
+        return [.. replacements, .. markOuts.Take(1)];
+    }
+
+    private static Fix[] ForFullPools(FailedHealthCheck check)
+    {
+        Fix[] byteQuotas = ForSubjects(check, $"{PoolPattern}.*bytes", RaiseByteQuota);
+        Fix[] objectQuotas = ForSubjects(check, $"{PoolPattern}.*objects", RaiseObjectQuota);
+        return [.. byteQuotas, .. objectQuotas];
+    }
+
+    /// <summary>Creates a fix for each of the first distinct names that a pattern captures in the details.</summary>
+    private static Fix[] ForSubjects(FailedHealthCheck check, string pattern, Func<string, Fix> createFix)
+    {
+        IEnumerable<string> captured = check.Detail.Select(line => Regex.Match(line, pattern).Groups[1].Value);
+        IEnumerable<string> subjects = captured.Where(static name => name != "").Distinct().Take(MaxSubjects);
+        return [.. subjects.Select(createFix)];
+    }
+
+    private static Fix Replace(string osd) => Create("osd-replace", $"Replace {osd}", ("osd", osd));
+
+    private static Fix MarkOut(string osd) => Create("osd-out", $"Mark {osd} out", ("osds", osd));
+
+    private static Fix Repair(string label, string target) =>
+        Create("scrub", label, ("repair", "true"), ("targets", target));
+
+    private static Fix UnsetFlag(string flag) => Create("osd-unset", $"Unset {flag}", ("flags", flag));
+
+    private static Fix UnsetNoOut(string osd) =>
+        Create("osd-unset-group-noout", $"Unset noout on {osd}", ("osds", osd));
+
+    private static Fix EndMaintenance(string host) =>
+        Create("host-maintenance-exit", $"End the maintenance of {host}", ("host", host));
+
+    private static Fix CancelOperation(string id) => Create("operation-cancel", $"Cancel operation {id}", ("id", id));
+
+    private static Fix RaiseByteQuota(string pool) =>
+        Create("pool-set", $"Raise the quota of {pool}", ("setting", "quota_max_bytes"), ("pool", pool));
+
+    private static Fix RaiseObjectQuota(string pool) =>
+        Create("pool-set", $"Raise the object quota of {pool}", ("setting", "quota_max_objects"), ("pool", pool));
+
+    private static Fix Replicate(string pool) =>
+        Create("pool-set", $"Replicate {pool}", ("setting", "size"), ("value", "3"), ("pool", pool));
+
+    private static Fix AddHost() => Create("host-add", "Add a host");
+
+    private static Fix Create(string action, string label, params (string Key, string Value)[] arguments) =>
+        new(action, label, arguments.ToDictionary());
+}
