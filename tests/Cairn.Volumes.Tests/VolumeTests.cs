@@ -49,6 +49,21 @@ public sealed class VolumeTests
         });
 
     [Fact]
+    public void A_write_is_applied_after_all_chunks_of_an_earlier_write_of_zeros() =>
+        Simulate(async world =>
+        {
+            const int ChunkBoundary = 1 << 20;
+            await using Volume volume = await world.CreateAsync(ChunkBoundary + Block);
+
+            Task zeroing = volume.WriteZeroesAsync(ChunkBoundary - Block, 2 * Block, allocate: true).ToTask();
+            Task writing = WriteAsync(volume, ChunkBoundary, 7);
+            await Task.WhenAll(zeroing, writing);
+
+            byte[] content = await ReadAllAsync(volume);
+            Assert.Equal(7, content[ChunkBoundary]);
+        });
+
+    [Fact]
     public void Added_space_is_usable_at_once_in_the_same_client_and_after_a_refresh_in_another() =>
         Simulate(async world =>
         {

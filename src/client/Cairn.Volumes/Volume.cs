@@ -233,7 +233,7 @@ public sealed class Volume : IAsyncDisposable
 
         if (allocate)
         {
-            return WithCancellation(ZeroWriter.WriteAsync(_writer, offset, length), cancellationToken);
+            return WithCancellation(ZeroWriter.WriteAsync(this, _writer, offset, length), cancellationToken);
         }
 
         return WithCancellation(_holePuncher.PunchAsync(offset, length, isHint: false), cancellationToken);

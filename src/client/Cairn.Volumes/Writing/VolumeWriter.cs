@@ -29,32 +29,41 @@ internal sealed class VolumeWriter(
         try
         {
             await ticket.Ready.NoContext();
-            await volume.ThrottleAsync(data.Length).NoContext();
-
-            long firstObject = layout.GetObjectNumber(offset);
-            long lastObject = layout.GetObjectNumber(offset + data.Length - 1);
-            while (true)
-            {
-                try
-                {
-                    using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
-                    await exclusiveLock.EnsureAcquiredAsync(firstObject, lastObject).NoContext();
-                    await WriteObjectsAsync(offset, data).NoContext();
-                    return;
-                }
-                catch (LockInterruptedException)
-                {
-                    // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from
-                    // overtaking it.
-                }
-
-                await exclusiveLock.Resumed.NoContext();
-            }
+            await WriteWithTicketAsync(offset, data).NoContext();
         }
         finally
         {
             volume.RecordLoad(isWrite: true, data.Length, started);
             volume.Sequencer.Exit(ticket);
+        }
+    }
+
+    /// <summary>
+    /// Writes a range for which the caller holds a <see cref="WriteSequencer.Ticket"/> that is ready.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask WriteWithTicketAsync(long offset, ReadOnlyMemory<byte> data)
+    {
+        await volume.ThrottleAsync(data.Length).NoContext();
+
+        long firstObject = layout.GetObjectNumber(offset);
+        long lastObject = layout.GetObjectNumber(offset + data.Length - 1);
+        while (true)
+        {
+            try
+            {
+                using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
+                await exclusiveLock.EnsureAcquiredAsync(firstObject, lastObject).NoContext();
+                await WriteObjectsAsync(offset, data).NoContext();
+                return;
+            }
+            catch (LockInterruptedException)
+            {
+                // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from
+                // overtaking it.
+            }
+
+            await exclusiveLock.Resumed.NoContext();
         }
     }
 

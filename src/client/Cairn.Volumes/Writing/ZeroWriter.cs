@@ -7,15 +7,39 @@ internal static class ZeroWriter
 
     private static readonly Lazy<byte[]> Zeroes = new(static () => new byte[ChunkBytes]);
 
-    public static async ValueTask WriteAsync(VolumeWriter writer, long offset, long length)
+    public static async ValueTask WriteAsync(Volume volume, VolumeWriter writer, long offset, long length)
     {
-        long end = offset + length;
-        while (offset < end)
+        // One ticket covers all chunks, so that a later write cannot overtake any of them.
+        WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, length);
+        try
         {
-            long bytesToChunkBoundary = ChunkBytes - (offset & (ChunkBytes - 1));
-            int count = (int)Math.Min(bytesToChunkBoundary, end - offset);
-            await writer.WriteAsync(offset, Zeroes.Value.AsMemory(0, count)).NoContext();
-            offset += count;
+            await ticket.Ready.NoContext();
+
+            long end = offset + length;
+            while (offset < end)
+            {
+                long bytesToChunkBoundary = ChunkBytes - (offset & (ChunkBytes - 1));
+                int count = (int)Math.Min(bytesToChunkBoundary, end - offset);
+                await WriteChunkAsync(volume, writer, offset, count).NoContext();
+                offset += count;
+            }
+        }
+        finally
+        {
+            volume.Sequencer.Exit(ticket);
+        }
+    }
+
+    private static async ValueTask WriteChunkAsync(Volume volume, VolumeWriter writer, long offset, int count)
+    {
+        long started = volume.GetTimestamp();
+        try
+        {
+            await writer.WriteWithTicketAsync(offset, Zeroes.Value.AsMemory(0, count)).NoContext();
+        }
+        finally
+        {
+            volume.RecordLoad(isWrite: true, count, started);
         }
     }
 }
