@@ -57,7 +57,22 @@ public sealed class ConditionKeysTests
     )
     {
         BucketPolicy stored = new($"{{\"Statement\": {CreateStatement("Deny", action, "StringEquals", key)}}}");
-        var refusal = (S3Exception?)Record.Exception(stored.RequireApplicableConditions);
+        var refusal = (S3Exception?)Record.Exception(stored.RequireEnforceable);
+        Assert.Equal(expected, refusal?.Error);
+    }
+
+    [Theory]
+    [InlineData("arn:aws:iam::a*:root", S3Error.MalformedPolicy)]
+    [InlineData("arn:aws:iam:::user/al?ce", S3Error.MalformedPolicy)]
+    [InlineData("arn:aws:iam::alice:root", null)]
+    [InlineData("*", null)]
+    public void A_new_policy_is_refused_if_a_principal_contains_a_wildcard(string principal, S3Error? expected)
+    {
+        string statement = $$"""{"Effect": "Deny", "Principal": "{{principal}}", "Action": "s3:*", "Resource": "*"}""";
+        BucketPolicy stored = new($"{{\"Statement\": {statement}}}");
+
+        var refusal = (S3Exception?)Record.Exception(stored.RequireEnforceable);
+
         Assert.Equal(expected, refusal?.Error);
     }
 

@@ -156,7 +156,7 @@ internal static class BucketApi
 
             case "policy":
                 BucketPolicy policy = new(Encoding.UTF8.GetString(document));
-                policy.RequireApplicableConditions();
+                policy.RequireEnforceable();
                 break;
 
             case "encryption":

@@ -86,11 +86,28 @@ internal sealed class BucketPolicy
         return applying.All(static statement => statement.IsAllow);
     }
 
-    /// <summary>
-    /// Refuses a condition whose key none of its statement's actions has, because that could silently disable a Deny.
-    /// </summary>
+    /// <summary>Refuses principals and conditions that could silently disable a Deny.</summary>
     /// <remarks>Only a new policy is checked. One that release 0.1 has stored must still be evaluated.</remarks>
-    public void RequireApplicableConditions()
+    public void RequireEnforceable()
+    {
+        RequireExactPrincipals();
+        RequireApplicableConditions();
+    }
+
+    /// <summary>
+    /// Refuses a wildcard within a principal's name. Names are compared exactly, so it matches nobody.
+    /// </summary>
+    private void RequireExactPrincipals()
+    {
+        foreach (string name in _statements.SelectMany(static statement => statement.Principals.Patterns))
+        {
+            bool hasWildcard = name.AsSpan().ContainsAny('*', '?');
+            Require(name == "*" || !hasWildcard, MalformedPolicy, $"The principal {name} cannot contain a wildcard.");
+        }
+    }
+
+    /// <summary>Refuses a condition whose key none of its statement's actions has.</summary>
+    private void RequireApplicableConditions()
     {
         foreach (Statement statement in _statements)
         {
