@@ -119,7 +119,7 @@ public sealed class PoolContext : IPoolContext
     public PoolContext WithNamespace(string nspace)
     {
         ArgumentNullException.ThrowIfNull(nspace);
-        return new(Objecter, Handle, nspace, _monitors, SnapshotId);
+        return new(Objecter, Handle, nspace, _monitors, SnapshotId) { StartEpoch = StartEpoch };
     }
 
     IPoolContext IPoolContext.WithNamespace(string nspace) => WithNamespace(nspace);
@@ -140,6 +140,7 @@ public sealed class PoolContext : IPoolContext
     /// </param>
     /// <returns>
     /// A new context. Its operations fail with <see cref="FencedException"/> if they have been fenced since that epoch.
+    /// So do those of its striped objects, and of the contexts that <see cref="WithNamespace"/> derives from it.
     /// </returns>
     public PoolContext AsOfEpoch(long epoch) =>
         new(Objecter, Handle, Namespace, _monitors, SnapshotId) { StartEpoch = new Epoch(checked((uint)epoch)) };

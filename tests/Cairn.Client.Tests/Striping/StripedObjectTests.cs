@@ -1,4 +1,5 @@
 using Cairn.Client.Tests.Fakes;
+using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -8,6 +9,18 @@ namespace Cairn.Client.Tests.Striping;
 public class StripedObjectTests
 {
     private const int ObjectSize = StripedObject.ObjectSize;
+
+    /// <summary>Otherwise a writer that has been fenced since that epoch could still overwrite stripes.</summary>
+    [Fact]
+    public async Task The_context_of_the_stripes_keeps_the_epoch_of_its_parent()
+    {
+        await using FakeCluster cluster = new();
+        PoolContext parent = cluster.Pool.AsOfEpoch(7);
+
+        PoolContext stripes = parent.WithNamespace(StripeNamespace.GetName(parent.Namespace));
+
+        Assert.Equal(7u, stripes.StartEpoch.Value);
+    }
 
     [Theory]
     [InlineData(0)]
