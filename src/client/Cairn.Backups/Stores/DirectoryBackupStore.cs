@@ -1,6 +1,4 @@
-using System.Runtime.InteropServices;
 using Cairn.Linux;
-using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Backups.Stores;
 
@@ -12,9 +10,6 @@ namespace Cairn.Backups.Stores;
 internal sealed class DirectoryBackupStore(string root) : IBackupStore
 {
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-
-    /// <summary>The errno EINVAL.</summary>
-    private const int InvalidArgument = 22;
 
     /// <summary>Whether the header has been seen. A directory that is being prepared has none yet.</summary>
     private volatile bool _isPrepared;
@@ -91,7 +86,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             bool isData = path.StartsWith("data/", StringComparison.Ordinal);
             if (!isData)
             {
-                Sync(directory);
+                DirectorySync.Sync(directory);
             }
             else if (!Directory.EnumerateFileSystemEntries(directory).Any())
             {
@@ -117,27 +112,6 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         }
     }
 
-    /// <summary>Makes the changes to the entries of a directory durable.</summary>
-    private static void Sync(string directory)
-    {
-        using SafeFileHandle handle = new(Libc.open(directory, flags: 0, mode: 0), ownsHandle: true);
-        if (!handle.IsInvalid)
-        {
-            int result = Libc.fsync(handle);
-            if (result == 0)
-            {
-                return;
-            }
-        }
-
-        // Not every file system can sync a directory.
-        bool isUnsupported = Marshal.GetLastPInvokeError() == InvalidArgument;
-        if (!isUnsupported)
-        {
-            throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
-        }
-    }
-
     /// <param name="path">The path of the object in the target.</param>
     /// <param name="file">The full path of its file.</param>
     private void Write(string path, string file, ArraySegment<byte> content)
@@ -159,7 +133,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             throw;
         }
 
-        Sync(directory);
+        DirectorySync.Sync(directory);
     }
 
     /// <summary>
@@ -178,7 +152,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             // The entry is synced even if it exists, because its creator may not have done so yet.
             string child = Path.Combine(directory, name);
             Directory.CreateDirectory(child, Private | UnixFileMode.UserExecute);
-            Sync(directory);
+            DirectorySync.Sync(directory);
             directory = child;
         }
 

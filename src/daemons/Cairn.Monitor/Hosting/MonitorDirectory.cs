@@ -1,4 +1,5 @@
 using Cairn.Common;
+using Cairn.Linux;
 
 namespace Cairn.Monitor.Hosting;
 
@@ -167,5 +168,6 @@ internal static class MonitorDirectory
         using FileStream file = new(path, FileMode.Create, FileAccess.Write);
         file.Write(System.Text.Encoding.UTF8.GetBytes(line + "\n"));
         file.Flush(flushToDisk: true);
+        DirectorySync.SyncParent(path);
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Cairn.Linux;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Monitor.Raft;
@@ -63,6 +64,9 @@ internal sealed class WalOverwriteMarker(string directory)
     {
         First = First == 0 ? first : Math.Min(First, first);
         WriteDurably(_path, offset: 0, First);
+
+        // The first overwrite creates the marker file.
+        DirectorySync.Sync(directory);
     }
 
     /// <summary>

@@ -1,0 +1,42 @@
+using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
+
+namespace Cairn.Linux;
+
+/// <summary>
+/// Makes the creation, renaming and removal of files durable. Flushing a file persists its content, but not its name.
+/// </summary>
+public static class DirectorySync
+{
+    /// <summary>The flags O_RDONLY and O_CLOEXEC.</summary>
+    private const int ReadOnlyCloseOnExec = 0x80000;
+
+    /// <summary>The errno EINVAL.</summary>
+    private const int InvalidArgument = 22;
+
+    /// <summary>Makes the changes to the entries of a directory durable.</summary>
+    /// <exception cref="IOException">The directory cannot be opened or synced.</exception>
+    public static void Sync(string directory)
+    {
+        using SafeFileHandle handle = new(Libc.open(directory, ReadOnlyCloseOnExec, mode: 0), ownsHandle: true);
+        if (!handle.IsInvalid)
+        {
+            int result = Libc.fsync(handle);
+            if (result == 0)
+            {
+                return;
+            }
+        }
+
+        // Not every file system can sync a directory.
+        bool isUnsupported = Marshal.GetLastPInvokeError() == InvalidArgument;
+        if (!isUnsupported)
+        {
+            throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+    }
+
+    /// <summary>Makes the name of a file durable after it has been created or renamed.</summary>
+    /// <inheritdoc cref="Sync" path="/exception"/>
+    public static void SyncParent(string path) => Sync(Path.GetDirectoryName(Path.GetFullPath(path))!);
+}
