@@ -48,7 +48,7 @@ public static class PemFile
         string temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
         try
         {
-            Write(temporaryPath, FileMode.CreateNew, text, isSecret);
+            WriteContent(temporaryPath, FileMode.CreateNew, text, isSecret);
             if (isSecret)
             {
                 FileOwnership.Copy(from: path, to: temporaryPath);
@@ -61,11 +61,19 @@ public static class PemFile
             File.Delete(temporaryPath);
             throw;
         }
+
+        DirectorySync.SyncParent(path);
     }
 
-    /// <summary>Writes a file, and flushes it to disk.</summary>
+    /// <summary>Writes a file, and flushes it and its name to disk.</summary>
     /// <inheritdoc cref="Replace" path="/param"/>
     public static void Write(string path, FileMode mode, string text, bool isSecret)
+    {
+        WriteContent(path, mode, text, isSecret);
+        DirectorySync.SyncParent(path);
+    }
+
+    private static void WriteContent(string path, FileMode mode, string text, bool isSecret)
     {
         FileStreamOptions options = new()
         {

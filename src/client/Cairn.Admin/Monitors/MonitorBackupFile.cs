@@ -55,6 +55,7 @@ internal static class MonitorBackupFile
             }
 
             File.Move(temporaryPath, path, overwrite: true);
+            DirectorySync.SyncParent(path);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

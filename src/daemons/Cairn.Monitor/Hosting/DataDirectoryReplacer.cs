@@ -1,3 +1,4 @@
+using Cairn.Linux;
 using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
@@ -32,6 +33,12 @@ internal static class DataDirectoryReplacer
 
         string oldContentsPath = backupPath ?? GetScratchPath(directory, "left");
         Directory.CreateDirectory(oldContentsPath);
+
+        // The names of the new files must be durable before the fsid file declares the directory complete.
+        foreach (string subdirectory in Directory.EnumerateDirectories(staged, "*", SearchOption.AllDirectories))
+        {
+            DirectorySync.Sync(subdirectory);
+        }
 
         string[] outgoingFsidFirst = [.. existing.OrderByDescending(MonitorDirectory.IsFsidFile)];
         MoveEntries(outgoingFsidFirst, oldContentsPath);
@@ -84,12 +91,15 @@ internal static class DataDirectoryReplacer
         return !isScratch && !name.StartsWith(OldPrefix, StringComparison.Ordinal);
     }
 
+    /// <summary>Makes each move durable before the next one, so that a power loss cannot reorder them.</summary>
     private static void MoveEntries(string[] paths, string targetDirectory)
     {
         foreach (string path in paths)
         {
             string target = Path.Combine(targetDirectory, Path.GetFileName(path));
             Directory.Move(path, target);
+            DirectorySync.Sync(targetDirectory);
+            DirectorySync.SyncParent(path);
         }
     }
 }

@@ -46,6 +46,7 @@ internal sealed class LocalClientIdSet
         }
 
         File.Move(temporaryPath, path, overwrite: true);
+        DirectorySync.SyncParent(path);
         return new LocalClientIdSet([.. all]);
     }
 
