@@ -1,4 +1,5 @@
 using Cairn.Configuration;
+using Cairn.Linux;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
@@ -77,6 +78,7 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         }
 
         File.Move(staged, Path.Combine(directory, FileName), overwrite: true);
+        DirectorySync.Sync(directory);
         DaemonFileOwnership.ChownToParentOwner(directory);
         return relocation;
     }
