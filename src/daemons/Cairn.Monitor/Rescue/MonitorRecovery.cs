@@ -3,9 +3,6 @@ using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
-using Cairn.Messaging;
-using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Wire;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
@@ -13,8 +10,6 @@ using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Security;
 using Google.Protobuf;
-using Grpc.Core;
-using Grpc.Net.Client;
 
 namespace Cairn.Monitor.Rescue;
 
@@ -359,44 +354,10 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         IEnumerable<MonitorPeer> others = members
             .DistinctBy(static m => m.Address)
             .Where(m => m.Name != _settings.Name);
+        StoppedMonitorCheck check = new(identity, time, ProbeTimeout);
         foreach (MonitorPeer other in others)
         {
-            ProbeReply? reply = await TryProbeAsync(other.Address, identity, cancellationToken);
-            if (reply is null || reply.Epoch == 0)
-            {
-                continue;
-            }
-
-            string advice = reply.HasLeader
-                ? "the cluster still has a working quorum"
-                : "stop that monitor first, or promote it instead";
-            throw new MonitorStartupException(
-                ErrorCode.MonitorRunning,
-                $"mon.{other.Name} is running at {other.Address} with map e{reply.Epoch}; {advice}"
-            );
-        }
-    }
-
-    /// <returns>The reply, or null if the monitor did not respond.</returns>
-    private async Task<ProbeReply?> TryProbeAsync(
-        HostPort address,
-        EntityIdentity identity,
-        CancellationToken cancellationToken
-    )
-    {
-        using GrpcChannel channel = GrpcChannelFactory.Create(address, identity, EntityType.Monitor, ProbeTimeout);
-        try
-        {
-            MonitorService.MonitorServiceClient client = new(channel);
-            return await client.ProbeAsync(
-                new ProbeRequest(),
-                deadline: time.GetDeadline(ProbeTimeout),
-                cancellationToken: cancellationToken
-            );
-        }
-        catch (RpcException) when (!cancellationToken.IsCancellationRequested)
-        {
-            return null;
+            await check.RequireStoppedAsync(other, cancellationToken);
         }
     }
 
