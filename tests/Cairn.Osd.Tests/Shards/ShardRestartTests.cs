@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Diagnostics;
 using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
@@ -13,6 +14,7 @@ using Cairn.Osd.Peers;
 using Cairn.Osd.Reports;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Tracing;
 using Cairn.Pg;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Info;
@@ -478,6 +480,49 @@ public sealed class ShardRestartTests : IDisposable
         Assert.Equal((1000, 1), (_requests.Bytes, _requests.Count));
         fakeClient.ConsumeReplies();
         Assert.Equal((0, 0), (_requests.Bytes, _requests.Count));
+    }
+
+    [Fact]
+    public async Task The_commit_span_of_a_write_to_an_erasure_coded_pool_ends()
+    {
+        ConcurrentQueue<Activity> spans = [];
+        using ActivityListener listener = new()
+        {
+            ShouldListenTo = static source => source.Name == ShardTracer.SourceName,
+            Sample = static (ref _) => ActivitySamplingResult.AllDataAndRecorded,
+            ActivityStarted = spans.Enqueue,
+        };
+        ActivitySource.AddActivityListener(listener);
+
+        // A PG with a single shard needs no peers. It cannot encode data, but it logs a write that fails.
+        OsdMap map = CreateMap() with { Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }] };
+        map = WithPool(map, Idle.Pool, pgNum: 1);
+        Pool pool = map.Pools[Idle.Pool] with { Type = PoolType.Erasure, DataShards = 1, StripeUnitBytes = 4096 };
+        map = map with { Pools = map.Pools.SetItem(pool.Id, pool) };
+        ObjectStore.Create(
+            _directory,
+            new StoreIdentity(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value),
+            new StoreOptions { CapacityBytes = 64 << 20 }
+        );
+        await using ObjectStore store = await OpenAsync();
+        ShardSet shards = await StartAsync(store, [map]);
+
+        // The first write waits for the PG to become active. Only the second one is submitted during its dispatch.
+        FakeClient client = new();
+        ObjectId missing = new(Idle.Pool, "", "o");
+        for (int sequence = 1; sequence <= 2; sequence++)
+        {
+            RequestId id = new(1, (ulong)sequence);
+            OsdOp remove = new(id, Idle, missing, map.Epoch, [new RemoveOp()]) { Trace = new TraceParent(1, 1) };
+            shards.GetShard(Idle).Post(new ClientRequestWorkItem(new(remove, client, PooledBuffer.Empty, 0)));
+            while (client.Frames.Count < sequence)
+            {
+                await DrainAsync(shards); // Wait for the log entry to become durable.
+            }
+        }
+
+        Activity commit = spans.Last(static span => span.OperationName == "primary commit");
+        Assert.True(commit.IsStopped);
     }
 
     private async Task<ShardSet> StartAsync(ObjectStore store, params OsdMap[][] batches)

@@ -312,7 +312,7 @@ internal sealed class RequestDispatcher(
             // full.
             int storedBytes = space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op);
             space.AccountForWrite(storedBytes);
-            shard.Tracer.OnSubmitted(request, host.LastToken);
+            shard.Tracer.OnSubmitted(request, host.Group.Id, host.LastToken);
         }
 
         if (submittedTransactions == 1)

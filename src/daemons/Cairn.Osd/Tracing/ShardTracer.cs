@@ -98,13 +98,14 @@ internal sealed class ShardTracer(ShardServices services)
     /// <summary>
     /// Begins the commit span after the primary has submitted a request's transaction to its own store.
     /// </summary>
-    public void OnSubmitted(ClientRequest request, ulong token)
+    /// <param name="pg">The ID of the hosted PG. Unlike the request's, it includes the erasure-coded shard.</param>
+    public void OnSubmitted(ClientRequest request, PgId pg, ulong token)
     {
         TraceParent? parent = request.Span?.ToTraceParent();
         if (parent is not null)
         {
             Activity? span = Source.StartSpan("primary commit", ActivityKind.Internal, parent);
-            EndSpanOnCommit(span, request.Op.Pg, token);
+            EndSpanOnCommit(span, pg, token);
         }
     }
 
