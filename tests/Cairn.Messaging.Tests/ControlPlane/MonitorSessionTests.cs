@@ -104,6 +104,18 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     }
 
     [Fact]
+    public async Task A_map_is_delivered_again_if_the_sink_has_thrown()
+    {
+        await using FakeMonitor monitor = Monitor();
+        await using MonitorSession session = Session(monitor);
+        monitor.Map = Map(5);
+
+        session.Subscribe(null, new SinkThatFailsOnce(this));
+
+        await ExpectAsync(5u);
+    }
+
+    [Fact]
     public async Task An_incremental_that_does_not_apply_triggers_a_full_map_request()
     {
         await using FakeMonitor monitor = Monitor();
@@ -369,6 +381,22 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
         foreach (uint epoch in epochs)
         {
             Assert.Equal(epoch, (await _maps.Reader.ReadAsync().AsTask().WaitAsync(WaitTimeout)).Epoch.Value);
+        }
+    }
+
+    private sealed class SinkThatFailsOnce(IMapSink inner) : IMapSink
+    {
+        private bool _hasFailed;
+
+        public void OnMap(OsdMap map)
+        {
+            if (!_hasFailed)
+            {
+                _hasFailed = true;
+                throw new InvalidOperationException("the sink has a bug");
+            }
+
+            inner.OnMap(map);
         }
     }
 }

@@ -13,6 +13,9 @@ internal static partial class ControlPlaneLog
     [LoggerMessage(2102, LogLevel.Error, "the monitors rejected the map subscription: {Reason}")]
     public static partial void SubscriptionRejected(ILogger logger, string reason);
 
+    [LoggerMessage(2109, LogLevel.Error, "the map subscription failed with an internal error; subscribing again")]
+    public static partial void SubscriptionFailed(ILogger logger, Exception error);
+
     [LoggerMessage(
         2103,
         LogLevel.Warning,

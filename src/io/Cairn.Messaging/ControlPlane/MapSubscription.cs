@@ -70,6 +70,12 @@ internal sealed class MapSubscription(
                 historyVerifier.LogDivergence(monitor.Address, e);
                 await HandleDivergenceAsync(subscriber, stopping).ConfigureAwait(false);
             }
+            catch (Exception e)
+            {
+                // Nothing awaits this task until the session is disposed. If it ended, the process would silently keep
+                // its old map.
+                ControlPlaneLog.SubscriptionFailed(logger, e);
+            }
 
             monitors.SwitchToNextMonitor(monitor);
             await Task.Delay(subscriber.Backoff, time, CancellationToken.None).ConfigureAwait(false);
