@@ -166,6 +166,11 @@ public static class OptionValueParser
     {
         const string Expected = "expected a duration with a unit, such as 500ms, 5s, 10m or 2h";
         double seconds = ParseWithUnit(text, DurationUnits, Expected);
+        if (seconds >= TimeSpan.MaxValue.TotalSeconds)
+        {
+            throw new FormatException("the duration is too long");
+        }
+
         return TimeSpan.FromSeconds(seconds);
     }
 

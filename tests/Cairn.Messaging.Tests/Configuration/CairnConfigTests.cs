@@ -86,6 +86,7 @@ public class CairnConfigTests
         "0.2",
         "1h"
     )]
+    [InlineData("[osd]\nosd_heartbeat_grace = 99999999999999h", ErrorCode.OptionInvalid, "osd_heartbeat_grace")]
     [InlineData("[osd]\nosd_store_size = 10 apples", ErrorCode.OptionInvalid, "osd_store_size", "10 apples")]
     [InlineData("[osd]\nosd_max_backfills = many", ErrorCode.OptionInvalid, "osd_max_backfills", "many")]
     [InlineData("[global]\nms_mode = none", ErrorCode.OptionInvalid, "crc, secure")]
