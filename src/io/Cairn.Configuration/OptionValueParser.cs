@@ -102,7 +102,8 @@ public static class OptionValueParser
     public static double ParseRatio(string text)
     {
         const NumberStyles SignedDecimal = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint;
-        if (!double.TryParse(text, SignedDecimal, CultureInfo.InvariantCulture, out double value))
+        bool isNumber = double.TryParse(text, SignedDecimal, CultureInfo.InvariantCulture, out double value);
+        if (!isNumber || !double.IsFinite(value))
         {
             throw new FormatException("expected a number, such as 0.75");
         }

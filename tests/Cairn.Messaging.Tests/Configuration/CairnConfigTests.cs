@@ -89,6 +89,7 @@ public class CairnConfigTests
     [InlineData("[osd]\nosd_heartbeat_grace = 99999999999999h", ErrorCode.OptionInvalid, "osd_heartbeat_grace")]
     [InlineData("[osd]\nosd_store_size = 10 apples", ErrorCode.OptionInvalid, "osd_store_size", "10 apples")]
     [InlineData("[osd]\nosd_max_backfills = many", ErrorCode.OptionInvalid, "osd_max_backfills", "many")]
+    [InlineData("[mon]\nmon_osd_min_in_ratio = NaN", ErrorCode.OptionInvalid, "mon_osd_min_in_ratio", "NaN")]
     [InlineData("[global]\nms_mode = none", ErrorCode.OptionInvalid, "crc, secure")]
     [InlineData("[global]\nfsid = 12", ErrorCode.OptionInvalid, "UUID")]
     [InlineData("[global]\nmon_host = a:1,b", ErrorCode.OptionInvalid, "'b'", "HOST:PORT")]
