@@ -87,6 +87,8 @@ public sealed class PastTimeParserTests
     [InlineData("yesterday 25:00")]
     [InlineData("ago")]
     [InlineData("2 parsecs ago")]
+    [InlineData("999999 days ago")]
+    [InlineData("9999999 weeks ago")]
     [InlineData("tuesday")]
     public void Text_without_a_valid_time_is_rejected(string text) =>
         Assert.Null(PastTimeParser.Parse(text, new DateTimeOffset(Now, TimeSpan.Zero)));

@@ -23,7 +23,7 @@ internal static class PastTimeParser
         return words switch
         {
             ["now"] => now,
-            [.. var duration, Ago] => now - ParseDuration(string.Concat(duration)),
+            [.. var duration, Ago] => ParseTimeAgo(string.Concat(duration), now),
             [var word] => ParseSingleWord(word, text, now),
             [var day, var time] => ParseDayAndTime(day, time, now),
             _ => null,
@@ -142,6 +142,21 @@ internal static class PastTimeParser
             ? at
             : null;
 
+    /// <returns>Null if the text is not a duration, or if the result would be too early to represent.</returns>
+    private static DateTimeOffset? ParseTimeAgo(string text, DateTimeOffset now)
+    {
+        // The margin of a day leaves room for any UTC offset.
+        TimeSpan limit = now - DateTimeOffset.MinValue.AddDays(1);
+        TimeSpan? duration = ParseDuration(text);
+        return duration <= limit ? now - duration : null;
+    }
+
+    private static TimeSpan? ParseWeeks(string number)
+    {
+        TimeSpan? days = QuantityParser.ParseDuration(number + "d");
+        return days < TimeSpan.MaxValue / DaysPerWeek ? days * DaysPerWeek : null;
+    }
+
     /// <summary>Parses a duration such as "2hours", "90min" or "1week".</summary>
     private static TimeSpan? ParseDuration(string text)
     {
@@ -150,7 +165,7 @@ internal static class PastTimeParser
         return unit switch
         {
             "" => null,
-            "w" or "week" or "weeks" => QuantityParser.ParseDuration(number + "d") * DaysPerWeek,
+            "w" or "week" or "weeks" => ParseWeeks(number),
             "day" or "days" => QuantityParser.ParseDuration(number + "d"),
             "hour" or "hours" => QuantityParser.ParseDuration(number + "h"),
             "minute" or "minutes" => QuantityParser.ParseDuration(number + "m"),
