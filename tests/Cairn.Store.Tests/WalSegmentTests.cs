@@ -49,6 +49,19 @@ public sealed class WalSegmentTests
     }
 
     [Fact]
+    public async Task A_stray_file_that_is_named_like_a_spare_is_ignored()
+    {
+        const string Stray = "wal/spare.3.bak";
+        FaultStorage disk = CreateDisk(hasSharedSync: true);
+        disk.Open(Stray, create: true).Dispose();
+
+        ObjectStore store = ObjectStore.Open(disk, Options);
+        await store.DisposeAsync();
+
+        Assert.True(disk.Exists(Stray));
+    }
+
+    [Fact]
     public async Task A_partially_overwritten_small_write_is_still_readable()
     {
         FaultStorage disk = CreateDisk(hasSharedSync: true);

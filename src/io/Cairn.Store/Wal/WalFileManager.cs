@@ -87,6 +87,13 @@ internal sealed class WalFileManager(
     /// </summary>
     private void RestoreSpare(string name)
     {
+        string suffix = name[WalFormat.SparePrefix.Length..];
+        if (!int.TryParse(suffix, NumberStyles.None, CultureInfo.InvariantCulture, out int number))
+        {
+            // The store did not create this file, so it neither uses nor deletes it.
+            return;
+        }
+
         string path = $"{WalFormat.DirectoryName}/{name}";
         using IBlockFile file = storage.Open(path, create: false);
         if (file.Length == fileBytes)
@@ -98,7 +105,6 @@ internal sealed class WalFileManager(
             storage.Delete(path);
         }
 
-        int number = int.Parse(name[WalFormat.SparePrefix.Length..], CultureInfo.InvariantCulture);
         _nextSpare = Math.Max(_nextSpare, number + 1);
     }
 
