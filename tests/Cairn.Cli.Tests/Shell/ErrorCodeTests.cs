@@ -76,7 +76,7 @@ public sealed partial class ErrorCodeTests
         string source = File.ReadAllText(Path.Combine(Repository.Root, "src/core/Cairn.Common/Errors/ErrorCode.cs"));
         Dictionary<string, string> meanings = Member()
             .Matches(source)
-            .ToDictionary(m => m.Groups[2].Value, m => m.Groups[1].Value);
+            .ToDictionary(m => m.Groups[2].Value, m => JoinCommentLines(m.Groups[1].Value));
         string expected =
             Introduction
             + string.Concat(
@@ -94,6 +94,8 @@ public sealed partial class ErrorCodeTests
         Assert.Equal(expected, File.ReadAllText(path));
     }
 
-    [GeneratedRegex(@"<summary>(.+)</summary>\n +(\w+) = ")]
+    private static string JoinCommentLines(string text) => Regex.Replace(text, @"\s*///\s*", " ").Trim();
+
+    [GeneratedRegex(@"^    /// <summary>(.+?)</summary>\n +(\w+) = ", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Member();
 }
