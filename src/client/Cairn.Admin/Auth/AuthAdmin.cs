@@ -129,7 +129,8 @@ public sealed class AuthAdmin
         ClientCapabilities caps = new(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd);
         await AddClientAsync(client, caps, cancellationToken);
 
-        CertificateRequest request = new(EntityName.Parse(client), [], Confirm: true);
+        // The monitors sign a key in exchange for a join token, so a short-lived token is created and redeemed at once.
+        CertificateRequest request = new(EntityName.Parse(client), Hosts: [], Confirm: true);
         Token token = await JoinTokens.CreateAsync(
             _monitors,
             request,
@@ -324,6 +325,8 @@ public sealed class AuthAdmin
     /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a
     /// whole, so this starts again if another command has changed them since they were read.
     /// </summary>
+    /// <param name="editMon">Maps the present mon grants to the wanted ones. It is called once in each round.</param>
+    /// <param name="editOsd">Does the same for the OSD grants.</param>
     internal async Task EditGrantsAsync(
         string client,
         Func<string[], IEnumerable<string>> editMon,
@@ -334,28 +337,30 @@ public sealed class AuthAdmin
         while (true)
         {
             OsdMap map = await _monitors.GetMapAsync(token);
-            ClientCaps? old = map.Auth.GetValueOrDefault(client);
-            string[] mon = [.. editMon(SplitGrants(old?.Mon))];
-            string[] osd = [.. editOsd(SplitGrants(old?.Osd))];
-            if (old is not null && HasSameGrants(old.Mon, mon) && HasSameGrants(old.Osd, osd))
+            ClientCaps? current = map.Auth.GetValueOrDefault(client);
+            string[] monGrants = [.. editMon(SplitGrants(current?.Mon))];
+            string[] osdGrants = [.. editOsd(SplitGrants(current?.Osd))];
+
+            // This is the only exit: after a successful change, the next round finds nothing left to edit.
+            if (current is not null && HasSameGrants(current.Mon, monGrants) && HasSameGrants(current.Osd, osdGrants))
             {
                 return;
             }
 
-            ClientCapabilities caps = new(string.Join(", ", mon), string.Join(", ", osd));
-            ErrorCode conflict = old is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange;
+            ClientCapabilities wanted = new(string.Join(", ", monGrants), string.Join(", ", osdGrants));
+            ErrorCode conflictError = current is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange;
             try
             {
-                if (old is null)
+                if (current is null)
                 {
-                    await AddClientAsync(client, caps, token);
+                    await AddClientAsync(client, wanted, token);
                 }
                 else
                 {
-                    await ReplaceCapabilitiesIfUnchangedAsync(client, old, caps, token);
+                    await ReplaceCapabilitiesIfUnchangedAsync(client, expected: current, wanted, token);
                 }
             }
-            catch (AdminException e) when (e.Reason == conflict)
+            catch (AdminException e) when (e.Reason == conflictError)
             {
                 // A concurrent command has created or changed the client, so the next round edits its new grants.
             }

@@ -38,6 +38,9 @@ internal static class CaRotation
 
     /// <summary>Performs the next step, and sends a notice about what to do before the following one.</summary>
     /// <param name="abort">Whether to undo the latest step instead.</param>
+    /// <param name="confirm">
+    /// Whether to proceed even if daemons or volume clients are not ready, and will be locked out.
+    /// </param>
     public static async Task<CommandOutcome> RunStepAsync(
         MonitorConnection monitors,
         bool abort,
@@ -49,20 +52,21 @@ internal static class CaRotation
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
         Step step = abort
-            ? await PrepareAbortAsync(monitors, map, existing, confirm, cancellationToken)
-            : await PrepareNextStepAsync(monitors, map, existing, confirm, cancellationToken);
+            ? await PrepareAbortAsync(monitors, map, existing, skipDaemonCheck: confirm, cancellationToken)
+            : await PrepareNextStepAsync(monitors, map, existing, skipDaemonCheck: confirm, cancellationToken);
 
         TrustedCaList wanted = step.Wanted;
         wanted.Version = existing.Version + 1;
-        ulong issuer = Credential.GetKeyId(TrustedCas.From(wanted).Current.PublicKey);
+        ulong issuerKeyId = Credential.GetKeyId(TrustedCas.From(wanted).Current.PublicKey);
         AuthSetTrustedCas command = new()
         {
             TrustedCas = wanted,
             Abort = abort,
-            CurrentKeyId = issuer,
+            CurrentKeyId = issuerKeyId,
             Confirm = confirm,
         };
 
+        // The first step introduces a CA that is not trusted yet, so the current CA must sign the new list.
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
         if (startsRotation)
         {
@@ -74,31 +78,37 @@ internal static class CaRotation
         }
 
         CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
-        monitors.Identity.Update(null, TrustedCas.From(wanted));
+        monitors.Identity.Update(renewed: null, TrustedCas.From(wanted));
         monitors.Notify(step.Notice);
         return outcome;
     }
 
+    /// <summary>Determines from the trusted CAs which of the three steps is next, and prepares it.</summary>
+    /// <param name="skipDaemonCheck">
+    /// Whether to proceed without waiting until every daemon is ready for the step.
+    /// </param>
     private static async Task<Step> PrepareNextStepAsync(
         MonitorConnection monitors,
         OsdMap map,
         TrustedCaList existing,
-        bool isConfirmed,
+        bool skipDaemonCheck,
         CancellationToken cancellationToken
     )
     {
+        // After step 1, a new CA is trusted but does not issue certificates yet.
         if (!existing.Next.IsEmpty)
         {
-            return await SwitchToNextCaAsync(monitors, map, existing, isConfirmed, cancellationToken);
+            return await SwitchToNextCaAsync(monitors, map, existing, skipDaemonCheck, cancellationToken);
         }
 
+        // After step 2, the new CA issues certificates, and the old one is still trusted.
         if (!existing.Previous.IsEmpty)
         {
             TrustedCaList wanted = await KeepOnlyCurrentCaAsync(
                 monitors,
                 map,
                 existing,
-                isConfirmed,
+                skipDaemonCheck,
                 cancellationToken
             );
             return new Step(
@@ -108,26 +118,35 @@ internal static class CaRotation
             );
         }
 
+        // No rotation is in progress, so one begins.
         return AddNextCa(monitors, existing);
     }
 
+    /// <summary>
+    /// Determines from the trusted CAs which step of the rotation was the latest, and prepares to undo it.
+    /// </summary>
+    /// <param name="skipDaemonCheck">
+    /// Whether to proceed without waiting until every daemon is ready for the step.
+    /// </param>
     private static async Task<Step> PrepareAbortAsync(
         MonitorConnection monitors,
         OsdMap map,
         TrustedCaList existing,
-        bool isConfirmed,
+        bool skipDaemonCheck,
         CancellationToken cancellationToken
     )
     {
+        // Step 1 has added a next CA, and is undone by removing that CA.
         if (!existing.Next.IsEmpty)
         {
             // If step 2 was undone, some daemons may still have a certificate from the CA that is being removed.
             TrustedCaList wanted = existing.NextHasIssued
-                ? await KeepOnlyCurrentCaAsync(monitors, map, existing, isConfirmed, cancellationToken)
+                ? await KeepOnlyCurrentCaAsync(monitors, map, existing, skipDaemonCheck, cancellationToken)
                 : new TrustedCaList { Current = existing.Current };
             return new Step(wanted, "The cluster uses only its previous CA.");
         }
 
+        // Step 2 has replaced the issuing CA, and is undone by switching back to the previous one.
         if (!existing.Previous.IsEmpty)
         {
             return SwitchBack(monitors, existing);
@@ -163,8 +182,10 @@ internal static class CaRotation
     {
         X509Certificate2 current = monitors.Identity.TrustedCas.Current;
 
-        // The new key must be stored where the monitors read the old one.
+        // The new key must be stored where the monitors read the old one. Opening the current CA throws unless its key
+        // is on this host.
         ClusterCa.Open(monitors.Config.TlsDirectory, current).Dispose();
+
         using ClusterCa next = ClusterCa.CreateSuccessor(
             monitors.Config.TlsDirectory,
             monitors.Config.Fsid,
@@ -185,23 +206,26 @@ internal static class CaRotation
         );
     }
 
-    /// <summary>Prepares step 2 by waiting until every daemon trusts the new CA.</summary>
+    /// <summary>Prepares step 2, which makes the new CA the issuer, by waiting until every daemon trusts it.</summary>
+    /// <param name="skipDaemonCheck">
+    /// Whether to proceed without waiting until every daemon is ready for the step.
+    /// </param>
     private static async Task<Step> SwitchToNextCaAsync(
         MonitorConnection monitors,
         OsdMap map,
         TrustedCaList existing,
-        bool isConfirmed,
+        bool skipDaemonCheck,
         CancellationToken cancellationToken
     )
     {
-        if (!isConfirmed)
+        if (!skipDaemonCheck)
         {
             await WaitForDaemonsReadyAsync(
                 monitors,
                 map,
-                existing.Next,
-                TrustedCas.From(existing),
-                "do not trust the new CA yet",
+                issuer: existing.Next,
+                trusted: TrustedCas.From(existing),
+                failureDescription: "do not trust the new CA yet",
                 cancellationToken
             );
         }
@@ -218,11 +242,14 @@ internal static class CaRotation
     /// Waits until this client and every daemon have a certificate from the current CA, and returns a list that trusts
     /// no other CA.
     /// </summary>
+    /// <param name="skipDaemonCheck">
+    /// Whether to proceed without waiting until every daemon is ready for the step.
+    /// </param>
     private static async Task<TrustedCaList> KeepOnlyCurrentCaAsync(
         MonitorConnection monitors,
         OsdMap map,
         TrustedCaList existing,
-        bool isConfirmed,
+        bool skipDaemonCheck,
         CancellationToken cancellationToken
     )
     {
@@ -232,14 +259,14 @@ internal static class CaRotation
         }
 
         TrustedCaList wanted = new() { Current = existing.Current };
-        if (!isConfirmed)
+        if (!skipDaemonCheck)
         {
             await WaitForDaemonsReadyAsync(
                 monitors,
                 map,
-                existing.Current,
-                TrustedCas.From(wanted),
-                "do not have a certificate from the issuing CA yet",
+                issuer: existing.Current,
+                trusted: TrustedCas.From(wanted),
+                failureDescription: "do not have a certificate from the issuing CA yet",
                 cancellationToken
             );
         }
@@ -251,6 +278,8 @@ internal static class CaRotation
     /// Waits until every daemon accepts a certificate from <paramref name="issuer"/> and presents a trusted certificate
     /// itself.
     /// </summary>
+    /// <param name="trusted">The CAs from which a daemon's own certificate must be.</param>
+    /// <param name="failureDescription">Completes "some daemons are unreachable or" in the error message.</param>
     /// <exception cref="AdminException">A daemon is down or did not become ready in time.</exception>
     private static async Task WaitForDaemonsReadyAsync(
         MonitorConnection monitors,
@@ -262,24 +291,17 @@ internal static class CaRotation
     )
     {
         OsdId[] osds = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Destroyed: false })];
-        OsdId[] down = [.. osds.Where(o => !map.IsUp(o))];
-        if (down.Length > 0)
-        {
-            throw new AdminException(
-                ErrorCode.OsdDown,
-                $"OSDs that are down would be locked out ({string.Join(", ", down)}); "
-                    + $"start or remove them, {OverrideHint}"
-            );
-        }
+        ThrowIfAnyIsDown(map, osds);
 
+        // The test connections use a temporary identity that has the certificates which apply after the step.
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, authority);
-        using EntityIdentity newIdentity = ca.CreateEphemeralIdentity(
+        using EntityIdentity testIdentity = ca.CreateEphemeralIdentity(
             EntityName.Client("admin"),
             trusted,
             monitors.Time
         );
-        uint version = map.Revocations.TrustedCas!.Version;
+        uint caListVersion = map.Revocations.TrustedCas!.Version;
         List<Daemon> waiting =
         [
             .. map.Monitors.Members.Select(static m => new Daemon(EntityName.Monitor(m.Name), m.Address)),
@@ -289,10 +311,7 @@ internal static class CaRotation
         long started = monitors.Time.GetTimestamp();
         while (true)
         {
-            bool[] ready = await Task.WhenAll(
-                waiting.Select(daemon => IsReadyAsync(daemon, newIdentity, version, cancellationToken))
-            );
-            waiting = [.. waiting.Where((_, i) => !ready[i])];
+            waiting = await FindUnreadyDaemonsAsync(waiting, testIdentity, caListVersion, cancellationToken);
             if (waiting.Count == 0)
             {
                 return;
@@ -311,7 +330,37 @@ internal static class CaRotation
         }
     }
 
-    /// <summary>Whether a connection to the daemon succeeds with the identity.</summary>
+    private static void ThrowIfAnyIsDown(OsdMap map, OsdId[] osds)
+    {
+        OsdId[] down = [.. osds.Where(o => !map.IsUp(o))];
+        if (down.Length > 0)
+        {
+            throw new AdminException(
+                ErrorCode.OsdDown,
+                $"OSDs that are down would be locked out ({string.Join(", ", down)}); "
+                    + $"start or remove them, {OverrideHint}"
+            );
+        }
+    }
+
+    /// <summary>Tests the daemons concurrently, and returns those that are not ready.</summary>
+    private static async Task<List<Daemon>> FindUnreadyDaemonsAsync(
+        List<Daemon> daemons,
+        EntityIdentity identity,
+        uint caListVersion,
+        CancellationToken cancellationToken
+    )
+    {
+        bool[] isReady = await Task.WhenAll(
+            daemons.Select(daemon => IsReadyAsync(daemon, identity, caListVersion, cancellationToken))
+        );
+        return [.. daemons.Where((_, i) => !isReady[i])];
+    }
+
+    /// <summary>
+    /// Whether a connection to the daemon succeeds with the identity, and the daemon has adopted the trusted CAs. A
+    /// daemon that does not report their version is judged by the connection alone.
+    /// </summary>
     /// <param name="version">
     /// The version of the trusted CAs. A daemon that lacks it may be about to switch to the wrong CA.
     /// </param>

@@ -23,15 +23,25 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan TokenLifetime = TimeSpan.FromMinutes(2);
 
+    /// <summary>
+    /// Writes a new key and certificate to the output directory. They are signed with the CA key if this host has it,
+    /// and otherwise by the monitors.
+    /// </summary>
     public async Task<IssuedCertificate> RunAsync(CancellationToken cancellationToken)
     {
-        string target = options.OutputDirectory ?? options.TlsDirectory;
+        string outputDirectory = options.OutputDirectory ?? options.TlsDirectory;
         if (options.IfNeeded)
         {
+            // The map lists the revocations. Offline, the existing certificate is judged without them.
             OsdMap? map = options.Offline ? null : await monitors.GetMapAsync(cancellationToken);
-            if (HasValidCertificate(target, request.Entity, map))
+            if (HasValidCertificate(outputDirectory, request.Entity, map))
             {
-                return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: false, IsNew: false);
+                return new IssuedCertificate(
+                    $"{request.Entity}",
+                    outputDirectory,
+                    RevokedPrevious: false,
+                    IsNew: false
+                );
             }
         }
 
@@ -41,27 +51,36 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
 
         TrustedCas trustedCas = TrustedCas.Read(options.TlsDirectory);
-        using FileStream exclusive = Lock(target);
+        using FileStream directoryLock = LockDirectory(outputDirectory);
 
         // Signing with the CA key would bypass the capabilities of a gateway's user.
-        if (monitors.User is null)
+        bool mayUseCaKey = monitors.User is null;
+        if (mayUseCaKey)
         {
-            IssuedCertificate? issued = await TryIssueLocallyAsync(trustedCas, target, cancellationToken);
+            IssuedCertificate? issued = await TryIssueLocallyAsync(trustedCas, outputDirectory, cancellationToken);
             if (issued is not null)
             {
                 return issued;
             }
         }
 
+        // The CA key cannot be used here, so the monitors sign in exchange for a join token.
         Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
-        await JoinTokens.RedeemAsync(token, target, monitors.Time, cancellationToken);
-        return new IssuedCertificate($"{request.Entity}", target, RevokedPrevious: !request.KeepOld, IsNew: true);
+        await JoinTokens.RedeemAsync(token, outputDirectory, monitors.Time, cancellationToken);
+        return new IssuedCertificate(
+            $"{request.Entity}",
+            outputDirectory,
+            RevokedPrevious: !request.KeepOld,
+            IsNew: true
+        );
     }
 
     /// <summary>
-    /// Proves that the directory is writable before anything is revoked, and keeps two issuers from mixing their files.
+    /// Takes the entity's lock file in a directory. That proves that the directory is writable before anything is
+    /// revoked, and keeps two issuers from mixing their files.
     /// </summary>
-    private FileStream Lock(string directory)
+    /// <returns>The open lock file. Disposing it releases the lock and deletes the file.</returns>
+    private FileStream LockDirectory(string directory)
     {
         try
         {
@@ -84,11 +103,11 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
     }
 
-    /// <summary>Signs a certificate with the CA key on this host, and writes it to the target directory.</summary>
+    /// <summary>Signs a certificate with the CA key on this host, and writes it to the output directory.</summary>
     /// <returns>Null if the key of the current CA is not on this host.</returns>
     private async Task<IssuedCertificate?> TryIssueLocallyAsync(
         TrustedCas trustedCas,
-        string target,
+        string outputDirectory,
         CancellationToken cancellationToken
     )
     {
@@ -104,44 +123,72 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
 
         using ECDsa key = ClusterCa.GenerateKey();
         Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
-        uint generation = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(target, entity));
-        bool hasRevoked = false;
-        if (!options.Offline)
-        {
-            EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
-            await using MonitorConnection asCa = monitors.WithIdentity(admin);
-            ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
-            bool areMonitorsAvailable = replies.Any(static r => r.HasLeader && r.Epoch > 0);
-            if (request.KeepOld && !areMonitorsAvailable)
-            {
-                generation = replies.Select(static r => r.Epoch).Append(generation).Max();
-                monitors.Notify(
-                    "the monitors are unavailable; "
-                        + "if they reject the new certificate as revoked, run this command again"
-                );
-            }
-            else
-            {
-                uint? registeredGeneration = await TryRegisterAsync(asCa, ca, holder, cancellationToken);
-                if (registeredGeneration is null)
-                {
-                    return null;
-                }
 
-                generation = registeredGeneration.Value;
-                hasRevoked = !request.KeepOld;
-            }
+        // Unless the monitors assign a generation, the new certificate gets that of the old one.
+        uint oldGeneration = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(outputDirectory, entity));
+        Registration? registration = options.Offline
+            ? new Registration(oldGeneration, HasRevoked: false)
+            : await TryObtainGenerationAsync(ca, trustedCas, holder, oldGeneration, cancellationToken);
+        if (registration is null)
+        {
+            return null;
         }
 
-        Credential credential = holder with { Generation = generation };
+        Credential credential = holder with { Generation = registration.Generation };
         using X509Certificate2 certificate = ca.Sign(credential, new PublicKey(key), request.Hosts, monitors.Time);
-        PemFile.WriteIdentity(target, entity, key, certificate);
-        return new IssuedCertificate($"{entity}", target, RevokedPrevious: hasRevoked, IsNew: true);
+        PemFile.WriteIdentity(outputDirectory, entity, key, certificate);
+        return new IssuedCertificate(
+            $"{entity}",
+            outputDirectory,
+            RevokedPrevious: registration.HasRevoked,
+            IsNew: true
+        );
+    }
+
+    /// <summary>
+    /// Registers the new certificate with the monitors to obtain its generation. If they are unavailable and nothing
+    /// has to be revoked, the generation is estimated instead.
+    /// </summary>
+    /// <returns>Null if the cluster now uses another CA.</returns>
+    private async Task<Registration?> TryObtainGenerationAsync(
+        ClusterCa ca,
+        TrustedCas trustedCas,
+        Credential holder,
+        uint oldGeneration,
+        CancellationToken cancellationToken
+    )
+    {
+        // This host may have no certificate of its own, so it connects with a temporary one that the CA signs.
+        EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
+        await using MonitorConnection asCa = monitors.WithIdentity(admin);
+
+        ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
+        bool areMonitorsAvailable = replies.Any(static r => r.HasLeader && r.Epoch > 0);
+        if (request.KeepOld && !areMonitorsAvailable)
+        {
+            // Generations are map epochs, so the highest known epoch is the least likely to have been revoked.
+            uint estimatedGeneration = replies.Select(static r => r.Epoch).Append(oldGeneration).Max();
+            monitors.Notify(
+                "the monitors are unavailable; "
+                    + "if they reject the new certificate as revoked, run this command again"
+            );
+            return new Registration(estimatedGeneration, HasRevoked: false);
+        }
+
+        uint? generation = await TryRegisterAsync(asCa, ca, holder, cancellationToken);
+        if (generation is null)
+        {
+            return null;
+        }
+
+        return new Registration(generation.Value, HasRevoked: !request.KeepOld);
     }
 
     /// <summary>
     /// Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.
     /// </summary>
+    /// <param name="asCa">A connection that is authenticated with a temporary certificate from this host's CA.</param>
+    /// <param name="holder">The entity and the key that the new certificate is for.</param>
     /// <returns>The generation of the new certificate, or null if the cluster now uses another CA.</returns>
     private async Task<uint?> TryRegisterAsync(
         MonitorConnection asCa,
@@ -154,7 +201,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         {
             // Fetching the map updates the trusted CAs of the connection's identity.
             await asCa.GetMapAsync(cancellationToken);
-            if (asCa.Identity.TrustedCas.Current.Subject != ca.Certificate.Subject)
+            bool isCurrentCa = asCa.Identity.TrustedCas.Current.Subject == ca.Certificate.Subject;
+            if (!isCurrentCa)
             {
                 return null;
             }
@@ -180,6 +228,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
     }
 
     /// <summary>Probes all monitors concurrently, and returns as soon as one reports a leader.</summary>
+    /// <returns>The replies that have arrived by then. Monitors that cannot be reached are omitted.</returns>
     private static async Task<ProbeReply[]> ProbeMonitorsAsync(
         MonitorConnection monitorConnection,
         CancellationToken cancellationToken
@@ -213,6 +262,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
 
         cancellationToken.ThrowIfCancellationRequested();
+
+        // A failed TLS handshake is reported only if no other monitor has answered.
         if (replies.Count == 0 && hasUntrustedMonitor)
         {
             throw new AdminException(
@@ -271,4 +322,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
             return 0;
         }
     }
+
+    /// <summary>
+    /// The generation of a new certificate, and whether the entity's previous ones have been revoked.
+    /// </summary>
+    private sealed record Registration(uint Generation, bool HasRevoked);
 }

@@ -63,6 +63,9 @@ internal static class ClientListing
         }
     }
 
+    /// <summary>
+    /// Groups the unused join tokens by entity, with their expiry times converted to this host's wall clock.
+    /// </summary>
     private static async Task<ILookup<string, JoinTokenInfo>> GetTokensByEntityAsync(
         MonitorConnection monitors,
         OsdMap map,

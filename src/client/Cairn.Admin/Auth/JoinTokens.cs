@@ -30,6 +30,7 @@ internal static class JoinTokens
     public static string Format(Token token) => Prefix + Base64Url.EncodeToString(token.ToByteArray());
 
     /// <summary>Generates a random join token and registers it with the monitors.</summary>
+    /// <param name="isIssue">Whether the cluster log shows the command as "auth issue" instead of "auth token".</param>
     /// <param name="parent">A token without which the new one is invalid.</param>
     public static async Task<Token> CreateAsync(
         MonitorConnection monitors,
@@ -43,13 +44,8 @@ internal static class JoinTokens
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
 
-        ByteString secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes));
-        ByteString claim = new Claim
-        {
-            Secret = secret,
-            Entity = $"{request.Entity}",
-            Hosts = { request.Hosts },
-        }.ToByteString();
+        // The monitors store only the hash of the claim. The claim itself, with its secret, goes into the token.
+        ByteString claim = CreateClaim(request);
         AuthCreateToken create = new()
         {
             Token = new()
@@ -69,10 +65,11 @@ internal static class JoinTokens
             cancellationToken
         );
 
-        IEnumerable<string> monitorAddresses =
-            map.Monitors.Version > 0
-                ? map.Monitors.Members.Select(m => m.Address)
-                : config.MonitorHosts.Select(h => $"{h}");
+        // The token also carries what a new host needs to find the monitors and to trust them.
+        bool hasMonitorMap = map.Monitors.Version > 0;
+        IEnumerable<string> monitorAddresses = hasMonitorMap
+            ? map.Monitors.Members.Select(m => m.Address)
+            : config.MonitorHosts.Select(h => $"{h}");
         return new Token
         {
             Claim = claim,
@@ -82,6 +79,18 @@ internal static class JoinTokens
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
             MsMode = Encryption.EncryptionAdmin.GetMode(monitors, map),
         };
+    }
+
+    /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>
+    private static ByteString CreateClaim(CertificateRequest request)
+    {
+        Claim claim = new()
+        {
+            Secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes)),
+            Entity = $"{request.Entity}",
+            Hosts = { request.Hosts },
+        };
+        return claim.ToByteString();
     }
 
     /// <summary>Withdraws a token, with those that depend on it. It is not an error if the token has expired.</summary>
@@ -96,21 +105,23 @@ internal static class JoinTokens
     }
 
     /// <summary>Redeems a token from its text, and creates the configuration file if it does not exist.</summary>
+    /// <param name="expectedEntity">The entity that the token must be for, or null for any.</param>
+    /// <param name="directory">The directory for the keys and certificates, or null for the configured one.</param>
     public static async Task<JoinResult> JoinAsync(
         string text,
         string configFile,
-        string? expected,
+        string? expectedEntity,
         string? directory,
         CancellationToken cancellationToken
     )
     {
         Token token = ParseToken(text);
         EntityName entity = GetEntity(token.Claim);
-        if (expected is not null && expected != $"{entity}")
+        if (expectedEntity is not null && expectedEntity != $"{entity}")
         {
             throw new AdminException(
                 ErrorCode.TokenInvalid,
-                $"this token is for {entity}, not for {expected}; this attempt has not used it"
+                $"this token is for {entity}, not for {expectedEntity}; this attempt has not used it"
             );
         }
 
@@ -134,6 +145,8 @@ internal static class JoinTokens
 
         directory ??= config.TlsDirectory;
         List<EntityName> redeemed = await RedeemAsync(token, directory, TimeProvider.System, cancellationToken);
+
+        // The last entity is the token's own. Any others are the daemons of a host.
         IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
         return new JoinResult($"{config.Entity}", directory, [.. daemons]);
     }
@@ -153,22 +166,11 @@ internal static class JoinTokens
         // The claims of a host's daemons are valid only until the host's own claim is redeemed, so that one is last.
         foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
         {
-            // Write the key before redeeming the token. That way an unwritable directory does not use up the token, and
-            // the command can be repeated after an interruption: the monitors accept the same claim again for the same
-            // key.
             using ECDsa key = ClusterCa.GenerateKey();
             EntityName entity = GetEntity(claim);
-            string pendingPath = GetPendingKeyPath(directory, entity);
-            if (File.Exists(pendingPath))
-            {
-                string pem = await File.ReadAllTextAsync(pendingPath, cancellationToken);
-                key.ImportFromPem(pem);
-            }
-            else
-            {
-                PemFile.Replace(pendingPath, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
-            }
+            await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, entity), cancellationToken);
 
+            bool isDaemonClaim = claim != token.Claim;
             try
             {
                 (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
@@ -181,12 +183,13 @@ internal static class JoinTokens
                 PemFile.WriteIdentity(directory, entity, key, certificate);
                 redeemed.Add(entity);
             }
-            catch (MonitorException e) when (e.Code == ErrorCode.InUse && claim != token.Claim)
+            catch (MonitorException e) when (e.Code == ErrorCode.InUse && isDaemonClaim)
             {
                 // The OSD was only restarting when the token was created, so it has not lost its key.
             }
         }
 
+        // The pending keys are kept until the end, so that the whole command can be repeated after an interruption.
         foreach (ByteString claim in GetClaims(token))
         {
             File.Delete(GetPendingKeyPath(directory, GetEntity(claim)));
@@ -195,6 +198,29 @@ internal static class JoinTokens
         return redeemed;
     }
 
+    /// <summary>
+    /// Replaces a new key with the one that an interrupted attempt has saved, or saves it if there is none.
+    /// </summary>
+    /// <remarks>
+    /// This precedes redeeming the token. That way an unwritable directory does not use up the token, and the command
+    /// can be repeated after an interruption: the monitors accept the same claim again for the same key.
+    /// </remarks>
+    private static async Task RestoreOrSavePendingKeyAsync(ECDsa key, string path, CancellationToken cancellationToken)
+    {
+        if (File.Exists(path))
+        {
+            string pem = await File.ReadAllTextAsync(path, cancellationToken);
+            key.ImportFromPem(pem);
+        }
+        else
+        {
+            PemFile.Replace(path, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+        }
+    }
+
+    /// <summary>
+    /// Decodes the text that <see cref="Format"/> writes. Every kind of damage is reported as the same usage error.
+    /// </summary>
     private static Token ParseToken(string text)
     {
         try

@@ -30,7 +30,9 @@ public sealed class BenchAdmin
         CancellationToken cancellationToken = default
     )
     {
-        options = Validate(options);
+        options = ValidateAndNormalize(options);
+
+        // Only a timed sequential run can do without an object count: it creates objects until the time is up.
         bool needsObjectCount = options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero;
         if (needsObjectCount && options.Objects == 0)
         {
@@ -42,9 +44,9 @@ public sealed class BenchAdmin
 
         return await RunInterruptibleAsync(pool, options, MeasureAsync, cancellationToken);
 
-        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjects)
+        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjectCount)
         {
-            (BenchReport report, IReadOnlyList<long> writtenChunks, long objects) = await workload.RunWritesAsync(
+            (BenchReport report, IReadOnlyList<long> writtenChunks, long objectCount) = await workload.RunWritesAsync(
                 meter,
                 cancellationToken
             );
@@ -59,15 +61,21 @@ public sealed class BenchAdmin
                 };
             }
 
+            // Objects are numbered from 0, and an earlier run with the same name may have left more than this one
+            // wrote.
             if (keep)
             {
-                await workload.FillPartialObjectsAsync(writtenChunks, objects, cancellationToken);
-                await workload.RemoveObjectsAsync(from: objects, end: oldObjects, cancellationToken);
-                await workload.SaveMetadataAsync(objects, cancellationToken);
+                await workload.FillPartialObjectsAsync(writtenChunks, objectCount, cancellationToken);
+                await workload.RemoveObjectsAsync(from: objectCount, end: oldObjectCount, cancellationToken);
+                await workload.SaveMetadataAsync(objectCount, cancellationToken);
             }
             else
             {
-                await workload.RemoveObjectsAsync(from: 0, end: Math.Max(objects, oldObjects), cancellationToken);
+                await workload.RemoveObjectsAsync(
+                    from: 0,
+                    end: Math.Max(objectCount, oldObjectCount),
+                    cancellationToken
+                );
             }
 
             return report;
@@ -104,7 +112,8 @@ public sealed class BenchAdmin
         }
 
         RunMetadata kept = metadata.Value;
-        options = Validate(options with { Size = kept.Size, Objects = kept.Objects, Namespaces = kept.Namespaces });
+        options = options with { Size = kept.Size, Objects = kept.Objects, Namespaces = kept.Namespaces };
+        options = ValidateAndNormalize(options);
         BenchWorkload workload = new(clients.Pools, options, kept.Seed);
         return await workload.RunReadsAsync(verify, clients.CreateUsageMeter(), cancellationToken);
     }
@@ -118,9 +127,9 @@ public sealed class BenchAdmin
         CancellationToken cancellationToken = default
     )
     {
-        return RunInterruptibleAsync(pool, Validate(options), MeasureAsync, cancellationToken);
+        return RunInterruptibleAsync(pool, ValidateAndNormalize(options), MeasureAsync, cancellationToken);
 
-        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjects)
+        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjectCount)
         {
             BenchReport report = await workload.RunMixedAsync(readPercent, verify, meter, cancellationToken);
             await workload.RemoveObjectsAsync(from: 0, end: options.Objects, cancellationToken);
@@ -139,7 +148,12 @@ public sealed class BenchAdmin
         CancellationToken cancellationToken = default
     )
     {
-        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(_monitors, 1, pool, cancellationToken);
+        await using BenchClientSet clients = await BenchClientSet.ConnectAsync(
+            _monitors,
+            count: 1,
+            pool,
+            cancellationToken
+        );
         IReadOnlyList<string> runs = [name];
         if (isPrefix)
         {
@@ -189,13 +203,10 @@ public sealed class BenchAdmin
             );
         }
 
+        // The volume is treated as a series of objects that are each as large as one operation.
         options = options with { Size = opSize, Objects = volume.Size / opSize };
         BenchPlan plan = new(options, (ulong)Random.Shared.NextInt64());
-        byte[][] buffers = [.. Enumerable.Range(0, options.InFlight).Select(_ => new byte[opSize])];
-        foreach (byte[] buffer in buffers)
-        {
-            Random.Shared.NextBytes(buffer);
-        }
+        byte[][] buffers = CreateRandomBuffers(options.InFlight, opSize);
 
         using OsdAdminClients osds = new(_monitors);
         BenchRun run = new(options, _monitors.Time);
@@ -213,6 +224,17 @@ public sealed class BenchAdmin
 
             return volume.ReadAsync(offset, buffers[worker], CancellationToken.None).AsTask();
         }
+    }
+
+    private static byte[][] CreateRandomBuffers(int count, int size)
+    {
+        byte[][] buffers = [.. Enumerable.Range(0, count).Select(_ => new byte[size])];
+        foreach (byte[] buffer in buffers)
+        {
+            Random.Shared.NextBytes(buffer);
+        }
+
+        return buffers;
     }
 
     /// <summary>
@@ -237,6 +259,8 @@ public sealed class BenchAdmin
         }
 
         RunMetadata leftover = metadata.Value;
+
+        // With the same layout, this run overwrites the first objects of the earlier one, so those can stay.
         bool hasSameLayout = leftover.Size == options.Size && leftover.Namespaces == options.Namespaces;
         long remaining = hasSameLayout ? Math.Min(leftover.Objects, options.Objects) : 0;
         await RemoveRunObjectsAsync(
@@ -281,7 +305,7 @@ public sealed class BenchAdmin
     }
 
     /// <summary>Checks the options, and returns them with the effective operation size and concurrency.</summary>
-    private static BenchOptions Validate(BenchOptions options)
+    private static BenchOptions ValidateAndNormalize(BenchOptions options)
     {
         int opSize = options.OpSize == 0 ? options.Size : options.OpSize;
         if (opSize < 1 || opSize > options.Size || options.Size % opSize != 0)
@@ -336,31 +360,38 @@ public sealed class BenchAdmin
             cancellationToken
         );
         BenchWorkload workload = new(clients.Pools, options, seed: (ulong)Random.Shared.NextInt64());
-        long oldObjects = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
+        long oldObjectCount = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
         try
         {
-            return await measure(workload, clients.CreateUsageMeter(), oldObjects);
+            return await measure(workload, clients.CreateUsageMeter(), oldObjectCount);
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            using CancellationTokenSource timeout = new(InterruptTimeout, _monitors.Time);
-            try
-            {
-                await workload.SaveMetadataAsync(Math.Max(workload.Objects, oldObjects), timeout.Token);
-            }
-            catch (OperationCanceledException)
-            {
-                throw new AdminException(
-                    ErrorCode.Interrupted,
-                    $"interrupted; the benchmark objects ('{options.Name}.0' and so on) could not be removed; "
-                        + "remove them manually once the pool accepts writes again"
-                );
-            }
-
+            long leftoverCount = Math.Max(workload.Objects, oldObjectCount);
+            await RecordLeftoverObjectsAsync(workload, options.Name, leftoverCount);
             throw new AdminException(
                 ErrorCode.Interrupted,
                 $"interrupted; run 'cairn bench cleanup -p {pool} --name {options.Name}' "
                     + "to remove the benchmark objects"
+            );
+        }
+    }
+
+    /// <summary>Saves the metadata of an interrupted run, so that "cairn bench cleanup" can find its objects.</summary>
+    /// <exception cref="AdminException">The write timed out.</exception>
+    private async Task RecordLeftoverObjectsAsync(BenchWorkload workload, string name, long objectCount)
+    {
+        using CancellationTokenSource timeout = new(InterruptTimeout, _monitors.Time);
+        try
+        {
+            await workload.SaveMetadataAsync(objectCount, timeout.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            throw new AdminException(
+                ErrorCode.Interrupted,
+                $"interrupted; the benchmark objects ('{name}.0' and so on) could not be removed; "
+                    + "remove them manually once the pool accepts writes again"
             );
         }
     }

@@ -28,19 +28,19 @@ internal sealed class BenchPayload
     }
 
     /// <summary>Fills a buffer with the object's contents, starting at an offset.</summary>
-    public void Fill(Span<byte> buffer, long number, int offset)
+    public void Fill(Span<byte> buffer, long objectNumber, int offset)
     {
         _randomBytes.AsSpan(offset, buffer.Length).CopyTo(buffer);
-        WriteBlockHeaders(buffer, number, offset);
+        WriteBlockHeaders(buffer, objectNumber, offset);
     }
 
     /// <summary>Like <see cref="Fill"/>, for a buffer that has already been filled for this offset.</summary>
-    public void WriteBlockHeaders(Span<byte> buffer, long number, int offset)
+    public void WriteBlockHeaders(Span<byte> buffer, long objectNumber, int offset)
     {
         Span<byte> stamp = stackalloc byte[StampBytes];
         foreach (Block block in EnumerateBlocks(offset, buffer.Length))
         {
-            ReadOnlySpan<byte> stampBytes = GetStampBytes(block, number, stamp);
+            ReadOnlySpan<byte> stampBytes = GetStampBytes(block, objectNumber, stamp);
             stampBytes.CopyTo(buffer[(block.Start - offset)..]);
         }
     }
@@ -49,7 +49,7 @@ internal sealed class BenchPayload
     /// Compares data with the object's expected contents at an offset. Returns null if they match, or a description of
     /// the difference.
     /// </summary>
-    public string? FindMismatch(ReadOnlySpan<byte> data, long number, int offset, int length)
+    public string? FindMismatch(ReadOnlySpan<byte> data, long objectNumber, int offset, int length)
     {
         if (data.Length != length)
         {
@@ -59,8 +59,10 @@ internal sealed class BenchPayload
         Span<byte> stamp = stackalloc byte[StampBytes];
         foreach (Block block in EnumerateBlocks(offset, length))
         {
+            // Each block is a stamp that identifies the object, followed by random bytes. A block's offsets are
+            // relative to the object, while the data begins at the given offset.
             ReadOnlySpan<byte> actualStamp = data[(block.Start - offset)..(block.StampEnd - offset)];
-            ReadOnlySpan<byte> expectedStamp = GetStampBytes(block, number, stamp);
+            ReadOnlySpan<byte> expectedStamp = GetStampBytes(block, objectNumber, stamp);
             if (!actualStamp.SequenceEqual(expectedStamp))
             {
                 return $"contains unexpected data at offset {block.Start}";
@@ -96,11 +98,11 @@ internal sealed class BenchPayload
     /// Computes a block's stamp in <paramref name="stamp"/>, and returns the part of it that falls into the range. That
     /// part is empty if the range begins after the stamp.
     /// </summary>
-    private ReadOnlySpan<byte> GetStampBytes(Block block, long number, Span<byte> stamp)
+    private ReadOnlySpan<byte> GetStampBytes(Block block, long objectNumber, Span<byte> stamp)
     {
         int offsetInBlock = block.Start % StampInterval;
         uint alignedStart = (uint)(block.Start - offsetInBlock);
-        ulong value = _seed + ((ulong)number * ObjectNumberMultiplier) + alignedStart;
+        ulong value = _seed + ((ulong)objectNumber * ObjectNumberMultiplier) + alignedStart;
         BinaryPrimitives.WriteUInt64LittleEndian(stamp, value);
 
         int length = block.StampEnd - block.Start;

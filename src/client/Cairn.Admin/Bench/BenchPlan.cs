@@ -41,12 +41,15 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     /// <summary>
     /// Returns the chunks that were written by acknowledged operations and not touched by a failed one.
     /// </summary>
+    /// <param name="operations">The number of operations that were started. They are numbered from 0.</param>
+    /// <param name="failed">The numbers of those that failed.</param>
     public IReadOnlyList<long> GetAcknowledgedChunks(long operations, IReadOnlySet<long> failed)
     {
         HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
         HashSet<long> written = [];
         for (long operation = 0; operation < operations; operation++)
         {
+            // A long run revisits its chunks, so the replay can stop early. A chunk count of 0 means no limit.
             bool hasSeenEveryChunk = ChunkCount != 0 && written.Count + uncertain.Count >= ChunkCount;
             if (hasSeenEveryChunk)
             {

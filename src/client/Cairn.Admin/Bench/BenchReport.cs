@@ -95,24 +95,29 @@ public sealed record BenchReport
     /// <summary>The number of those that returned other data.</summary>
     public long? Mismatches { get; init; }
 
+    /// <summary>Computes the rates and the rounded latencies of a run from its raw measurements.</summary>
+    /// <param name="completed">The number of measured operations that succeeded.</param>
     internal static BenchReport Create(
         string work,
         BenchOptions options,
         TimeSpan elapsed,
-        long done,
+        long completed,
         LatencyHistogram latencies,
-        IReadOnlyList<ProcessResourceUsage> costs,
-        long[] doneByThread
+        IReadOnlyList<ProcessResourceUsage> processes,
+        long[] completedByThread
     )
     {
-        static double Ms(double microseconds) => Math.Round(microseconds / 1000, 4);
+        static double ToMs(double microseconds) => Math.Round(microseconds / 1000, 4);
 
-        double rate = done / elapsed.TotalSeconds;
-        double slowestThreadShare = done == 0 ? 0 : doneByThread.Min() * (double)doneByThread.Length / done;
-        double clientCpuUsPerOp = costs.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp);
+        double opsPerSecond = completed / elapsed.TotalSeconds;
+
+        // The share is the slowest client's number of operations, divided by the mean of all clients.
+        double slowestThreadShare =
+            completed == 0 ? 0 : completedByThread.Min() * (double)completedByThread.Length / completed;
+        double clientCpuUsPerOp = processes.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp);
         IEnumerable<HistogramBucket> histogram = latencies
             .GroupByPowersOfTwo()
-            .Select(static b => new HistogramBucket(Ms(b.BelowMicroseconds), b.Count));
+            .Select(static b => new HistogramBucket(ToMs(b.BelowMicroseconds), b.Count));
 
         return new BenchReport
         {
@@ -125,20 +130,20 @@ public sealed record BenchReport
             Namespaces = options.Namespaces,
             WarmUpSeconds = options.WarmUp.TotalSeconds,
             Seconds = Math.Round(elapsed.TotalSeconds, 3),
-            Ops = done,
-            OpsPerSecond = Math.Round(rate, 1),
-            MibPerSecond = Math.Round(rate * options.OpSize / BytesPerMib, 2),
-            MeanMs = Ms(latencies.MeanMicroseconds),
-            P50Ms = Ms(latencies.GetPercentile(0.50)),
-            P90Ms = Ms(latencies.GetPercentile(0.90)),
-            P99Ms = Ms(latencies.GetPercentile(0.99)),
-            P999Ms = Ms(latencies.GetPercentile(0.999)),
-            MaxMs = Ms(latencies.MaxMicroseconds),
+            Ops = completed,
+            OpsPerSecond = Math.Round(opsPerSecond, 1),
+            MibPerSecond = Math.Round(opsPerSecond * options.OpSize / BytesPerMib, 2),
+            MeanMs = ToMs(latencies.MeanMicroseconds),
+            P50Ms = ToMs(latencies.GetPercentile(0.50)),
+            P90Ms = ToMs(latencies.GetPercentile(0.90)),
+            P99Ms = ToMs(latencies.GetPercentile(0.99)),
+            P999Ms = ToMs(latencies.GetPercentile(0.999)),
+            MaxMs = ToMs(latencies.MaxMicroseconds),
             SlowestThreadShare = Math.Round(slowestThreadShare, 3),
             Histogram = [.. histogram],
-            Processes = costs,
+            Processes = processes,
             ClientCpuUsPerOp = Math.Round(clientCpuUsPerOp, 2),
-            CpuUsPerOp = Math.Round(costs.Sum(static c => c.CpuUsPerOp), 2),
+            CpuUsPerOp = Math.Round(processes.Sum(static c => c.CpuUsPerOp), 2),
         };
     }
 }

@@ -50,6 +50,8 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     )
     {
         _operationLimit = operations;
+
+        // The workers of the warm-up keep running into the measurement. Without a warm-up, they start after it begins.
         Task[] workers = [];
         if (options.WarmUp > TimeSpan.Zero)
         {
@@ -63,7 +65,8 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         }
 
         long startedAt = StartMeasurement();
-        if (workers.Length == 0)
+        bool areWorkersRunning = workers.Length > 0;
+        if (!areWorkersRunning)
         {
             workers = StartWorkers(operation, cancellationToken);
         }
@@ -71,13 +74,13 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         await Task.WhenAll(workers);
         TimeSpan elapsed = time.GetElapsedTime(startedAt);
 
-        IReadOnlyList<ProcessResourceUsage> costs = [];
+        IReadOnlyList<ProcessResourceUsage> resourceUsage = [];
         if (meter is not null)
         {
-            costs = await meter.EndAsync(CompletedCount, cancellationToken);
+            resourceUsage = await meter.EndAsync(CompletedCount, cancellationToken);
         }
 
-        return CreateReport(work, elapsed, costs);
+        return CreateReport(work, elapsed, resourceUsage);
     }
 
     /// <summary>Ends the warm-up, and returns the timestamp at which the measurement started.</summary>
@@ -97,7 +100,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         return now;
     }
 
-    private BenchReport CreateReport(string work, TimeSpan elapsed, IReadOnlyList<ProcessResourceUsage> costs)
+    private BenchReport CreateReport(string work, TimeSpan elapsed, IReadOnlyList<ProcessResourceUsage> resourceUsage)
     {
         BenchReport report = BenchReport.Create(
             work,
@@ -105,7 +108,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
             elapsed,
             CompletedCount,
             _latencies,
-            costs,
+            resourceUsage,
             _completedByThread
         );
         int wholeSeconds = (int)Math.Min(elapsed.TotalSeconds, MaxSeconds);
@@ -126,24 +129,30 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         return [.. Enumerable.Range(0, options.InFlight).Select(StartWorker)];
     }
 
-    /// <summary>Performs one operation after another, until the time is up or none remain.</summary>
+    /// <summary>
+    /// Performs one operation after another, until the time is up or none remain. Operations that begin during the
+    /// warm-up are not measured. The worker's results are added to the run's totals at the end.
+    /// </summary>
     private async Task RunWorkerAsync(int worker, Func<int, long, Task> operation, CancellationToken cancellationToken)
     {
         LatencyHistogram latencies = new();
-        long done = 0;
+        long measuredCount = 0;
         bool isMeasured = false;
         while (true)
         {
             // Here isMeasured still describes the previous operation, so a worker that starts late performs at least
             // one measured operation.
-            long began = time.GetTimestamp();
-            if (isMeasured && began >= Volatile.Read(ref _endsAt))
+            long beganAt = time.GetTimestamp();
+            bool isTimeUp = isMeasured && beganAt >= Volatile.Read(ref _endsAt);
+            if (isTimeUp)
             {
                 break;
             }
 
             cancellationToken.ThrowIfCancellationRequested();
             isMeasured = _measurementStarted.Task.IsCompleted;
+
+            // All workers draw their operation numbers from one counter.
             long number = Interlocked.Increment(ref _latestOperation);
             if (number >= _operationLimit)
             {
@@ -156,8 +165,8 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
                 if (isMeasured)
                 {
                     RecordCompletion();
-                    latencies.Add(time.GetElapsedTime(began));
-                    done++;
+                    latencies.Add(time.GetElapsedTime(beganAt));
+                    measuredCount++;
                 }
             }
             catch (IOException e)
@@ -169,7 +178,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         lock (_gate)
         {
             _latencies.Add(latencies);
-            _completedByThread[worker % options.Threads] += done;
+            _completedByThread[worker % options.Threads] += measuredCount;
         }
     }
 

@@ -43,7 +43,10 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
 
     private BenchOptions SinglePassOptions => options with { Duration = TimeSpan.Zero, WarmUp = TimeSpan.Zero };
 
-    /// <summary>Runs the write workload and returns the chunks that are known to be written.</summary>
+    /// <summary>Runs the write workload.</summary>
+    /// <returns>
+    /// The report, the chunks that are known to be written, and the number of objects that may exist.
+    /// </returns>
     public async Task<(BenchReport Report, IReadOnlyList<long> Written, long Objects)> RunWritesAsync(
         ResourceUsageMeter meter,
         CancellationToken cancellationToken
@@ -53,10 +56,17 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         {
             // Prefill with different data, so that a reader can detect whether a chunk was overwritten.
             BenchPayload otherPayload = new(~seed, options.Size);
-            await PrefillObjectsAsync(otherPayload, options.Objects, static number => number, cancellationToken);
+            await PrefillObjectsAsync(
+                otherPayload,
+                options.Objects,
+                numberOf: static index => index,
+                cancellationToken
+            );
         }
 
         BenchRun run = new(options, pools[0].Time);
+
+        // The run is kept in a field, because the Objects property counts its operations even if it is interrupted.
         _writeRun = run;
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
         BenchReport report = await run.RunAsync("write", Operations, WriteAsync, meter, cancellationToken);
@@ -86,7 +96,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         CancellationToken cancellationToken
     )
     {
-        await PrefillObjectsAsync(_payload, options.Objects, static number => number, cancellationToken);
+        await PrefillObjectsAsync(_payload, options.Objects, numberOf: static index => index, cancellationToken);
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
         BenchRun run = new(options, pools[0].Time);
         return await run.RunAsync("mixed", Operations, ReadOrWriteAsync, meter, cancellationToken);
@@ -248,6 +258,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         }
     }
 
+    /// <summary>Fills the worker's buffer with the contents of a chunk, and writes it to the chunk's object.</summary>
     /// <param name="isFilled">Whether the buffer still holds what was last written from it.</param>
     private Task WriteChunkAsync(
         int worker,
@@ -260,8 +271,10 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         long number = _plan.GetObjectNumber(chunk);
         int offset = _plan.GetOffset(chunk);
         PoolContext pool = GetPoolContext(worker, number);
-        if (options.ChunksPerObject == 1)
+        bool isWholeObject = options.ChunksPerObject == 1;
+        if (isWholeObject)
         {
+            // Objects differ only in their block headers, so a filled buffer needs nothing else rewritten.
             if (isFilled)
             {
                 _payload.WriteBlockHeaders(buffer, number, offset: 0);
@@ -278,6 +291,10 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         return pool.WriteAsync(GetObjectName(number), offset, buffer, cancellationToken);
     }
 
+    /// <summary>
+    /// Reads a chunk, and throws an IOException if it is short or, with <paramref name="verify"/>, if its data is
+    /// wrong.
+    /// </summary>
     private async Task ReadChunkAsync(int worker, long chunk, bool verify, CancellationToken cancellationToken)
     {
         long number = _plan.GetObjectNumber(chunk);
@@ -312,7 +329,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         for (int i = 0; i < count; i++)
         {
             buffers[i] = new byte[size];
-            payload.Fill(buffers[i], number: 0, offset: 0);
+            payload.Fill(buffers[i], objectNumber: 0, offset: 0);
         }
 
         return buffers;

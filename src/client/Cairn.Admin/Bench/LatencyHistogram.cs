@@ -69,6 +69,7 @@ internal sealed class LatencyHistogram
         long seen = 0;
         for (int power = 0; seen < Count; power++)
         {
+            // This group covers the durations from half of its upper bound to just below that bound.
             long upperBound = 1L << power;
             int firstBucket = GetBucket(upperBound >> 1);
             int endBucket = GetBucket(upperBound);

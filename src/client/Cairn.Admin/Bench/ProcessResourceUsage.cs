@@ -46,6 +46,9 @@ public sealed record ProcessResourceUsage(
         && before.FullCollections <= after.FullCollections
         && before.CollectionPauseUs <= after.CollectionPauseUs;
 
+    /// <summary>
+    /// Computes what a process used during a run, from samples of its counters before and after the run.
+    /// </summary>
     internal static ProcessResourceUsage FromSamples(
         string name,
         ProcessUsage before,

@@ -39,6 +39,9 @@ internal sealed class ResourceUsageMeter(OsdMap map, OsdAdminClients osds, Monit
         return usages;
     }
 
+    /// <summary>
+    /// Reads the counters of this process and of every OSD and monitor that responds, by process name.
+    /// </summary>
     private async Task<SortedDictionary<string, ProcessUsage>> SampleUsageAsync(CancellationToken cancellationToken)
     {
         SortedDictionary<string, ProcessUsage> usages = new(StringComparer.Ordinal)

@@ -83,6 +83,8 @@ public sealed class ConfigAdmin
     )
     {
         ShowConfigRequest request = new() { All = includeDefaults || filter.Length > 0 };
+
+        // Any name that is not that of an OSD is taken for a monitor.
         int? osd = OsdManager.ParseId(daemon);
         ShowConfigReply reply;
         if (osd is null)
@@ -133,6 +135,9 @@ public sealed class ConfigAdmin
         return await _monitors.CallOsdAsync(map, osd, (o, call) => o.ShowConfigAsync(request, call), cancellationToken);
     }
 
+    /// <summary>
+    /// Asks one particular monitor for its effective options, over a connection to that monitor alone.
+    /// </summary>
     private async Task<ShowConfigReply> QueryMonitorAsync(
         string daemon,
         ShowConfigRequest request,

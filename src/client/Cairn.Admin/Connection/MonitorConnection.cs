@@ -158,6 +158,7 @@ internal sealed class MonitorConnection(
         MapUpdate update;
         try
         {
+            // A confirmed request needs a leader, and returns the cluster's latest map.
             update = await CallAsync(
                 static (m, call) => m.GetMapsAsync(new GetMapsRequest { Confirm = true }, call),
                 limit.Token
@@ -165,11 +166,14 @@ internal sealed class MonitorConnection(
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
+            // No leader has confirmed a map in time, so any monitor's own map has to do.
             update = await CallAsync(static (m, call) => m.GetMapsAsync(new GetMapsRequest(), call), cancellationToken);
             Notify($"the monitors have no quorum; using map e{update.LastEpoch}, which may be out of date");
         }
 
         OsdMap map = OsdMap.Decode(update.Full.Span);
+
+        // The map can change which CAs this client trusts.
         Identity.ApplyMap(map);
         return map;
     }

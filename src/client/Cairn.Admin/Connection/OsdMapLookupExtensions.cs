@@ -93,6 +93,7 @@ internal static class OsdMapLookupExtensions
                 continue;
             }
 
+            // The name is that of a bucket. The map is fetched on first use, because plain IDs do not need it.
             map ??= await connection.GetMapAsync(cancellationToken);
             chosen.AddRange(RequireOsdsInBucket(map, name));
         }

@@ -21,7 +21,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     private static readonly TimeSpan BusyCpuTime = ProbeTimeout / 8;
 
     /// <summary>The reason in the latest notice, or null if the monitors have responded since then.</summary>
-    private string? _missing;
+    private string? _reportedReason;
 
     /// <summary>Probes each monitor directly, for when no leader can report on all of them.</summary>
     public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
@@ -32,7 +32,10 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             cancellationToken
         );
 
-    /// <summary>Awaits the monitors' response, and prints the notice if it is slow to arrive.</summary>
+    /// <summary>
+    /// Awaits the monitors' response, while a concurrent task notifies the user if they have no quorum. If the call
+    /// then fails because they are unreachable, the reason from that notice becomes the error message.
+    /// </summary>
     public async Task<T> AwaitWithQuorumWarningAsync<T>(Task<T> response)
     {
         using CancellationTokenSource responded = new();
@@ -42,16 +45,16 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             T result = await response;
 
             // The notice is printed again if the quorum is lost again.
-            _missing = null;
+            _reportedReason = null;
             return result;
         }
-        catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _missing is not null)
+        catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _reportedReason is not null)
         {
-            throw new MonitorException(e.Status, _missing, e);
+            throw new MonitorException(e.Status, _reportedReason, e);
         }
-        catch (CairnException e) when (e.Status == CairnStatus.Unreachable && _missing is not null)
+        catch (CairnException e) when (e.Status == CairnStatus.Unreachable && _reportedReason is not null)
         {
-            throw new CairnException(e.Status, _missing, e);
+            throw new CairnException(e.Status, _reportedReason, e);
         }
         finally
         {
@@ -82,13 +85,15 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     }
 
     /// <summary>
-    /// Probes the monitors until the response arrives, or until a notice has named the ones that are missing.
+    /// Probes the monitors until the response arrives, and notifies the user if they have no quorum. It stops early
+    /// once a notice has given the names of the missing monitors.
     /// </summary>
+    /// <param name="responded">Canceled when the response has arrived.</param>
     private async Task WarnIfNoQuorumAsync(CancellationToken responded)
     {
         try
         {
-            if (_missing is not null)
+            if (_reportedReason is not null)
             {
                 // The user has already been notified during an earlier call.
                 return;
@@ -102,24 +107,26 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                 await Task.Delay(NoticeDelay * (1 + unansweredProbes), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
 
-                // The names are known once any monitor has responded. If it was too slow at first, a second notice
-                // corrects the first.
-                bool hasNames = probeResult.Monitors.All(static m => m.Name.Length > 0);
-                unansweredProbes = hasNames ? 0 : unansweredProbes + 1;
+                // The names are known once any monitor has responded.
+                bool areNamesKnown = probeResult.Monitors.All(static m => m.Name.Length > 0);
+                unansweredProbes = areNamesKnown ? 0 : unansweredProbes + 1;
 
                 string? reason = probeResult.GetNoQuorumReason();
                 if (reason is null)
                 {
+                    // This probe found nothing to report, but the next one may.
                     continue;
                 }
 
-                if (_missing is null || hasNames)
+                // If the first notice lacked the names because the monitors were too slow, a second one corrects it.
+                bool isFirstNotice = _reportedReason is null;
+                if (isFirstNotice || areNamesKnown)
                 {
-                    _missing = reason;
+                    _reportedReason = reason;
                     monitors.Notify($"{reason}; waiting for the monitors");
                 }
 
-                if (hasNames)
+                if (areNamesKnown)
                 {
                     return;
                 }

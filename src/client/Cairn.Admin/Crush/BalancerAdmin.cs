@@ -62,15 +62,15 @@ public sealed class BalancerAdmin
         long[] poolIds = pools.Count > 0 ? [.. pools.Select(name => map.RequirePool(name).Id)] : [.. map.Pools.Keys];
         BalancerPlan plan = UpmapBalancer.ComputePlan(map, poolIds, maxMoves, maxDeviation);
 
-        bool isApplied = apply && !plan.IsEmpty;
-        if (isApplied)
+        bool shouldApply = apply && !plan.IsEmpty;
+        if (shouldApply)
         {
             await _monitors.ApplyAsync(new() { UpmapPlan = plan.ToCommand(map) }, cancellationToken);
         }
 
         long replicas = map.Pools.Values.Sum(static p => (long)p.PgNum * p.Size);
         return new BalanceResult(
-            isApplied,
+            Applied: shouldApply,
             plan.Moves,
             replicas,
             plan.DeviationBefore,

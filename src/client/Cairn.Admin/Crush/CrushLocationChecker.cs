@@ -15,6 +15,9 @@ internal static class CrushLocationChecker
 {
     private const string Option = "crush_location";
 
+    /// <summary>
+    /// Applies a CRUSH edit, and warns about the OSDs that it has moved and that would move back when they restart.
+    /// </summary>
     public static async Task<CommandOutcome> ApplyAsync(
         MonitorConnection monitors,
         Command change,
@@ -31,7 +34,9 @@ internal static class CrushLocationChecker
             return outcome;
         }
 
-        GetConfigReply central = await monitors.GetConfigAsync("", cancellationToken);
+        // An OSD stays in its new bucket if the central configuration pins it there. The others get one warning for
+        // each bucket.
+        GetConfigReply central = await monitors.GetConfigAsync(entity: "", cancellationToken);
         IEnumerable<MovedOsd> unpinned = moved.Where(m => !IsLocationPinned(central, m.Osd, m.Parent));
         foreach (IGrouping<CrushLocation, MovedOsd> siblings in unpinned.GroupBy(static m => m.Parent))
         {

@@ -113,6 +113,7 @@ internal sealed record DevCluster
     /// Locks and reloads the cluster for a command that adds a daemon. Two concurrent commands would otherwise choose
     /// the same name.
     /// </summary>
+    /// <returns>The cluster as it is now recorded, and the lock, which the caller disposes.</returns>
     public (DevCluster Cluster, IDisposable Lock) LockAndReload()
     {
         FileStream lockFile;

@@ -65,23 +65,13 @@ public sealed class DevClusterAdmin
             cluster = await launcher.StartStoppedDaemonsAsync(cluster, cluster.Daemons, cancellationToken);
         }
 
+        // The pointer file names the default cluster.
         if (DevClusterPointerFile.FindRunning() is null)
         {
             DevClusterPointerFile.Write(cluster);
         }
 
-        foreach (string service in services)
-        {
-            if (cluster.Has(service))
-            {
-                continue;
-            }
-
-            await DevServices.SetUpAsync(cluster, service, cancellationToken);
-            DevDaemon daemon = new() { Name = service };
-            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [daemon], cancellationToken);
-        }
-
+        cluster = await AddMissingServicesAsync(launcher, cluster, services, cancellationToken);
         return new DevClusterAdmin(cluster);
     }
 
@@ -239,6 +229,33 @@ public sealed class DevClusterAdmin
         }
     }
 
+    /// <summary>Sets up and starts those of the services that the cluster does not have yet.</summary>
+    private static async Task<DevCluster> AddMissingServicesAsync(
+        DevLauncher launcher,
+        DevCluster cluster,
+        List<string> services,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (string service in services)
+        {
+            if (cluster.Has(service))
+            {
+                continue;
+            }
+
+            await DevServices.SetUpAsync(cluster, service, cancellationToken);
+            DevDaemon daemon = new() { Name = service };
+            cluster = await launcher.StartStoppedDaemonsAsync(cluster, [daemon], cancellationToken);
+        }
+
+        return cluster;
+    }
+
+    /// <summary>
+    /// Creates and starts a cluster in a new or empty directory. If that fails, the daemons that have been started are
+    /// killed.
+    /// </summary>
     private static async Task<DevCluster> CreateAsync(
         DevLauncher launcher,
         DevClusterOptions options,
@@ -253,26 +270,14 @@ public sealed class DevClusterAdmin
         string directory = Path.GetFullPath(
             options.Directory ?? Path.Combine(ConfigFileLocator.StateDirectory, $"dev-{shortFsid}")
         );
-        if (Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any())
-        {
-            throw new AdminException(
-                ErrorCode.NotEmpty,
-                $"{directory} is not empty and does not contain a dev cluster; choose another directory"
-            );
-        }
+        CreateEmptyPrivateDirectory(directory);
 
-        Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        IEnumerable<string> monitorNames = Enumerable
-            .Range(0, options.Monitors)
-            .Select(static i => $"mon.{(char)('a' + i)}");
-        IEnumerable<string> osdNames = Enumerable.Range(0, options.Osds).Select(static i => $"osd.{i}");
-        DevDaemon[] daemons = [.. monitorNames.Concat(osdNames).Select(static name => new DevDaemon { Name = name })];
         DevCluster cluster = new()
         {
             RootDirectory = directory,
             Fsid = fsid,
             OwnsDirectory = options.Directory is null,
-            Daemons = daemons,
+            Daemons = ListInitialDaemons(options),
         };
 
         try
@@ -286,6 +291,32 @@ public sealed class DevClusterAdmin
             File.Delete(Path.Combine(directory, "dev.json"));
             throw;
         }
+    }
+
+    /// <summary>
+    /// Creates a directory that only its owner can access. An existing one is accepted if it is empty.
+    /// </summary>
+    private static void CreateEmptyPrivateDirectory(string directory)
+    {
+        if (Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any())
+        {
+            throw new AdminException(
+                ErrorCode.NotEmpty,
+                $"{directory} is not empty and does not contain a dev cluster; choose another directory"
+            );
+        }
+
+        Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+    }
+
+    /// <summary>Names the daemons of a new cluster: mon.a, mon.b and so on, and then osd.0, osd.1 and so on.</summary>
+    private static DevDaemon[] ListInitialDaemons(DevClusterOptions options)
+    {
+        IEnumerable<string> monitorNames = Enumerable
+            .Range(0, options.Monitors)
+            .Select(static i => $"mon.{(char)('a' + i)}");
+        IEnumerable<string> osdNames = Enumerable.Range(0, options.Osds).Select(static i => $"osd.{i}");
+        return [.. monitorNames.Concat(osdNames).Select(static name => new DevDaemon { Name = name })];
     }
 
     private static IPAddress ParseLoopbackAddress(string text)

@@ -30,6 +30,10 @@ internal static class DevConfigWriter
         return new IPAddress([127, second, third, fourth]);
     }
 
+    /// <summary>
+    /// Writes the configuration file of a new cluster: the global options, and then a section for each daemon.
+    /// </summary>
+    /// <param name="settings">Further global options. They replace any default with the same name.</param>
     public static void Write(
         DevCluster cluster,
         IPAddress address,
@@ -91,6 +95,7 @@ internal static class DevConfigWriter
         string address = $"{host}:{GetMonitorPort(monitor)}";
         string raftAddress = $"{host}:{GetRaftPort(monitor)}";
 
+        // The new address goes to the front of the mon_host list, and the new section to the end of the file.
         string conf = File.ReadAllText(cluster.ConfPath);
         conf = conf.Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
         conf += $"\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raftAddress}\n";

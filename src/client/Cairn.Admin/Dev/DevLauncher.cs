@@ -39,14 +39,16 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         IssueCertificates(cluster, config.TlsDirectory);
         cluster.Save();
 
-        Dictionary<DevDaemon, Guid> uuids = cluster.Osds.ToDictionary(o => o, _ => Guid.NewGuid());
+        Dictionary<DevDaemon, Guid> osdUuids = cluster.Osds.ToDictionary(o => o, _ => Guid.NewGuid());
         notify?.Invoke(
             $"creating {UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor")} "
                 + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}"
         );
 
         // The IDs are known in advance, so the OSDs' stores are created while the monitors elect a leader.
-        Task stores = Task.WhenAll(uuids.Select(o => CreateOsdStoreAsync(cluster, o.Key, o.Value, cancellationToken)));
+        Task osdStores = Task.WhenAll(
+            osdUuids.Select(o => CreateOsdStoreAsync(cluster, osd: o.Key, uuid: o.Value, cancellationToken))
+        );
 
         IEnumerable<Task> monitorStores = cluster.Monitors.Select(monitor =>
             DaemonProcessRunner.MkfsAsync(cluster, monitor, ["--new-cluster"], cancellationToken)
@@ -56,10 +58,13 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await using MonitorConnection monitorConnection = Connect(config);
         await WaitForLeaderAsync(cluster, cluster.Monitors, monitorConnection, cancellationToken);
 
-        await Task.WhenAll(uuids.Select(o => CreateOsdAsync(monitorConnection, o.Key, o.Value, cancellationToken)));
-        await stores;
+        // An OSD can start once it is in the OSD map and has its store.
+        await Task.WhenAll(
+            osdUuids.Select(o => AddOsdToMapAsync(monitorConnection, osd: o.Key, uuid: o.Value, cancellationToken))
+        );
+        await osdStores;
         cluster = StartDaemons(cluster, cluster.Osds);
-        await WaitForOsdsAsync(cluster, [.. cluster.Osds], Epoch.None, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(cluster, [.. cluster.Osds], before: Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
 
@@ -73,7 +78,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
 
         await using MonitorConnection monitorConnection = Connect(config);
         await IssueCertificateAsync(config, monitorConnection, osd, cancellationToken);
-        await CreateOsdAsync(monitorConnection, osd, uuid, cancellationToken);
+        await AddOsdToMapAsync(monitorConnection, osd, uuid, cancellationToken);
         await CreateOsdStoreAsync(cluster, osd, uuid, cancellationToken);
 
         // Write the section only once the OSD exists. Otherwise a retry would write it again, and a file with a
@@ -81,13 +86,14 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await File.AppendAllTextAsync(cluster.ConfPath, DevConfigWriter.FormatOsdSection(osd), cancellationToken);
 
         cluster = StartDaemons(cluster, [osd]);
-        await WaitForOsdsAsync(cluster, [osd], Epoch.None, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(cluster, [osd], before: Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
 
     /// <summary>Adds one monitor to a running cluster, and returns when it is in the quorum.</summary>
     public async Task<DevCluster> AddMonitorAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
+        // Monitors are named with consecutive letters: mon.a, mon.b and so on.
         char lastLetter = cluster.Monitors.Max(static m => m.Id[0]);
         char letter = (char)(lastLetter + 1);
         DevDaemon monitor = new() { Name = $"mon.{letter}" };
@@ -132,6 +138,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         DevDaemon[] deadStorage = [.. dead.Where(d => !d.IsService)];
         DevDaemon[] deadServices = [.. dead.Where(d => d.IsService)];
 
+        // The services are clients of the cluster, so the monitors and OSDs start first.
         cluster = await StartStorageAsync(cluster, deadStorage, cancellationToken);
         cluster = StartDaemons(cluster, deadServices);
         foreach (DevDaemon service in deadServices)
@@ -181,7 +188,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         }
 
         cluster = StartDaemons(cluster, osds);
-        await WaitForOsdsAsync(cluster, osds, map.Epoch, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(cluster, osds, before: map.Epoch, monitorConnection, cancellationToken);
         return cluster;
     }
 
@@ -267,7 +274,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     ) => DaemonProcessRunner.MkfsAsync(cluster, osd, ["--uuid", uuid.ToString()], cancellationToken);
 
     /// <summary>Adds an OSD to the OSD map.</summary>
-    private static Task CreateOsdAsync(
+    private static Task AddOsdToMapAsync(
         MonitorConnection monitorConnection,
         DevDaemon osd,
         Guid uuid,
@@ -306,7 +313,10 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         notify?.Invoke("the monitors have elected a leader");
     }
 
-    /// <summary>Whether the monitors have a leader that accepts commands.</summary>
+    /// <summary>
+    /// Probes the monitors, and returns whether they have a leader that accepts commands. This client's certificate is
+    /// renewed first if it has expired.
+    /// </summary>
     /// <exception cref="AdminException">Too few monitors are running to elect one.</exception>
     private static async Task<bool> HasLeaderAsync(
         MonitorConnection monitorConnection,
@@ -341,20 +351,27 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             // Count the members that the monitor knows of, not those in the cluster's directory: a promoted monitor
             // needs no others.
             int members = reply.Monitors?.Members.Count ?? 0;
-            bool hasMajority = runningMonitors * 2 > members;
-            if (members > 0 && !hasMajority)
-            {
-                throw new AdminException(
-                    ErrorCode.MonitorUnreachable,
-                    $"only {runningMonitors} of {members} monitors are running; "
-                        + "a majority is required to elect a leader"
-                );
-            }
+            ThrowIfNoMajority(runningMonitors, members);
         }
 
         return false;
     }
 
+    /// <param name="members">The number of monitors in the cluster, or 0 if it is not known.</param>
+    private static void ThrowIfNoMajority(int runningMonitors, int members)
+    {
+        bool hasMajority = runningMonitors * 2 > members;
+        if (members > 0 && !hasMajority)
+        {
+            throw new AdminException(
+                ErrorCode.MonitorUnreachable,
+                $"only {runningMonitors} of {members} monitors are running; "
+                    + "a majority is required to elect a leader"
+            );
+        }
+    }
+
+    /// <summary>Asks one monitor for its state.</summary>
     /// <returns>Null if the monitor is not running or not ready yet.</returns>
     private static async Task<ProbeReply?> TryProbeAsync(
         MonitorService.MonitorServiceClient monitor,
@@ -430,6 +447,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
+        // The cluster's records of the daemons have the IDs of their current processes.
         DevDaemon[] awaited = [.. started.Select(d => cluster.GetDaemon(d.Name))];
         DateTime deadline = time.GetDeadline(StartTimeout);
         while (true)
@@ -447,15 +465,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                 // The daemon is not listening yet.
             }
 
-            DevDaemon? dead = awaited.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d));
-            if (dead is not null)
-            {
-                string lastLine = DevLogReader.ReadLastLine(cluster, dead);
-                throw new AdminException(
-                    ErrorCode.ProgramFailed,
-                    $"{dead.Name} exited while this command was waiting for {what}: {lastLine}"
-                );
-            }
+            ThrowIfAnyHasExited(cluster, awaited, what);
 
             if (time.GetUtcNow().UtcDateTime > deadline)
             {
@@ -467,6 +477,22 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             }
 
             await Task.Delay(PollInterval, time, cancellationToken);
+        }
+    }
+
+    /// <summary>
+    /// Fails a wait if a daemon has exited, unless it is a monitor that exited because it was removed from the cluster.
+    /// </summary>
+    private static void ThrowIfAnyHasExited(DevCluster cluster, DevDaemon[] daemons, string what)
+    {
+        DevDaemon? dead = daemons.FirstOrDefault(d => !d.IsAlive && !DevLogReader.WasMonitorRemoved(cluster, d));
+        if (dead is not null)
+        {
+            string lastLine = DevLogReader.ReadLastLine(cluster, dead);
+            throw new AdminException(
+                ErrorCode.ProgramFailed,
+                $"{dead.Name} exited while this command was waiting for {what}: {lastLine}"
+            );
         }
     }
 }

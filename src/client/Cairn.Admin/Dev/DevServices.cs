@@ -54,11 +54,12 @@ internal static class DevServices
         await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
         if (service == Web)
         {
-            await admin.Web.SetUpAsync([], cancellationToken: cancellationToken);
+            await admin.Web.SetUpAsync(hosts: [], cancellationToken: cancellationToken);
             await admin.Web.SetAllowedAsync("client.admin", isAllowed: true, cancellationToken);
             return;
         }
 
+        // The only other service is the S3 gateway. The developer gets a key for it in a shell script.
         await admin.S3.SetUpAsync(cancellationToken: cancellationToken);
         S3Credentials key = await CreateS3KeyAsync(admin.S3, cancellationToken);
         string[] environment =

@@ -72,47 +72,37 @@ public sealed class EncryptionAdmin
         CancellationToken cancellationToken = default
     )
     {
-        FileModeInfo? existing = path == StandardInput ? null : FileModeInfo.FromPath(path);
-        if (existing is { IsRegularFile: false })
+        FileModeInfo? existingFile = path == StandardInput ? null : FileModeInfo.FromPath(path);
+        if (existingFile is not null)
         {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"{path} is not a regular file, so the key could not be stored durably"
-            );
+            ThrowIfKeyFileIsUnusable(path, existingFile.Value, replace);
         }
 
-        if (existing is not null && replace)
-        {
-            throw new AdminException(
-                ErrorCode.AlreadyExists,
-                $"{path} exists, and may hold an old key; specify a new file"
-            );
-        }
-
-        ByteString replaced = ByteString.Empty;
+        // A replacement names the present key, so that the monitors refuse it if that key has changed meanwhile.
+        ByteString replacedKey = ByteString.Empty;
         if (replace)
         {
             OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-            replaced = map.Encryption.RecoveryKey;
+            replacedKey = map.Encryption.RecoveryKey;
         }
 
         // The key is on disk before anything is sealed for it, and stays there unless the monitors have certainly
         // refused it.
-        bool isNew = path != StandardInput && existing is null;
-        using RecoveryKey key = isNew ? RecoveryKey.Generate() : RecoveryKey.Read(path);
-        if (isNew)
+        bool generatesKey = path != StandardInput && existingFile is null;
+        using RecoveryKey key = generatesKey ? RecoveryKey.Generate() : RecoveryKey.Read(path);
+        if (generatesKey)
         {
             PemFile.Write(path, FileMode.CreateNew, key.ToPem(), isSecret: true);
         }
 
-        EncryptionSet set = new() { RecoveryKey = key.PublicKey, ReplacedKey = replaced };
+        EncryptionSet set = new() { RecoveryKey = key.PublicKey, ReplacedKey = replacedKey };
         CommandResult result = await _monitors.SubmitAsync(new() { EncryptionSet = set }, cancellationToken);
         if (result.Status == CommandStatus.Ok)
         {
             return CommandOutcome.From(result);
         }
 
-        if (isNew)
+        if (generatesKey)
         {
             File.Delete(path);
         }
@@ -149,6 +139,26 @@ public sealed class EncryptionAdmin
         }
 
         return map.Encryption.RecoveryKeyConfirmed ? "confirmed" : "unconfirmed";
+    }
+
+    /// <summary>Checks that the key in an existing file may become the recovery key.</summary>
+    private static void ThrowIfKeyFileIsUnusable(string path, FileModeInfo file, bool isReplacement)
+    {
+        if (!file.IsRegularFile)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"{path} is not a regular file, so the key could not be stored durably"
+            );
+        }
+
+        if (isReplacement)
+        {
+            throw new AdminException(
+                ErrorCode.AlreadyExists,
+                $"{path} exists, and may hold an old key; specify a new file"
+            );
+        }
     }
 
     private EncryptionStatus ToStatus(OsdMap map)

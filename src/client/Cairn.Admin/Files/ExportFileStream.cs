@@ -42,6 +42,10 @@ internal sealed class ExportFileStream : Stream
         set => _file.Position = value;
     }
 
+    /// <summary>
+    /// Opens the destination of an export. A regular file, new or existing, is written as a partial file, which is
+    /// renamed by <see cref="Commit"/>. Anything else is written directly.
+    /// </summary>
     /// <param name="size">The number of bytes that a block device must have room for.</param>
     /// <exception cref="AdminException">The path is a directory, or a block device that is too small.</exception>
     public static ExportFileStream Open(string path, long size)
@@ -58,7 +62,8 @@ internal sealed class ExportFileStream : Stream
         bool isRegularFile = existing is { IsRegularFile: true };
         if (existing is null || isRegularFile)
         {
-            // The target of a symbolic link is replaced, so the link itself is kept.
+            // The target of a symbolic link is replaced, so the link itself is kept. There is no target if the link
+            // stands for an open file descriptor, as /dev/fd/3 does.
             string? target = KernelPath.FollowLinks(path);
             if (target is not null)
             {
@@ -66,6 +71,13 @@ internal sealed class ExportFileStream : Stream
             }
         }
 
+        return OpenInPlace(path, isRegularFile, size);
+    }
+
+    /// <summary>Opens a device, a pipe or an open file descriptor, which cannot be replaced by renaming.</summary>
+    /// <exception cref="AdminException">The path is a block device that is smaller than the size.</exception>
+    private static ExportFileStream OpenInPlace(string path, bool isRegularFile, long size)
+    {
         FileMode mode = isRegularFile ? FileMode.Truncate : FileMode.Open;
         FileShare share = isRegularFile ? FileShare.ReadWrite : FileShare.None;
         FileStream file = new(path, mode, FileAccess.Write, share, bufferSize: 0);

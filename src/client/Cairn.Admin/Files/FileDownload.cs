@@ -65,26 +65,29 @@ internal static class FileDownload
     )
     {
         // The temporary name is not derived from the file's name, which may already have the maximum length.
-        string part = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
+        string tempPath = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {
-            FileModeInfo? kind = await DownloadToTempFileAsync(source, part, progress, cancellationToken);
-            if (kind is { IsLink: true } or { IsDirectory: true })
+            FileModeInfo? storedMode = await DownloadToTempFileAsync(source, tempPath, progress, cancellationToken);
+            if (storedMode is { IsLink: true } or { IsDirectory: true })
             {
-                string target = kind.Value.IsLink ? await File.ReadAllTextAsync(part, cancellationToken) : "";
-                File.Delete(part);
-                return new DeferredFileEntry(path, kind.Value, target);
+                // The object of a symbolic link contains its target, and that of a directory is empty.
+                string linkTarget = storedMode.Value.IsLink
+                    ? await File.ReadAllTextAsync(tempPath, cancellationToken)
+                    : "";
+                File.Delete(tempPath);
+                return new DeferredFileEntry(path, storedMode.Value, linkTarget);
             }
 
             // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
-            FileModeInfo? modeToApply = kind ?? FileModeInfo.FromPath(path);
-            File.SetUnixFileMode(part, modeToApply?.Permissions ?? FileModeInfo.DefaultPermissions);
-            File.Move(part, path, overwrite: true);
+            FileModeInfo? modeToApply = storedMode ?? FileModeInfo.FromPath(path);
+            File.SetUnixFileMode(tempPath, modeToApply?.Permissions ?? FileModeInfo.DefaultPermissions);
+            File.Move(tempPath, path, overwrite: true);
             return null;
         }
         catch
         {
-            File.Delete(part);
+            File.Delete(tempPath);
             throw;
         }
     }
@@ -92,7 +95,7 @@ internal static class FileDownload
     /// <returns>The mode that is stored with the object, or null if it has none.</returns>
     private static async Task<FileModeInfo?> DownloadToTempFileAsync(
         StripedObject source,
-        string part,
+        string tempPath,
         IProgress<long> progress,
         CancellationToken cancellationToken
     )
@@ -104,7 +107,7 @@ internal static class FileDownload
             BufferSize = 0,
             UnixCreateMode = OwnerOnly, // The partial file must not be more readable than the final one.
         };
-        await using FileStream file = new(part, options);
+        await using FileStream file = new(tempPath, options);
         StripedInfo info = await source.DownloadToAsync(file, progress, cancellationToken);
         return FileModeInfo.FromXattrs(info.Xattrs);
     }

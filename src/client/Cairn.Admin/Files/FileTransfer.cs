@@ -194,6 +194,8 @@ public sealed record FileTransfer(PoolContext Pool)
         ConcurrentQueue<string> missing = [];
         ParallelOptions parallel = new() { MaxDegreeOfParallelism = InFlight, CancellationToken = cancellationToken };
         await Parallel.ForEachAsync(objectNames, parallel, RemoveObjectAsync);
+
+        // An object that disappeared after it was listed is not an error, because the caller did not name it.
         return (removed, names is null ? [] : missing);
 
         async ValueTask RemoveObjectAsync(string name, CancellationToken token)

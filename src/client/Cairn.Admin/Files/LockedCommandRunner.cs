@@ -30,14 +30,15 @@ public static class LockedCommandRunner
         CancellationToken cancellationToken = default
     )
     {
-        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(
+        using CancellationTokenSource lostOrCanceled = CancellationTokenSource.CreateLinkedTokenSource(
             held.Lost,
             cancellationToken
         );
         if (command.Count == 0)
         {
+            // Without a program, the lock is only held until it is lost or the caller cancels.
             Task forever = new TaskCompletionSource().Task;
-            await forever.WaitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await forever.WaitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!cancellationToken.IsCancellationRequested)
             {
                 throw new LockLostException(LockLostMessage);
@@ -46,18 +47,20 @@ public static class LockedCommandRunner
             return 0;
         }
 
+        // The program dies with the thread that starts it, so that thread waits until this task reports the exit.
         TaskCompletionSource exited = new();
         using Process process = await StartAsync(command, held.FencingToken, exited.Task).ConfigureAwait(false);
         _ = process
             .WaitForExitAsync(CancellationToken.None)
             .ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
 
-        await process.WaitForExitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!stop.IsCancellationRequested)
+        await process.WaitForExitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!lostOrCanceled.IsCancellationRequested)
         {
             return process.ExitCode;
         }
 
+        // The lock was lost or the caller canceled, so the program must not continue.
         await StopAsync(process, held.Lost).ConfigureAwait(false);
         if (!cancellationToken.IsCancellationRequested)
         {

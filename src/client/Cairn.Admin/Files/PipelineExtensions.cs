@@ -3,6 +3,10 @@ namespace Cairn.Admin.Files;
 /// <summary>Runs many requests concurrently and yields the results in request order.</summary>
 internal static class PipelineExtensions
 {
+    /// <summary>
+    /// Starts a request for each item without waiting for the earlier ones, and yields the results in the order of the
+    /// items.
+    /// </summary>
     /// <param name="maxInFlight">The maximum number of concurrent requests, which also bounds memory use.</param>
     public static async IAsyncEnumerable<TResult> SelectPipelinedAsync<TItem, TResult>(
         this IAsyncEnumerable<TItem> items,

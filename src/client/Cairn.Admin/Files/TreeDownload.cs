@@ -16,6 +16,10 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
     private readonly ConcurrentBag<DeferredFileEntry> _specialFiles = [];
     private readonly ConcurrentBag<AdminException> _failures = [];
 
+    /// <summary>
+    /// Downloads all objects with the prefix. Objects that cannot be placed in the tree do not stop the others, and are
+    /// reported together at the end.
+    /// </summary>
     public async Task RunAsync(TransferCounter count, CancellationToken cancellationToken)
     {
         Directory.CreateDirectory(_root);
@@ -25,6 +29,8 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
             (name, token) => DownloadObjectAsync(name, count, token)
         );
 
+        // Special files are symbolic links and directories with a stored mode. They are created last, so that no
+        // download can write through a link.
         HashSet<string> specialPaths = [.. _specialFiles.Select(static s => s.Path)];
         _directories.ApplyDefaultPermissions(excluded: specialPaths);
         CreateSpecialFiles();
@@ -55,6 +61,10 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         }
     }
 
+    /// <summary>
+    /// Downloads one object to its place in the tree. A symbolic link or a directory is only queued, to be created
+    /// later.
+    /// </summary>
     private async ValueTask DownloadObjectAsync(string name, TransferCounter count, CancellationToken cancellationToken)
     {
         try

@@ -41,6 +41,7 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
     public long GetTotalBytes() =>
         EnumerateEntries().Sum(static e => e is FileInfo { LinkTarget: null, Exists: true } file ? file.Length : 0);
 
+    /// <summary>Uploads the entries of the tree concurrently.</summary>
     public Task RunAsync(TransferCounter count, CancellationToken cancellationToken)
     {
         return Parallel.ForEachAsync(
@@ -130,6 +131,10 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         return entry;
     }
 
+    /// <summary>
+    /// Stores an entry with its mode: a symbolic link as its target, a directory as an empty object, and a file as its
+    /// contents.
+    /// </summary>
     private async Task UploadEntryAsync(
         FileSystemInfo entry,
         TransferCounter count,
@@ -154,6 +159,9 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         }
     }
 
+    /// <summary>
+    /// Uploads a regular file with its mode. A large file first waits for a slot, which limits the memory in use.
+    /// </summary>
     private async Task UploadFileAsync(
         FileSystemInfo entry,
         StripedObject stored,

@@ -81,6 +81,7 @@ public sealed class HostAdmin
             );
         }
 
+        // The hosts are queried in batches, which limits the number of concurrent calls.
         IEnumerable<Host> selected = allHosts.Where(host => hosts.Count == 0 || hosts.Contains(host.Name));
         List<DiskListing> listings = [];
         foreach (Host[] batch in selected.Chunk(MaxConcurrentHosts))
@@ -93,8 +94,8 @@ public sealed class HostAdmin
         }
 
         return new DiskListing(
-            [.. listings.SelectMany(static listing => listing.Disks)],
-            [.. listings.SelectMany(static listing => listing.Problems)]
+            Disks: [.. listings.SelectMany(static listing => listing.Disks)],
+            Problems: [.. listings.SelectMany(static listing => listing.Problems)]
         );
     }
 
@@ -166,6 +167,10 @@ public sealed class HostAdmin
     private static bool IsSameDisk(DiskInfo present, OsdDisk lastKnown) =>
         lastKnown.Serial.Length > 0 ? present.Serial == lastKnown.Serial : present.Path == lastKnown.Path;
 
+    /// <summary>
+    /// Changes the maintenance mode of a host's OSDs, and retries for a short time while PGs are inactive.
+    /// </summary>
+    /// <param name="release">Whether to leave maintenance mode instead of entering it.</param>
     private async Task<CommandOutcome> SetMaintenanceAsync(
         string host,
         bool release,
@@ -211,7 +216,10 @@ public sealed class HostAdmin
         DfReply.Types.Osd? osd = host.Osds.FirstOrDefault(static o => o.Up);
         if (osd is null)
         {
-            return new DiskListing([], [$"cannot list the current disks of {host.Name}: none of its OSDs is up"]);
+            return new DiskListing(
+                Disks: [],
+                Problems: [$"cannot list the current disks of {host.Name}: none of its OSDs is up"]
+            );
         }
 
         ListDisksReply reply;
@@ -226,7 +234,10 @@ public sealed class HostAdmin
         }
         catch (AdminException e)
         {
-            return new DiskListing([], [$"cannot list the disks of {host.Name} through osd.{osd.Osd_}: {e.Message}"]);
+            return new DiskListing(
+                Disks: [],
+                Problems: [$"cannot list the disks of {host.Name} through osd.{osd.Osd_}: {e.Message}"]
+            );
         }
 
         IEnumerable<DiskInfo> disks = reply.Disks.Select(disk => new DiskInfo(
@@ -238,7 +249,7 @@ public sealed class HostAdmin
             disk.Serial,
             disk.UnavailableReason
         ));
-        return new DiskListing([.. disks], []);
+        return new DiskListing([.. disks], Problems: []);
     }
 
     private sealed record Host(string Name, DfReply.Types.Osd[] Osds);

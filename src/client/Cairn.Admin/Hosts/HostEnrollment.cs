@@ -18,6 +18,10 @@ internal static class HostEnrollment
 {
     private const int MaxNameLength = 63;
 
+    /// <summary>
+    /// Creates a join token for each host, and then gives all the hosts their clients with one command. If anything is
+    /// refused, the tokens that have been created are withdrawn.
+    /// </summary>
     public static async Task<IReadOnlyList<HostToken>> AddAsync(
         MonitorConnection monitors,
         string[] hosts,
@@ -40,25 +44,16 @@ internal static class HostEnrollment
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
                 List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
-                CertificateRequest request = new(client, [], Confirm: options.Confirm);
+                CertificateRequest request = new(client, Hosts: [], Confirm: options.Confirm);
                 Token token = await JoinTokens.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
 
+                // The enrollment is listed before the next step, so that its token is withdrawn if that step fails.
                 Enrollment enrollment = new(host, token, daemons);
                 enrollments.Add(enrollment);
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
 
-            HostGrant grant = new()
-            {
-                Hosts = { hosts },
-                Pools = { options.Pools },
-                Add = true,
-            };
-            CommandResult result = await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken);
-            foreach (Enrollment enrollment in enrollments)
-            {
-                enrollment.Token.Epoch = result.Epoch;
-            }
+            await GrantAccessAsync(monitors, hosts, options.Pools, enrollments, cancellationToken);
         }
         catch (AdminException e) when (IsDefiniteFailure(e))
         {
@@ -109,6 +104,30 @@ internal static class HostEnrollment
     }
 
     /// <summary>
+    /// Creates the hosts' clients with access to the pools, and records the epoch of that in each token.
+    /// </summary>
+    private static async Task GrantAccessAsync(
+        MonitorConnection monitors,
+        string[] hosts,
+        IReadOnlyList<string> pools,
+        List<Enrollment> enrollments,
+        CancellationToken cancellationToken
+    )
+    {
+        HostGrant grant = new()
+        {
+            Hosts = { hosts },
+            Pools = { pools },
+            Add = true,
+        };
+        CommandResult result = await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken);
+        foreach (Enrollment enrollment in enrollments)
+        {
+            enrollment.Token.Epoch = result.Epoch;
+        }
+    }
+
+    /// <summary>
     /// Registers a dependent token for each daemon of a host, and adds its claim to the host's token.
     /// </summary>
     private static async Task AddDaemonClaimsAsync(
@@ -120,9 +139,9 @@ internal static class HostEnrollment
     {
         foreach (EntityName daemon in enrollment.Daemons)
         {
-            // An OSD that is up again when the token is redeemed has not lost its key, so its replacement is not
-            // confirmed in advance.
-            CertificateRequest request = new(daemon, [], Confirm: !daemon.IsOsd);
+            // Confirming allows a key to be replaced while its daemon runs. That is not done for an OSD: if it is up
+            // again when the token is redeemed, it has not lost its key.
+            CertificateRequest request = new(daemon, Hosts: [], Confirm: !daemon.IsOsd);
             Token daemonToken = await JoinTokens.CreateAsync(
                 monitors,
                 request,
@@ -134,7 +153,10 @@ internal static class HostEnrollment
         }
     }
 
-    /// <summary>Lists the daemons on the host that need new keys.</summary>
+    /// <summary>
+    /// Lists the daemons on the host that need new keys: its monitor, if one is requested and is not in the quorum yet,
+    /// and its OSDs that are down.
+    /// </summary>
     private static async Task<List<EntityName>> ListDaemonsAsync(
         MonitorConnection monitors,
         OsdMap map,
@@ -195,7 +217,8 @@ internal static class HostEnrollment
     /// </summary>
     private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
     {
-        if (map.Monitors.FindMember(host) is not null)
+        bool hasMonitorNamedAfterHost = map.Monitors.FindMember(host) is not null;
+        if (hasMonitorNamedAfterHost)
         {
             return;
         }
@@ -205,6 +228,8 @@ internal static class HostEnrollment
         [
             .. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name),
         ];
+
+        // The address identifies the host's monitor only if exactly one monitor has it.
         if (monitorsOnHost.Length != 1)
         {
             return;

@@ -37,6 +37,7 @@ internal static class MonitorBackupFile
     /// <summary>Writes the file atomically, so that an incomplete backup never replaces the previous one.</summary>
     public static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
+        // The target of a symbolic link is replaced, so the link itself is kept.
         path = KernelPath.FollowLinks(path)
             ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
         string temporaryPath = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");

@@ -127,12 +127,13 @@ public sealed class OperationAdmin
     )
     {
         long started = _monitors.Time.GetTimestamp();
-        TimeSpan nextReport = TimeSpan.Zero;
+        TimeSpan nextReportAfter = TimeSpan.Zero;
         while (true)
         {
             OperationInfo operation = await GetAsync(id, cancellationToken);
             TimeSpan waited = _monitors.Time.GetElapsedTime(started);
-            if (operation.EndedUnixMs > 0)
+            bool hasEnded = operation.EndedUnixMs > 0;
+            if (hasEnded)
             {
                 if (operation.State == OperationState.Completed)
                 {
@@ -154,10 +155,10 @@ public sealed class OperationAdmin
                 );
             }
 
-            if (waited >= nextReport && operation.Status.Length > 0)
+            if (waited >= nextReportAfter && operation.Status.Length > 0)
             {
                 _monitors.Notify($"operation {id} is waiting: {operation.Status}");
-                nextReport = waited + ReportInterval;
+                nextReportAfter = waited + ReportInterval;
             }
 
             await Task.Delay(GetPollInterval(waited), _monitors.Time, cancellationToken);

@@ -96,7 +96,13 @@ public sealed class PreviewAdmin
         PreviewReply reply = await AskAsync(command, cancellationToken);
         if (reply.Refusal.Length > 0)
         {
-            return new PoolPreview(reply.Refusal, "", 0, 0, 0);
+            return new PoolPreview(
+                reply.Refusal,
+                FailureDomain: "",
+                FailuresWithoutLoss: 0,
+                FailuresWithoutOutage: 0,
+                Overhead: 0
+            );
         }
 
         // Reading an object takes one replica in a replicated pool, and k shards in an erasure-coded pool.

@@ -139,6 +139,7 @@ public sealed record OsdTreeRow(
         return [.. rows.Select(row => FromCrushRow(map, row))];
     }
 
+    /// <summary>Converts a row of the CRUSH tree. The row of an OSD also gets the OSD's state from the map.</summary>
     private static OsdTreeRow FromCrushRow(OsdMap map, CrushTreeRow item)
     {
         bool isBucket = item.Id < 0;

@@ -61,12 +61,16 @@ internal static class CleanStateChecker
             return stat.State;
         }
 
+        // A report can lag behind the map, so it counts only if it is from the OSDs that the PG now maps to.
         if (!expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting))
         {
             return "last reported an acting set that differs from its current up set";
         }
 
-        if (pg.Seed >= pool.PgpNum && !pool.Flags.HasFlag(PoolFlags.NoPgChange))
+        // A PG beyond pgp_num is still placed with its parent. It moves when pgp_num is raised, unless that is
+        // disabled.
+        bool isPlacedWithParent = pg.Seed >= pool.PgpNum;
+        if (isPlacedWithParent && !pool.Flags.HasFlag(PoolFlags.NoPgChange))
         {
             return "has split from its parent, and will migrate";
         }

@@ -128,6 +128,7 @@ public sealed class PgAdmin
     {
         if (!confirm)
         {
+            // Without confirmation nothing is changed, so the call succeeds only if no object is unfound.
             await ThrowIfAnyUnfoundAsync(pg, delete, cancellationToken);
             return 0;
         }
@@ -166,6 +167,8 @@ public sealed class PgAdmin
         ScrubTracker tracker = new(_monitors, isDeep, isRepair, [.. SelectPgs(map, targets)]);
         ScrubDelayReporter delayReporter = new(_monitors.Notify);
         using OsdAdminClients admins = new(_monitors);
+
+        // Each round sends the requests that are due, collects the finished scrubs, and explains any new delays.
         while (tracker.Waiting.Count > 0)
         {
             if (time.GetElapsedTime(started) > timeout)

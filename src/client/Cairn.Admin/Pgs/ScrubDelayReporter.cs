@@ -12,7 +12,10 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
 {
     private readonly HashSet<PgId> _reported = [];
 
-    /// <summary>Reports the reason, once for each PG.</summary>
+    /// <summary>
+    /// Notifies the user of the waiting PGs that are not clean, once for each PG. A PG that is being repaired gets its
+    /// own notice, and all others share one.
+    /// </summary>
     /// <param name="waiting">The PGs that were asked to scrub and have not done so yet.</param>
     /// <param name="getMapAsync">Fetches the map. It is called only if there is something to report.</param>
     public async Task ReportAsync(IEnumerable<PgStat> waiting, Func<Task<OsdMap>> getMapAsync)

@@ -48,7 +48,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
 
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        await Task.WhenAll(due.Select(pg => RequestScrubAsync(admins, map, pg, cancellationToken)));
+        await Task.WhenAll(due.Select(pg => SendRequestAsync(admins, map, pg, cancellationToken)));
     }
 
     /// <summary>
@@ -111,21 +111,20 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         return !isRepairing;
     }
 
-    /// <summary>Sends a request to the PG's primary. The requests for several PGs run concurrently.</summary>
-    private async Task RequestScrubAsync(
+    /// <summary>
+    /// Asks the PG's primary to scrub it, and records the request if it is accepted. If the primary is changing or
+    /// missing, nothing is recorded, so a later round asks again. Calls for several PGs run concurrently.
+    /// </summary>
+    private async Task SendRequestAsync(
         OsdAdminClients admins,
         OsdMap map,
         PgId pg,
         CancellationToken cancellationToken
     )
     {
-        // The time is 0 if no primary has accepted a request yet.
-        long firstRequestedUnixMs;
-        lock (_requested)
-        {
-            firstRequestedUnixMs = _requested.GetValueOrDefault(pg).RequestedUnixMs;
-        }
-
+        // A repeated request carries the time of the first, by which the primary recognizes it as a duplicate.
+        long firstRequestedUnixMs = GetFirstRequestedUnixMs(pg);
+        bool isRepeat = firstRequestedUnixMs > 0;
         ScrubPgRequest request = new()
         {
             Pool = pg.Pool,
@@ -144,11 +143,8 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
             );
 
             // The time of the first request is kept, because a scrub that it started may finish at any moment.
-            long requestedUnixMs = firstRequestedUnixMs > 0 ? firstRequestedUnixMs : reply.RequestedUnixMs;
-            lock (_requested)
-            {
-                _requested[pg] = new PendingScrub(requestedUnixMs, monitors.Time.GetTimestamp());
-            }
+            long requestedUnixMs = isRepeat ? firstRequestedUnixMs : reply.RequestedUnixMs;
+            RecordAcceptedRequest(pg, requestedUnixMs);
         }
         catch (RpcException e) when (IsPrimaryChanging(e.StatusCode))
         {
@@ -162,6 +158,23 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         catch (AdminException)
         {
             // The PG currently has no primary.
+        }
+    }
+
+    /// <summary>Returns when a primary first accepted a request for the PG, or 0 if none has.</summary>
+    private long GetFirstRequestedUnixMs(PgId pg)
+    {
+        lock (_requested)
+        {
+            return _requested.GetValueOrDefault(pg).RequestedUnixMs;
+        }
+    }
+
+    private void RecordAcceptedRequest(PgId pg, long requestedUnixMs)
+    {
+        lock (_requested)
+        {
+            _requested[pg] = new PendingScrub(requestedUnixMs, monitors.Time.GetTimestamp());
         }
     }
 

@@ -30,6 +30,8 @@ public sealed class PoolAdmin
         CancellationToken cancellationToken = default
     ) => _monitors.ApplyAsync(GetCreateCommand(name, layout, force), cancellationToken);
 
+    /// <summary>Validates a layout, and builds the command that creates a replicated or erasure-coded pool.</summary>
+    /// <param name="layout">The layout, or null for a replicated pool with the cluster's defaults.</param>
     internal static Command GetCreateCommand(string name, PoolLayout? layout, bool force)
     {
         layout ??= new PoolLayout();
@@ -41,6 +43,7 @@ public sealed class PoolAdmin
             );
         }
 
+        // In the command, 0 and the empty string select the cluster's default.
         PoolCreate create = new()
         {
             Name = name,
@@ -98,9 +101,12 @@ public sealed class PoolAdmin
             Confirm = confirm,
             Force = force,
         };
+
+        // An empty pool needs no confirmation. The monitors' statistics may be late, so this client lists the pool, and
+        // sends the ID of the pool that it found empty.
         if (!confirm && !force)
         {
-            long? emptyPoolId = await FindIfEmptyAsync(name, cancellationToken);
+            long? emptyPoolId = await GetIdIfEmptyAsync(name, cancellationToken);
             if (emptyPoolId is not null)
             {
                 remove.ListedEmpty = true;
@@ -241,7 +247,7 @@ public sealed class PoolAdmin
 
     /// <summary>Lists a pool to check that it is empty. The directory of a volume catalog does not count.</summary>
     /// <returns>The pool's ID, or null if it has an object or cannot be listed.</returns>
-    private async Task<long?> FindIfEmptyAsync(string name, CancellationToken cancellationToken)
+    private async Task<long?> GetIdIfEmptyAsync(string name, CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(ListTimeout, _monitors.Time, cancellationToken);
         try
@@ -251,8 +257,8 @@ public sealed class PoolAdmin
             bool hasCatalog = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
             await foreach (ListedObject entry in pool.ListAllObjectsAsync(limit.Token))
             {
-                bool isDirectory = hasCatalog && entry is { Namespace: "", Name: VolumeDirectory.ObjectName };
-                if (!isDirectory)
+                bool isCatalogDirectory = hasCatalog && entry is { Namespace: "", Name: VolumeDirectory.ObjectName };
+                if (!isCatalogDirectory)
                 {
                     return null;
                 }

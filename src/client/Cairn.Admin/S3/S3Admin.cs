@@ -54,9 +54,12 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     )
     {
+        // A data pool that the caller names is opened first, so that nothing is created if it does not exist.
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
-        PoolContext? data = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
+        PoolContext? dataContext = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
 
+        // If the gateways' client exists, S3 has been set up before, and a missing index pool must not be silently
+        // replaced with an empty one.
         AuthAdmin auth = new(_monitors);
         IReadOnlyList<ClientInfo> clients = await auth.ListClientsAsync(cancellationToken);
         bool clientExists = clients.Any(static info => info.Entity == Client);
@@ -65,12 +68,14 @@ public sealed class S3Admin
             await ThrowIfIndexPoolIsMissingAsync(cancellationToken);
         }
 
+        // The index pool holds the catalog, which names the data pool of any earlier setup.
         PoolContext indexPool = await new PoolAdmin(_monitors).OpenOrCreateAsync(BucketStore.Name, cancellationToken);
         BucketStore store = new(client, indexPool, new BucketOptions());
-        long configuredDataPool = await store.Catalog.InitializeAsync(cancellationToken);
-        data ??= await OpenDataPoolAsync(client, configuredDataPool, cancellationToken);
+        long configuredDataPoolId = await store.Catalog.InitializeAsync(cancellationToken);
+        dataContext ??= await OpenDataPoolAsync(client, configuredDataPoolId, cancellationToken);
 
-        List<string> grants = await GetOsdGrantsAsync(store, data.PoolId, cancellationToken);
+        // The gateways' client is created or updated, and keeps the OSD grants that it already has.
+        List<string> grants = await GetOsdGrantsAsync(store, dataContext.PoolId, cancellationToken);
         await auth.EditGrantsAsync(
             Client,
             editMon: static _ => ["allow rx"],
@@ -80,11 +85,11 @@ public sealed class S3Admin
 
         await store.Catalog.ConfigureAsync(Configure, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
-        return new S3Setup(BucketStore.Name, data.PoolName, Client, issued.TlsDirectory);
+        return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
 
         void Configure(SettingsRecord settings)
         {
-            settings.DataPool = data.PoolId;
+            settings.DataPool = dataContext.PoolId;
 
             // The key for SSE-S3 is a secret of the client, so a new client has none.
             if (!clientExists)
@@ -290,6 +295,7 @@ public sealed class S3Admin
         await allProbes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
 
+        // All probes have finished, so this only collects the results of those that succeeded.
         ClockReading[] readings = await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully));
         bool hasMajority = 2 * readings.Length > probes.Length;
         if (!hasMajority)
@@ -397,6 +403,7 @@ public sealed class S3Admin
         return new S3Quota(maxBytes, maxObjects);
     }
 
+    /// <summary>Converts a quota to the record that the catalog stores.</summary>
     /// <returns>Null if the quota has no limits.</returns>
     private static QuotaRecord? ToRecord(S3Quota? quota)
     {
@@ -433,8 +440,9 @@ public sealed class S3Admin
         return bucket ?? throw S3Catalog.CreateNoSuchBucket(name);
     }
 
+    /// <summary>Lists buckets, and counts the objects and bytes of each.</summary>
     /// <param name="user">The owner, or null for all buckets.</param>
-    /// <param name="publish">Whether to also publish the usage of each bucket.</param>
+    /// <param name="publish">Whether to also store each count as the total against which quotas are checked.</param>
     private static async Task<List<S3BucketInfo>> DescribeBucketsAsync(
         BucketStore store,
         string? user,
@@ -479,6 +487,7 @@ public sealed class S3Admin
         return new S3ObjectInfo(item.Key, record.Size, modified, record.Etag);
     }
 
+    /// <summary>Lists all open multipart uploads of a bucket, page by page.</summary>
     private static async Task<IReadOnlyList<S3UploadInfo>> DescribeUploadsAsync(
         BucketStore store,
         string bucketName,

@@ -135,15 +135,7 @@ public sealed class ClusterAdmin
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        RecordFilter request = new()
-        {
-            SinceUnixMs = filter.Since?.ToUnixTimeMilliseconds() ?? 0,
-            UntilUnixMs = filter.Until?.ToUnixTimeMilliseconds() ?? 0,
-            Sender = filter.Entity,
-            Kind = (RecordKind)filter.Type,
-            Text = filter.Text,
-            Last = filter.Last,
-        };
+        RecordFilter request = ToRequest(filter);
         TimeSpan pollInterval = follow ? LogPollInterval : TimeSpan.Zero;
         do
         {
@@ -168,6 +160,17 @@ public sealed class ClusterAdmin
             await Task.Delay(pollInterval, _monitors.Time, cancellationToken);
         } while (follow);
     }
+
+    private static RecordFilter ToRequest(LogFilter filter) =>
+        new()
+        {
+            SinceUnixMs = filter.Since?.ToUnixTimeMilliseconds() ?? 0,
+            UntilUnixMs = filter.Until?.ToUnixTimeMilliseconds() ?? 0,
+            Sender = filter.Entity,
+            Kind = (RecordKind)filter.Type,
+            Text = filter.Text,
+            Last = filter.Last,
+        };
 
     /// <summary>
     /// Reports each cluster event once, until canceled. Fails over to another monitor if the connection is lost.
@@ -317,6 +320,7 @@ public sealed class ClusterAdmin
         return CleanStateChecker.GetUncleanReason(map, stats);
     }
 
+    /// <summary>Describes what keeps the cluster from being healthy.</summary>
     /// <returns>Null if the cluster is healthy, and all PGs have reported their state.</returns>
     private async Task<string?> GetUnhealthyReasonAsync(CancellationToken cancellationToken)
     {
@@ -361,6 +365,7 @@ public sealed class ClusterAdmin
         return $"the monitors use feature level {versions.FeatureLevel} of {supported}";
     }
 
+    /// <summary>Compares an OSD with the requested states. A state that is null matches anything.</summary>
     /// <returns>A description of the OSD's states, or null if they are the requested ones.</returns>
     private async Task<string?> GetOsdStateMismatchAsync(
         int osd,
@@ -422,6 +427,7 @@ public sealed class ClusterAdmin
     /// Runs one query of a wait with a time limit, because a query to unreachable monitors would outlast a short
     /// timeout. Monitors that do not respond are a reason to keep waiting.
     /// </summary>
+    /// <returns>The reason to keep waiting, or null if the state has been reached.</returns>
     private async Task<string?> QueryBlockerAsync(
         Func<CancellationToken, Task<string?>> getBlocker,
         TimeSpan remaining,

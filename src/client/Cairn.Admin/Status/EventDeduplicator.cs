@@ -10,7 +10,7 @@ namespace Cairn.Admin.Status;
 internal sealed class EventDeduplicator
 {
     /// <summary>The events that have been shown since <see cref="_shownEpoch"/> last increased.</summary>
-    private readonly HashSet<ClusterEvent> _newest = [];
+    private readonly HashSet<ClusterEvent> _shownInNewestEpoch = [];
 
     /// <summary>The highest epoch that has been shown.</summary>
     private uint _shownEpoch;
@@ -38,18 +38,20 @@ internal sealed class EventDeduplicator
             return false;
         }
 
+        // Only the events since the newest epoch are remembered individually. Older ones are recognized by their epoch.
         if (clusterEvent.Epoch > _shownEpoch)
         {
-            _newest.Clear();
+            _shownInNewestEpoch.Clear();
             _shownEpoch = clusterEvent.Epoch;
         }
 
+        // Leader and health events have no epoch, so their progress is tracked by time.
         if (clusterEvent.Epoch == 0)
         {
             _shownUnixMs = Math.Max(_shownUnixMs, clusterEvent.UnixMs);
         }
 
-        _newest.Add(clusterEvent);
+        _shownInNewestEpoch.Add(clusterEvent);
         return true;
     }
 
@@ -64,7 +66,7 @@ internal sealed class EventDeduplicator
         // Several events can share an epoch or a time, and the previous stream may have ended among them.
         if (order == 0)
         {
-            return _newest.Contains(clusterEvent);
+            return _shownInNewestEpoch.Contains(clusterEvent);
         }
 
         return order < 0;

@@ -15,6 +15,9 @@ internal static class HostFileCollector
 {
     private const int MaxLines = 20_000;
 
+    /// <summary>
+    /// Adds a description of this host, its configuration file and the ends of its daemons' logs to a bundle.
+    /// </summary>
     public static async Task CollectAsync(
         SupportBundleWriter bundle,
         CairnConfig config,
@@ -66,6 +69,9 @@ internal static class HostFileCollector
         }
     }
 
+    /// <summary>
+    /// Adds the latest journal lines of Cairn's systemd units to a bundle, or records why they cannot be read.
+    /// </summary>
     private static async Task AddJournalAsync(SupportBundleWriter bundle, CancellationToken cancellationToken)
     {
         const string Name = "host/journal.log";

@@ -18,6 +18,10 @@ internal static class SupportBundleCollector
 {
     private const int MaxConcurrentOsds = 32;
 
+    /// <summary>
+    /// Writes a bundle with the caller's reports, the state of the daemons and this host's files, which are collected
+    /// concurrently. If that fails or is canceled, the file is deleted.
+    /// </summary>
     public static async Task<SupportBundle> WriteAsync(
         MonitorConnection monitors,
         string path,
@@ -35,6 +39,7 @@ internal static class SupportBundleCollector
                 collectors.Add(CollectAsync(bundle, name, text => WriteReportAsync(text, createReport)));
             }
 
+            // Each daemon gets a file of its own. The name "daemons" appears only if they cannot be listed.
             collectors.Add(
                 CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken))
             );
@@ -72,6 +77,10 @@ internal static class SupportBundleCollector
         }
     }
 
+    /// <summary>
+    /// Adds a file for each monitor and each OSD. The monitors are queried all at once, and meanwhile the OSDs in
+    /// batches.
+    /// </summary>
     private static async Task CollectDaemonsAsync(
         MonitorConnection monitors,
         SupportBundleWriter bundle,
@@ -101,6 +110,7 @@ internal static class SupportBundleCollector
         await allMonitors;
     }
 
+    /// <summary>Adds a file with a monitor's effective options.</summary>
     private static Task CollectMonitorAsync(
         MonitorConnection monitors,
         SupportBundleWriter bundle,

@@ -43,6 +43,8 @@ public sealed class BackupAdmin
             backup,
             cancellationToken
         );
+
+        // The file is opened only if the caller has not passed a stream.
         await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, backup.Size) : null;
         Stream output = stream ?? file!;
         byte[] zeros = new byte[ZeroBufferBytes];
@@ -63,6 +65,7 @@ public sealed class BackupAdmin
             }
             else
             {
+                // A stream or a device cannot skip the hole.
                 await WriteZerosAsync(output, holeBytes, zeros, cancellationToken);
             }
 
@@ -138,8 +141,12 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
-    /// Gives the service access to a volume's new pool if a policy needs it, and reports the policies it has left.
+    /// Updates backups after a volume has moved to another pool. It notifies the user of each policy that no longer
+    /// selects the volume, and gives the backup service access to the new pool if a policy needs that. A failure only
+    /// sends a notice.
     /// </summary>
+    /// <param name="before">The volume in its old pool.</param>
+    /// <param name="after">The volume in its new pool.</param>
     internal async Task FollowMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
     {
         try

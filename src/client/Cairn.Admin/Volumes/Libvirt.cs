@@ -80,7 +80,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         return disk.ToString();
     }
 
-    /// <summary>Returns the volumes among a domain's disks.</summary>
+    /// <summary>Returns the Cairn volumes among the disks in a libvirt domain's XML. Other disks are skipped.</summary>
     /// <exception cref="AdminException">The XML is invalid, or a disk's settings would endanger its data.</exception>
     public static IReadOnlyList<(string Volume, VolumeAttachOptions Options)> ParseDisks(string domain)
     {
@@ -120,6 +120,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         CancellationToken cancellationToken = default
     )
     {
+        // The "migrate" call leaves this file, by which the following "prepare" call recognizes an incoming migration.
         string announcement = Path.Combine(stateDirectory, Uri.EscapeDataString(name) + ".incoming");
         switch (operation)
         {
@@ -223,6 +224,12 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         }
     }
 
+    /// <summary>
+    /// Attaches the volumes of a virtual machine that is about to start on this host, or to migrate to it.
+    /// </summary>
+    /// <param name="announcement">
+    /// The file that exists if a migration of the machine has been announced. It is deleted.
+    /// </param>
     private async Task AttachDisksAsync(
         string name,
         string domain,
@@ -236,13 +243,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
             return;
         }
 
-        // If there is no announcement, its modification time is reported as the year 1601.
-        TimeSpan announcementAge = time.GetUtcNow() - File.GetLastWriteTimeUtc(announcement);
-        bool isIncoming = announcementAge.Duration() < AnnouncementLifetime;
-        if (File.Exists(announcement))
-        {
-            File.Delete(announcement);
-        }
+        bool isIncoming = ConsumeAnnouncement(announcement);
 
         // The machine is not running, so any volumes that are attached for it are left from a release that failed.
         await ReleaseAsync(name, isExpected: true, cancellationToken);
@@ -253,6 +254,22 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
             VolumeAttachOptions forMachine = options with { VirtualMachine = name, IsIncoming = isIncoming };
             await attacher.AttachAsync(volume, forMachine, cancellationToken);
         }
+    }
+
+    /// <summary>
+    /// Deletes the announcement of a migration, and returns whether there was one that had not expired.
+    /// </summary>
+    private bool ConsumeAnnouncement(string path)
+    {
+        // If there is no announcement, its modification time is reported as the year 1601.
+        TimeSpan age = time.GetUtcNow() - File.GetLastWriteTimeUtc(path);
+        bool isRecent = age.Duration() < AnnouncementLifetime;
+        if (File.Exists(path))
+        {
+            File.Delete(path);
+        }
+
+        return isRecent;
     }
 
     /// <summary>Detaches all volumes of a virtual machine.</summary>

@@ -67,7 +67,10 @@ public sealed class VolumeAdmin
         }
         catch (VolumeException e) when (e.Code == ErrorCode.NotEncrypted.GetName() && isWritable)
         {
+            // The volume has no LUKS header yet, so it is formatted, and then attached again.
             VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
+
+            // The suffix is an option for attaching, and is not part of the name.
             string name = path.Name.Replace(":shared", "");
             await using Volume volume = await pool.OpenAsync(name, cancellationToken: cancellationToken);
             bool wasFormatted = await volume.FormatLuksAsync(options.Passphrase, cancellationToken);
@@ -113,7 +116,7 @@ public sealed class VolumeAdmin
             }
             catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
             {
-                // The client has no access to this pool.
+                // A listing of all pools skips those to which the client has no access.
             }
         }
 
@@ -132,21 +135,23 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
         OsdMap map = await GetClientMapAsync(cancellationToken);
-        string? problem = GetPoolProblem(map, path.Pool);
+        string? poolProblem = GetPoolProblem(map, path.Pool);
         VolumeInfo volume = await LimitDuringOutageAsync(
             path.Pool,
-            new Lazy<string?>(problem),
+            new Lazy<string?>(poolProblem),
             volumes.GetAsync(path.Name, cancellationToken),
             cancellationToken
         );
-        VolumeReport report = new(volume, problem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
+        VolumeReport report = new(volume, poolProblem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
 
-        TimeSpan timeout = problem is null ? UsageTimeout : OutageTimeout;
+        // Counting needs the OSDs, so it gets less time while I/O to the pool is blocked. A count stays null if it is
+        // not requested or fails.
+        TimeSpan timeout = poolProblem is null ? UsageTimeout : OutageTimeout;
         IReadOnlyList<SnapshotUsage>? snapshotUsage = null;
         if (countSpace)
         {
             snapshotUsage = await TryCountAsync(
-                "snapshots",
+                subject: "snapshots",
                 timeout,
                 token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token),
                 cancellationToken
@@ -157,7 +162,7 @@ public sealed class VolumeAdmin
         if (countSpace && report.IsReadable)
         {
             allocatedBytes = await TryCountAsync(
-                "volume",
+                subject: "volume",
                 timeout,
                 token => GetAllocatedBytesAsync(volumes, volume, token),
                 cancellationToken
@@ -165,17 +170,31 @@ public sealed class VolumeAdmin
         }
 
         IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
-        report = report with { AllocatedBytes = allocatedBytes, Schedule = schedule };
-        if (snapshotUsage is not null)
+        IReadOnlyList<(VolumeSnapshot Snapshot, long? ExclusiveBytes)> snapshots = await ListSnapshotsAsync(
+            volumes,
+            volume,
+            snapshotUsage,
+            cancellationToken
+        );
+        return report with { AllocatedBytes = allocatedBytes, Schedule = schedule, Snapshots = snapshots };
+    }
+
+    /// <summary>Lists a volume's snapshots, each with the bytes that only it uses if those have been counted.</summary>
+    /// <param name="usage">The counts, or null if there are none.</param>
+    private static async Task<IReadOnlyList<(VolumeSnapshot Snapshot, long? ExclusiveBytes)>> ListSnapshotsAsync(
+        VolumePool volumes,
+        VolumeInfo volume,
+        IReadOnlyList<SnapshotUsage>? usage,
+        CancellationToken cancellationToken
+    )
+    {
+        if (usage is not null)
         {
-            return report with
-            {
-                Snapshots = [.. snapshotUsage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))],
-            };
+            return [.. usage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))];
         }
 
         IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(volume, cancellationToken);
-        return report with { Snapshots = [.. snapshots.Select(static snapshot => (snapshot, (long?)null))] };
+        return [.. snapshots.Select(static snapshot => (snapshot, (long?)null))];
     }
 
     /// <summary>Creates a snapshot of volumes atomically, even across pools.</summary>
@@ -199,6 +218,7 @@ public sealed class VolumeAdmin
             pools[pool] = await OpenPoolAsync(pool, cancellationToken);
         }
 
+        // CreateAsync stores its result here, because an action that runs during a freeze cannot return one.
         IReadOnlyList<VolumeSnapshot> created = [];
         if (!freeze)
         {
@@ -259,6 +279,7 @@ public sealed class VolumeAdmin
             return [];
         }
 
+        // The later state is opened, and is asked what has changed in it since the earlier snapshot.
         await using Volume volume = until is null
             ? await volumes.OpenAsync(since.Volume, readOnly: true, cancellationToken)
             : await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", cancellationToken);
@@ -284,18 +305,23 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(source.Pool, cancellationToken);
         VolumeInfo volume = await GetVolumeOrSnapshotAsync(volumes, source, cancellationToken);
-        string? snapshot = source.Snapshot is null ? null : $"{volume.SnapshotId}";
+        string? snapshotId = source.Snapshot is null ? null : $"{volume.SnapshotId}";
+
+        // The size of a diff is not known in advance.
         count.TotalBytes = isDiff ? null : volume.Size;
 
-        await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, count.TotalBytes ?? 0) : null;
+        // The file is opened only if the caller has not passed a stream.
+        await using ExportFileStream? file = stream is null
+            ? ExportFileStream.Open(path, size: count.TotalBytes ?? 0)
+            : null;
         Stream output = stream ?? file!;
         if (isDiff)
         {
-            await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshot, count, cancellationToken);
+            await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, count, cancellationToken);
         }
         else
         {
-            await volumes.Transfer.ExportAsync(volume, output, snapshot, count, cancellationToken);
+            await volumes.Transfer.ExportAsync(volume, output, snapshotId, count, cancellationToken);
         }
 
         bool replaced = file?.Commit() ?? false;
@@ -358,21 +384,46 @@ public sealed class VolumeAdmin
     {
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
         VolumeReport source = await GetAsync(from, countSpace: true, cancellationToken);
-        long snapshotBytes = source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
-        long needed = (source.AllocatedBytes ?? 0) + snapshotBytes;
 
         OsdMap map = await GetClientMapAsync(cancellationToken);
         ulong quota = map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
-        long available = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
+        bool hasQuota = quota > 0;
+        long availableBytes = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
+        ThrowIfCannotMove(from, to, source, availableBytes);
+
+        VolumeMoveOptions options = new()
+        {
+            NewName = to.Name,
+            Force = force,
+            Progress = count,
+            Notices = new NoticeForwarder(_monitors),
+            QuotaDelay = hasQuota ? QuotaDelay : TimeSpan.Zero,
+        };
+        VolumePool origin = await OpenPoolAsync(from.Pool, cancellationToken);
+        VolumeInfo moved = await origin.MoveAsync(source.Volume, destination, options, cancellationToken);
+
+        // Backup policies and their grants refer to pools, so they may be affected by the move.
+        await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
+        return moved;
+    }
+
+    /// <summary>
+    /// Refuses to move a volume that does not fit into the destination pool with its snapshots, or that Kubernetes
+    /// manages. Space that could not be counted is taken as 0.
+    /// </summary>
+    private static void ThrowIfCannotMove(VolumePath from, VolumePath to, VolumeReport source, long availableBytes)
+    {
+        long snapshotBytes = source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
+        long neededBytes = (source.AllocatedBytes ?? 0) + snapshotBytes;
 
         bool isManagedByKubernetes = source.Volume.Labels.ContainsKey("csi/request");
         bool changesPool = from.Pool != to.Pool;
-        if (needed > available && (changesPool || isManagedByKubernetes))
+        if (neededBytes > availableBytes && (changesPool || isManagedByKubernetes))
         {
             throw new AdminException(
                 ErrorCode.QuotaExceeded,
-                $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(needed)}, "
-                    + $"but pool '{to.Pool}' has room for {UnitFormatter.FormatBytes(available)}; "
+                $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(neededBytes)}, "
+                    + $"but pool '{to.Pool}' has room for {UnitFormatter.FormatBytes(availableBytes)}; "
                     + "raise its quota, add disks, or remove what an interrupted move has left"
             );
         }
@@ -384,19 +435,6 @@ public sealed class VolumeAdmin
                 $"cannot move volume {from}: Kubernetes manages it; clone its claim instead"
             );
         }
-
-        VolumeMoveOptions options = new()
-        {
-            NewName = to.Name,
-            Force = force,
-            Progress = count,
-            Notices = new NoticeForwarder(_monitors),
-            QuotaDelay = quota > 0 ? QuotaDelay : TimeSpan.Zero,
-        };
-        VolumePool origin = await OpenPoolAsync(from.Pool, cancellationToken);
-        VolumeInfo moved = await origin.MoveAsync(source.Volume, destination, options, cancellationToken);
-        await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
-        return moved;
     }
 
     /// <summary>Returns the map that the shared client has now, without asking the monitors for a newer one.</summary>
@@ -432,9 +470,8 @@ public sealed class VolumeAdmin
         Pool? pool = map.FindPool(name);
         if (pool is not null)
         {
-            int unavailablePgs = TakeoverProtocol
-                .GetBarrierPgs(map, pool.Id)
-                .Count(pg => IsUnavailable(map.MapPg(pg), pool));
+            IEnumerable<PgId> poolPgs = TakeoverProtocol.GetBarrierPgs(map, pool.Id);
+            int unavailablePgs = poolPgs.Count(pg => IsUnavailable(map.MapPg(pg), pool));
             if (unavailablePgs > 0)
             {
                 return $"I/O blocked: {unavailablePgs} of {pool.PgNum} PGs are below min_size "
@@ -478,6 +515,7 @@ public sealed class VolumeAdmin
     /// <param name="quota">The pool's quota in bytes, or 0 if it has none.</param>
     private async Task<long> GetAvailableBytesAsync(string pool, ulong quota, CancellationToken cancellationToken)
     {
+        // These values apply if the usage cannot be determined: nothing is used, and the free space is unlimited.
         ulong used = 0;
         ulong available = long.MaxValue;
         try
@@ -533,6 +571,9 @@ public sealed class VolumeAdmin
     /// <summary>
     /// Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.
     /// </summary>
+    /// <param name="problem">
+    /// Why I/O to the pool is blocked, or null if it is not. It is evaluated only if the read is slow.
+    /// </param>
     private async Task<T> LimitDuringOutageAsync<T>(
         string pool,
         Lazy<string?> problem,
@@ -554,6 +595,7 @@ public sealed class VolumeAdmin
                 );
             }
 
+            // The pool has no known problem, so the read is merely slow.
             return await reading.WaitAsync(token);
         }
     }

@@ -43,6 +43,9 @@ internal sealed record LoginToken(
         return string.Join('.', parts.Select(static part => Base64Url.EncodeToString(part)));
     }
 
+    /// <summary>
+    /// Parses a token of the form STATEMENT.SIGNATURE.CERTIFICATE, and checks its certificate and signature.
+    /// </summary>
     /// <returns>
     /// Null unless the token is intact, and is signed with a certificate from a CA that the verifier trusts.
     /// </returns>

@@ -57,7 +57,7 @@ public sealed class WebAdmin
     public async Task SetAllowedAsync(string user, bool isAllowed, CancellationToken cancellationToken = default)
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        RequireSetUp(map);
+        ThrowIfNotSetUp(map);
         if (isAllowed && !ClientCaps.Exists(map, user))
         {
             throw new AdminException(
@@ -73,8 +73,11 @@ public sealed class WebAdmin
         }
 
         await EditMonGrantsAsync(grants => grants.Except([GetGrant(user)]), cancellationToken);
+
+        // Removing the user's own grant is not enough if a wildcard grant also matches the name.
         OsdMap updatedMap = await _monitors.GetMapAsync(cancellationToken);
-        if (WebGate.GetDenial(updatedMap, user) is null)
+        bool canStillLogIn = WebGate.GetDenial(updatedMap, user) is null;
+        if (canStillLogIn)
         {
             throw new AdminException(
                 ErrorCode.Refused,
@@ -102,7 +105,7 @@ public sealed class WebAdmin
         Uri address = ParseConsoleUrl(url);
 
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        RequireSetUp(map);
+        ThrowIfNotSetUp(map);
         user ??= _monitors.Identity.Name.ToString();
         string? denial = WebGate.GetDenial(map, user, _monitors.Identity.Credential);
         if (denial is not null)
@@ -159,7 +162,7 @@ public sealed class WebAdmin
         return $"profile gateway user={user}";
     }
 
-    private static void RequireSetUp(OsdMap map)
+    private static void ThrowIfNotSetUp(OsdMap map)
     {
         if (!map.Auth.ContainsKey(Client))
         {

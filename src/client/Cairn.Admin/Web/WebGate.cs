@@ -66,6 +66,8 @@ public sealed class WebGate
         }
 
         WebUser user = Admit(link.User, link.Signer);
+
+        // Revoking or removing a user raises the user's key generation, which invalidates earlier links.
         if (user.Generation != link.Generation)
         {
             throw InvalidLink("has been revoked");
@@ -92,6 +94,7 @@ public sealed class WebGate
         return user == Describe(Map, user.Name, user.Signer);
     }
 
+    /// <summary>Checks whether a user can log in to the console, according to a map.</summary>
     /// <param name="signer">The certificate with which a link was signed, or null.</param>
     /// <returns>Why the user cannot log in, or null.</returns>
     internal static string? GetDenial(OsdMap map, string user, Credential? signer = null)
@@ -102,12 +105,14 @@ public sealed class WebGate
             return $"{printableName} does not exist; create it with 'cairn auth add'";
         }
 
+        // Users can sign links for themselves. Signing one for another user requires full access.
         string issuer = signer?.Name.ToString() ?? user;
         if (issuer != user && !HasFullAccess(map, issuer))
         {
             return $"{issuer} cannot create a login link for {user}; that requires the mon capability 'allow *'";
         }
 
+        // The console makes its calls on behalf of the user, so its own client must be allowed to do that.
         if (MonCaps.GetActAsDenial(map, WebAdmin.Client, user) is not null)
         {
             return $"{user} is not allowed to log in to the console; run 'cairn web allow {user}'";
