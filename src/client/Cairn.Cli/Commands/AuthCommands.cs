@@ -251,6 +251,7 @@ internal static class AuthCommands
             RevokeAsync
         );
 
+    /// <summary>Revokes one certificate or one join token, or all of an entity's if neither ID is given.</summary>
     private static Task RevokeAsync(
         Invocation cli,
         EntityName entity,
@@ -365,6 +366,9 @@ internal static class AuthCommands
         return [issued, revoked];
     }
 
+    /// <summary>
+    /// Formats a client's name, followed by indented lines for its capabilities, tokens and certificates.
+    /// </summary>
     private static IEnumerable<string> FormatClient(ClientInfo client)
     {
         yield return client.Entity;

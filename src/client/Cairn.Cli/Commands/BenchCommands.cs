@@ -47,6 +47,8 @@ internal static class BenchCommands
             var duration = Duration("--duration", "Duration of the run. Default: 10s.", "10s");
             var warmUp = WarmUp;
             var pattern = Pattern("random or sequential.", BenchPattern.Random);
+
+            // A volume benchmark creates no objects, so the required Name and Size are placeholders.
             return Combine([opSize, inFlight, duration, warmUp, pattern], cli => new BenchOptions
             {
                 Name = "",
@@ -222,9 +224,11 @@ internal static class BenchCommands
     /// <param name="pattern">The option for the access pattern, or null if access is always random.</param>
     private static Parameter<BenchOptions> Options(Parameter<int>? objects, Parameter<BenchPattern>? pattern)
     {
+        // Only a benchmark that creates its objects can choose their size and namespaces.
+        bool createsObjects = objects is not null;
         Parameter<long>? size = null;
         Parameter<int>? namespaces = null;
-        if (objects is not null)
+        if (createsObjects)
         {
             size = Bytes("--size", "Object size.", "4MiB", MaxObjectSize);
             namespaces = Integer(
@@ -257,9 +261,10 @@ internal static class BenchCommands
         var warmUp = WarmUp;
         var name = Name;
 
-        // The help text lists the options in this order.
-        Parameter?[] parts = [size, opSize, inFlight, threads, duration, warmUp, objects, pattern, namespaces, name];
-        return Combine([.. parts.OfType<Parameter>()], cli => new BenchOptions
+        // The help text lists the options in this order. Those that this benchmark does not offer are null.
+        Parameter?[] all = [size, opSize, inFlight, threads, duration, warmUp, objects, pattern, namespaces, name];
+        Parameter[] offered = [.. all.OfType<Parameter>()];
+        return Combine(offered, cli => new BenchOptions
         {
             Name = name.Get(cli) ?? "",
             Size = (int)(size?.Get(cli) ?? 0),

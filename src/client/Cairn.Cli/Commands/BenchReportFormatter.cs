@@ -7,6 +7,7 @@ internal static class BenchReportFormatter
 {
     private const int LongestBar = 50;
 
+    /// <summary>Formats the workload, followed by one indented line for each measurement.</summary>
     public static IEnumerable<string> Format(BenchReport report)
     {
         yield return FormatWorkload(report);
@@ -29,7 +30,8 @@ internal static class BenchReportFormatter
             yield return FormatProcess(process);
         }
 
-        if (report.Verified is not null)
+        bool wasVerified = report.Verified is not null;
+        if (wasVerified)
         {
             string firstMismatch = report.Mismatches > 0 ? $": {report.FirstError}" : "";
             yield return $"  verified   {report.Verified} chunks, {report.Mismatches} mismatches{firstMismatch}";

@@ -140,6 +140,9 @@ internal static class ClusterStatusFormatter
         }
     }
 
+    /// <summary>
+    /// Formats the counts of unhealthy objects, if there are any, and then the number of PGs in each state.
+    /// </summary>
     private static IEnumerable<string> FormatPgs(DataSummary data)
     {
         if (data.ObjectsDegraded > 0)
@@ -157,6 +160,7 @@ internal static class ClusterStatusFormatter
             yield return $"{data.ObjectsUnfound}/{data.Objects} objects unfound";
         }
 
+        // The counts are padded to the same width, so that the states line up.
         uint largestCount = data.PgStates.Values.DefaultIfEmpty().Max();
         int width = largestCount.ToString().Length;
         foreach ((string state, uint count) in data.PgStates)

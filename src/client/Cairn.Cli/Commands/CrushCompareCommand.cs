@@ -111,6 +111,7 @@ internal static class CrushCompareCommand
         return inputs;
     }
 
+    /// <summary>Formats the estimate. The amount of data and the duration are omitted if they are null.</summary>
     private static IEnumerable<string> Format(DataMovementEstimate movement, double? movedBytes, double? seconds)
     {
         double idealPercent = movement.Ideal * 100;

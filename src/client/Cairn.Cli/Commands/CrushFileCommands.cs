@@ -200,6 +200,7 @@ internal static class CrushFileCommands
         return weights;
     }
 
+    /// <summary>Parses the three words of a layer, such as "rack straw2 20".</summary>
     private static CrushLayer ParseLayer(string[] words)
     {
         if (words is not [var type, var algorithmName, var sizeText])

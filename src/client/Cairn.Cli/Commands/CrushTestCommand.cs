@@ -36,6 +36,7 @@ internal static class CrushTestCommand
         );
     }
 
+    /// <summary>Creates the options that select what is mapped, and the flags that select what is printed.</summary>
     private static Parameter<CrushTestOptions> TestOptions()
     {
         Parameter<CrushTestOptions> inputs = InputOptions();

@@ -105,6 +105,10 @@ internal static class DevCommands
         await cli.Show(status, _ => FormatWelcome(cluster, status, elapsed, loginLink));
     }
 
+    /// <summary>
+    /// Formats the text that `cairn dev up` prints: some commands to try, and the link to the web console if there is
+    /// one.
+    /// </summary>
     private static IEnumerable<string> FormatWelcome(
         DevClusterAdmin cluster,
         DevClusterStatus status,
@@ -191,9 +195,12 @@ internal static class DevCommands
             DownAsync
         );
 
+    /// <summary>
+    /// Stops the dev cluster, and reports whether its directory was removed. --keep overrides --purge.
+    /// </summary>
     private static async Task DownAsync(Invocation cli, DevClusterAdmin cluster, bool purge, bool keep)
     {
-        // Without either flag, the directory is removed unless the user chose it.
+        // Null selects the default: the directory is removed unless the user chose it with 'dev up --dir'.
         bool? removeDirectory = null;
         if (keep)
         {

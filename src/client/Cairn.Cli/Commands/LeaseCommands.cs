@@ -87,14 +87,18 @@ internal static class LeaseCommands
         await using IObjectWatch watch = await files.Pool.WatchAsync(request.Name, cancellationToken: cli.Token);
         cli.Notify($"watching '{PrintableText.Sanitize(request.Name)}'");
 
-        await foreach (WatchEvent next in watch.WithCancellation(cli.Token))
+        await foreach (WatchEvent received in watch.WithCancellation(cli.Token))
         {
-            NotificationView notification = new(next.IsMissed, next.Sender, ToText(next.Payload));
+            NotificationView notification = new(received.IsMissed, received.Sender, ToText(received.Payload));
             await cli.Show(notification, FormatNotification);
-            next.Acknowledge(reply);
+            received.Acknowledge(reply);
         }
     }
 
+    /// <summary>
+    /// Validates the arguments of `cairn watch`. Returns null if none of them refers to an object, so that the cluster
+    /// is watched instead.
+    /// </summary>
     private static ObjectWatchRequest? CreateWatchRequest(
         string? name,
         string? pool,
@@ -137,6 +141,9 @@ internal static class LeaseCommands
     private static IEnumerable<string> FormatWatchers(IReadOnlyList<WatcherView> watchers) =>
         TextTable.Format("ID|ENTITY|CLIENT", watchers, static watcher => [watcher.Id, watcher.Entity, watcher.Client]);
 
+    /// <summary>
+    /// Notifies the watchers of an object, and prints their replies. The command fails if a watcher times out.
+    /// </summary>
     private static async Task NotifyAsync(
         Invocation cli,
         string name,
@@ -198,11 +205,13 @@ internal static class LeaseCommands
             ? await LockOrFailAsync(pool, name, options, cli.Token)
             : await pool.LockAsync(name, options, cli.Token);
 
-        if (command is [])
+        bool holdsUntilInterrupted = command is [];
+        if (holdsUntilInterrupted)
         {
             await ShowAcquiredLockAsync(cli, pool, name, held);
         }
 
+        // If there is no program, the runner only waits until the user interrupts it or the lock is lost.
         cli.ExitStatus = await LockedCommandRunner.RunAsync(held, command!, cli.Token);
     }
 

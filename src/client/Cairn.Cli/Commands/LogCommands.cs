@@ -57,12 +57,12 @@ internal static class LogCommands
                 "Maximum number of entries to show. The most recent entries are shown."
             );
             return Combine([text, since, until, entity, type, last], cli => new LogFilter(
-                string.Join(' ', text.Get(cli)!),
-                since.Get(cli),
-                until.Get(cli),
-                entity.Get(cli) ?? "",
-                Enum.Parse<LogRecordType>(type.Get(cli) ?? "any", ignoreCase: true),
-                last.Get(cli)
+                Text: string.Join(' ', text.Get(cli)!),
+                Since: since.Get(cli),
+                Until: until.Get(cli),
+                Entity: entity.Get(cli) ?? "",
+                Type: Enum.Parse<LogRecordType>(type.Get(cli) ?? "any", ignoreCase: true),
+                Last: last.Get(cli)
             ));
         }
     }
@@ -266,6 +266,9 @@ internal static class LogCommands
             [crash.Id, crash.Times, crash.Archived ? "yes" : "no", crash.Reason]
         );
 
+    /// <summary>
+    /// Formats a crash report: its reason, its stack trace, and the daemon's last log lines or where to find them.
+    /// </summary>
     private static IEnumerable<string> FormatCrash(CrashInfo crash)
     {
         static string Indent(string line) => $"    {line}";
@@ -290,6 +293,7 @@ internal static class LogCommands
         }
         else
         {
+            // The systemd unit of osd.3 is cairn-osd@3.
             string unit = crash.Daemon.Replace('.', '@');
             lines.Add($"for recent log lines, run this on the daemon's host: journalctl -u cairn-{unit}");
         }

@@ -144,6 +144,7 @@ internal static class MonitorCommands
             return "joining";
         }
 
+        // Reachable is set only if the monitor was probed directly, for lack of a report from the leader.
         if (monitor.Reachable is not null)
         {
             return monitor.Reachable.Value ? "alive" : "unreachable";

@@ -88,6 +88,7 @@ internal static class ObjectCommands
             RemoveAsync
         );
 
+    /// <summary>Uploads a file or standard input as one object or, with -r, each file of a directory tree.</summary>
     private static async Task PutAsync(
         Invocation cli,
         string path,
@@ -113,21 +114,25 @@ internal static class ObjectCommands
 
         name ??= GetLastComponent(path);
 
-        // The file is opened first, so that a missing one is reported without contacting the cluster.
-        await using Stream? source = recursive ? null : FileTransfer.OpenSource(path);
-        FileTransfer opened = await selection.OpenAsync(cli);
-        FileTransfer files = opened with { IsStriped = striped };
+        if (recursive)
+        {
+            FileTransfer tree = await OpenForUploadAsync(cli, selection, striped);
+            await TransferAsync(cli, "uploaded", name, count => tree.UploadTreeAsync(path, count, cli.Token));
+            return;
+        }
 
-        if (source is null)
-        {
-            await TransferAsync(cli, "uploaded", name, count => files.UploadTreeAsync(path, count, cli.Token));
-        }
-        else
-        {
-            await TransferAsync(cli, "uploaded", name, count =>
-                files.UploadAsync(source, name, keepMode: !isStandardInput, count, cli.Token)
-            );
-        }
+        // The file is opened first, so that a missing one is reported without contacting the cluster.
+        await using Stream source = FileTransfer.OpenSource(path);
+        FileTransfer files = await OpenForUploadAsync(cli, selection, striped);
+        await TransferAsync(cli, "uploaded", name, count =>
+            files.UploadAsync(source, name, keepMode: !isStandardInput, count, cli.Token)
+        );
+    }
+
+    private static async Task<FileTransfer> OpenForUploadAsync(Invocation cli, PoolSelection selection, bool striped)
+    {
+        FileTransfer files = await selection.OpenAsync(cli);
+        return files with { IsStriped = striped };
     }
 
     /// <summary>Returns the name of a file or directory, even if its path is "." or ends with a slash.</summary>
@@ -137,6 +142,9 @@ internal static class ObjectCommands
         return Path.GetFileName(Path.TrimEndingDirectorySeparator(fullPath));
     }
 
+    /// <summary>
+    /// Downloads an object to a file or standard output or, with -r, all selected objects into a directory.
+    /// </summary>
     private static async Task GetAsync(
         Invocation cli,
         string name,
@@ -159,7 +167,10 @@ internal static class ObjectCommands
             return;
         }
 
+        // By default, the file is named after the last component of the object's full name.
         path ??= Path.GetFileName(files.Prefix + name);
+
+        // Standard output receives only the data, without a progress bar or a summary.
         if (StandardOutput.IsStandardOutputPath(path))
         {
             await files.DownloadAsync(name, new StandardOutput(), cli.Token);
@@ -224,6 +235,10 @@ internal static class ObjectCommands
         return lines;
     }
 
+    /// <summary>
+    /// Removes the named objects or, with -r, all that have the prefix. If a named object does not exist, the others
+    /// are still removed before the command fails.
+    /// </summary>
     private static async Task RemoveAsync(Invocation cli, string[]? names, bool recursive, PoolSelection selection)
     {
         bool hasNames = names!.Length > 0;
@@ -238,12 +253,12 @@ internal static class ObjectCommands
 
         // Null selects all objects that have the prefix.
         string[]? selected = recursive ? null : names;
-        (int removed, IReadOnlyCollection<string> missing) = await files.RemoveAsync(selected, cli.Token);
+        (int removed, IReadOnlyCollection<string> notFoundErrors) = await files.RemoveAsync(selected, cli.Token);
         await cli.Show(new RemoveResultView(removed), _ => [$"removed {Pluralize(removed, "object")}"]);
 
-        if (missing.Count > 0)
+        if (notFoundErrors.Count > 0)
         {
-            throw new AdminException(ErrorCode.ObjectNotFound, string.Join("; ", missing));
+            throw new AdminException(ErrorCode.ObjectNotFound, string.Join("; ", notFoundErrors));
         }
     }
 

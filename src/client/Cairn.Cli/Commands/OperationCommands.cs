@@ -119,6 +119,7 @@ internal static class OperationCommands
     private static string FormatTarget(OperationInfo operation) =>
         operation.Host.Length > 0 ? operation.Host : FormatOsds(operation, separator: ",");
 
+    /// <summary>Describes the outcome of an operation, and what the user should do next.</summary>
     private static string FormatResult(OperationInfo operation)
     {
         if (operation.State != OperationState.Completed)

@@ -195,6 +195,7 @@ internal static class PgCommands
             (cli, pg) => cli.ShowAsync(cli.Admin.Pgs.ListInconsistentAsync(pg, cli.Token), FormatInconsistentPg)
         );
 
+    /// <summary>Formats a table of a PG's bad replicas, and a note if the primary could not list all of them.</summary>
     private static IEnumerable<string> FormatInconsistentPg(InconsistentPg pg)
     {
         List<string> lines = [];
@@ -203,6 +204,7 @@ internal static class PgCommands
             lines.AddRange(FormatBadReplicas(pg.Objects));
         }
 
+        // The error count includes the bad replicas of objects that are not in the list.
         long listed = pg.Objects.Sum(static info => (long)info.Copies.Count);
         long unlisted = pg.Errors - listed;
         if (unlisted > 0)

@@ -133,6 +133,7 @@ internal static class PoolCommands
             ? $"pool '{plan.Pool}' will be scaled up to {plan.Next} PGs"
             : $"pool '{plan.Pool}' cannot be scaled to {plan.Next} PGs yet: {plan.BlockedBy}";
 
+    /// <summary>Creates the options of `cairn pool create` that determine how the pool stores its objects.</summary>
     private static Parameter<PoolLayout> Layout()
     {
         Parameter<uint?> pgs = Value<uint?>(

@@ -128,6 +128,9 @@ internal static class StatusCommands
         );
     }
 
+    /// <summary>
+    /// Shows the load of the cluster. On a terminal, the screen is redrawn until the user interrupts the command.
+    /// </summary>
     private static async Task ShowTopAsync(Invocation cli, int rows, bool once)
     {
         bool isLive = !once && !cli.IsJson && !Console.IsOutputRedirected;

@@ -17,6 +17,10 @@ internal static class CommandFactory
     }
 
     /// <summary>Defines a command whose handler reads the values of the parameters itself.</summary>
+    /// <param name="names">The name of the command, followed by its aliases, separated by spaces.</param>
+    /// <param name="description">The help text.</param>
+    /// <param name="parameters">The arguments and options.</param>
+    /// <param name="run">The handler.</param>
     /// <remarks>
     /// The generic overloads read the values in the order of the parameters, and pass them to the handler.
     /// </remarks>
@@ -136,6 +140,8 @@ internal static class CommandFactory
             }
 
             await run(cli);
+
+            // A handler can report a failure without throwing, or pass on the exit status of a program that it ran.
             return cli.HasFailed ? ExitCode.Failed : cli.ExitStatus;
         }
         catch (Exception e)

@@ -21,15 +21,18 @@ internal static class CommandLine
     /// </param>
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error, CairnAdmin? admin = null)
     {
+        // A command in Ceph's syntax is translated, unless it only has a hint that names the Cairn command.
         string? cephHint = CephAliases.FindHint(args);
         if (cephHint is null)
         {
             args = CephAliases.Translate(args) ?? args;
         }
 
-        RootCommand root = CreateRootCommand();
-        ParseResult parsed = root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        ParserConfiguration withoutResponseFiles = new() { ResponseFileTokenReplacer = null };
+        ParseResult parsed = CreateRootCommand().Parse(args, withoutResponseFiles);
         bool isJson = IsJsonRequested(parsed);
+
+        // The hint is printed only after parsing, because it must be in the requested output format.
         if (cephHint is not null)
         {
             return ErrorPrinter.Write(ErrorCode.Usage, cephHint, error, isJson);

@@ -11,6 +11,7 @@ internal static class CommandSuggester
     /// </summary>
     private const int MinLengthForTwoEdits = 4;
 
+    /// <summary>Builds the error for a mistyped command, with suggestions for what the user may have meant.</summary>
     /// <returns>The error, with the command group that was searched, or null if all commands are known.</returns>
     public static UsageError? DescribeUnknownCommand(ParseResult parsed, string[] args)
     {
@@ -30,6 +31,7 @@ internal static class CommandSuggester
         string typed = string.Join(' ', [.. path, unknown]);
         string message = $"unknown command '{typed}'";
 
+        // The word is probably a typo. If no command of this group resembles it, it may belong to another group.
         string[] candidates = FindSimilarSubcommands(group, path, unknown);
         if (candidates.Length == 0)
         {
@@ -110,21 +112,25 @@ internal static class CommandSuggester
     /// </summary>
     internal static int GetEditDistance(string from, string to)
     {
-        // After round i, row[j] is the distance between from[..i] and to[..j].
-        int[] row = [.. Enumerable.Range(0, to.Length + 1)];
+        // The table of distances is computed one row at a time. Element j of row i is the distance between from[..i]
+        // and to[..j]. In row 0, that distance is j insertions.
+        int[] previousRow = [.. Enumerable.Range(0, to.Length + 1)];
         for (int i = 1; i <= from.Length; i++)
         {
-            int diagonal = row[0];
+            int[] row = new int[to.Length + 1];
             row[0] = i;
             for (int j = 1; j <= to.Length; j++)
             {
-                int substitution = diagonal + (from[i - 1] == to[j - 1] ? 0 : 1);
-                int insertionOrDeletion = Math.Min(row[j], row[j - 1]) + 1;
-                diagonal = row[j];
-                row[j] = Math.Min(substitution, insertionOrDeletion);
+                bool isSameLetter = from[i - 1] == to[j - 1];
+                int bySubstitution = previousRow[j - 1] + (isSameLetter ? 0 : 1);
+                int byDeletion = previousRow[j] + 1;
+                int byInsertion = row[j - 1] + 1;
+                row[j] = Math.Min(bySubstitution, Math.Min(byDeletion, byInsertion));
             }
+
+            previousRow = row;
         }
 
-        return row[^1];
+        return previousRow[^1];
     }
 }

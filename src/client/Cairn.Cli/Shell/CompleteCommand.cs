@@ -53,22 +53,31 @@ internal static class CompleteCommand
         CancellationToken cancellationToken
     )
     {
-        if (!TrySplit(line, out string before, out string word) || word.StartsWith('-'))
+        if (!TrySplit(line, out string precedingArguments, out string partialWord))
         {
             return [];
         }
 
-        ParseResult parsed = root.Parse(before);
-        Symbol? parameter = FindParameterAtCursor(parsed);
+        bool isTypingOption = partialWord.StartsWith('-');
+        if (isTypingOption)
+        {
+            return [];
+        }
 
-        using CancellationTokenSource timer = new(timeout, TimeProvider.System);
-        using CancellationTokenRegistration interrupt = cancellationToken.Register(timer.Cancel);
+        ParseResult parsed = root.Parse(precedingArguments);
+        string? parameterName = FindParameterAtCursor(parsed)?.Name.TrimStart('-');
+
+        // The lookup ends at the timeout or when the user interrupts it, whichever comes first.
+        using CancellationTokenSource deadline = new(timeout, TimeProvider.System);
+        using CancellationTokenRegistration interrupt = cancellationToken.Register(deadline.Cancel);
+
+        // The user is in the middle of typing, so notices and failures are not printed.
         parsed.InvocationConfiguration.Error = TextWriter.Null;
         try
         {
-            await using Invocation cli = new(parsed, timer.Token);
-            IEnumerable<string> names = await ListNamesAsync(cli, parameter?.Name.TrimStart('-'), word);
-            return names.Where(name => name.StartsWith(word, StringComparison.Ordinal));
+            await using Invocation cli = new(parsed, deadline.Token);
+            IEnumerable<string> names = await ListNamesAsync(cli, parameterName, partialWord);
+            return names.Where(name => name.StartsWith(partialWord, StringComparison.Ordinal));
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or InvalidOperationException)
         {
@@ -114,6 +123,7 @@ internal static class CompleteCommand
             }
         }
 
+        // No option is waiting for a value, so the word belongs to the first argument that can take another one.
         foreach (Argument argument in command.Arguments)
         {
             int valueCount = parsed.GetResult(argument)?.Tokens.Count ?? 0;
@@ -137,7 +147,9 @@ internal static class CompleteCommand
 
             case "volume"
             or "snapshot":
-                string? typedPool = word.Split('/') is [var poolName, _] ? poolName : null;
+                // Once the user has typed "POOL/", only that pool is listed. Null lists all pools.
+                string[] pathParts = word.Split('/');
+                string? typedPool = pathParts.Length == 2 ? pathParts[0] : null;
                 IReadOnlyList<VolumeReport> volumes = await cli.Admin.Volumes.ListAsync(typedPool, cli.Token);
                 return volumes.Select(static report => $"{report.Volume}");
 

@@ -20,6 +20,7 @@ internal static class ErrorPrinter
             return Write(ErrorCode.Interrupted, "interrupted", error, isJson);
         }
 
+        // The reader of the output has exited, as in `cairn ls | head`, which needs no message.
         if (StandardOutput.IsBrokenPipe(cause))
         {
             return ExitCode.BrokenPipe;

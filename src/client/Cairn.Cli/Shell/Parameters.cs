@@ -127,7 +127,9 @@ internal static class Parameters
         return Value(usage, description, Parse).Default(defaultValue);
     }
 
-    /// <summary>Rejects paths that would lead .NET to a file that the user does not mean.</summary>
+    /// <summary>
+    /// Parses the path of a local file, and rejects one that would lead .NET to a file that the user does not mean.
+    /// </summary>
     public static string ParseLocalPath(string text)
     {
         if (text.Length == 0)

@@ -96,7 +96,9 @@ internal static class PastTimeParser
     private static DateTimeOffset ToLocalDateTimeOffset(DateTime time) =>
         new(time, TimeZoneInfo.Local.GetUtcOffset(time));
 
-    /// <summary>Parses a date, "today", "yesterday" or the name of a weekday.</summary>
+    /// <summary>
+    /// Parses a date, "today", "yesterday" or the name of a weekday. Returns null for any other text.
+    /// </summary>
     private static DateTime? ParseDay(string day, DateTimeOffset now)
     {
         CultureInfo culture = CultureInfo.InvariantCulture;

@@ -48,36 +48,12 @@ internal sealed class StandardOutput : Stream
     public static TextWriter OpenText() =>
         new EscapingTextWriter(new StreamWriter(new StandardOutput()) { AutoFlush = true });
 
-    public override unsafe void Write(ReadOnlySpan<byte> buffer)
+    public override void Write(ReadOnlySpan<byte> buffer)
     {
         while (!buffer.IsEmpty)
         {
-            if (!IsOpen)
-            {
-                throw new IOException("cannot write to standard output: it is closed");
-            }
-
-            nint written;
-            fixed (byte* start = buffer)
-            {
-                written = Libc.write(Descriptor, start, buffer.Length);
-            }
-
-            int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
-            if (error == WouldBlock)
-            {
-                WaitUntilWritable();
-            }
-            else if (error is not 0 and not Interrupted)
-            {
-                string reason = Marshal.GetPInvokeErrorMessage(error);
-                throw new IOException($"cannot write to standard output: {reason}", error);
-            }
-
-            if (written > 0)
-            {
-                buffer = buffer[(int)written..];
-            }
+            int written = WriteSome(buffer);
+            buffer = buffer[written..];
         }
     }
 
@@ -90,6 +66,40 @@ internal sealed class StandardOutput : Stream
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
     public override void SetLength(long value) => throw new NotSupportedException();
+
+    /// <summary>Calls write(2) once.</summary>
+    /// <returns>The number of bytes written, which is 0 if the caller has to try again.</returns>
+    private static unsafe int WriteSome(ReadOnlySpan<byte> buffer)
+    {
+        if (!IsOpen)
+        {
+            throw new IOException("cannot write to standard output: it is closed");
+        }
+
+        nint written;
+        fixed (byte* start = buffer)
+        {
+            written = Libc.write(Descriptor, start, buffer.Length);
+        }
+
+        if (written >= 0)
+        {
+            return (int)written;
+        }
+
+        int error = Marshal.GetLastPInvokeError();
+        if (error == WouldBlock)
+        {
+            WaitUntilWritable();
+        }
+        else if (error is not 0 and not Interrupted)
+        {
+            string reason = Marshal.GetPInvokeErrorMessage(error);
+            throw new IOException($"cannot write to standard output: {reason}", error);
+        }
+
+        return 0;
+    }
 
     private static void WaitUntilWritable()
     {

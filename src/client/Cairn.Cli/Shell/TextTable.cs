@@ -11,6 +11,7 @@ internal static class TextTable
     private const string ColumnSeparator = "  ";
     private const char RightAlignMarker = '>';
 
+    /// <summary>Returns the lines of a table: the header, and then one line for each row.</summary>
     /// <param name="header">
     /// The column titles, separated by '|'. A title that starts with '>' is right-aligned, as numbers are.
     /// </param>

@@ -31,6 +31,24 @@ internal static class TransferProgress
         return new TransferView(count.Files, count.Bytes, Math.Round(elapsed.TotalSeconds, 3));
     }
 
+    /// <summary>Like <see cref="RunAsync"/>, but also returns the result of the transfer.</summary>
+    public static async Task<(T Result, TransferView Moved)> RunForResultAsync<T>(
+        Invocation cli,
+        string title,
+        Func<TransferCounter, Task<T>> transfer
+    )
+    {
+        T result = default!;
+        TransferView moved = await RunAsync(cli, title, async count =>
+        {
+            result = await transfer(count);
+        });
+        return (result, moved);
+    }
+
+    /// <summary>
+    /// Draws a progress bar until the transfer has ended. A failure of the transfer is left to the caller.
+    /// </summary>
     private static async Task ShowProgressBarAsync(string title, TransferCounter count, Task running, TimeProvider time)
     {
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new StderrConsoleOutput() });

@@ -74,6 +74,7 @@ internal static class AttachCommands
             AttachAsync
         );
 
+    /// <summary>Attaches a volume to this host as a block device, and prints the path of the device.</summary>
     private static async Task AttachAsync(
         Invocation cli,
         VolumePath path,
@@ -81,10 +82,10 @@ internal static class AttachCommands
         bool breakLock,
         bool shared,
         string? keyFile,
-        VolumeAttachOptions guest
+        VolumeAttachOptions vmOptions
     )
     {
-        using ITimer notice = cli.Time.CreateTimer(
+        using ITimer slowAttachNotice = cli.Time.CreateTimer(
             _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"),
             state: null,
             dueTime: NoticeDelay,
@@ -92,12 +93,12 @@ internal static class AttachCommands
         );
 
         byte[]? key = keyFile is null ? null : EncryptionCommands.ReadKey(keyFile);
-        if (key is not null && guest.VirtualMachine is not null)
+        if (key is not null && vmOptions.VirtualMachine is not null)
         {
             throw Usage("--key-file cannot be combined with --vm");
         }
 
-        VolumeAttachOptions options = guest with
+        VolumeAttachOptions options = vmOptions with
         {
             IsReadOnly = readOnly,
             IsShared = shared,
@@ -105,6 +106,8 @@ internal static class AttachCommands
             Passphrase = key,
         };
 
+        // The local cairn-nbd attaches the volume. This process needs its own connection to the cluster only if there
+        // is a key, because an empty volume must then be formatted with LUKS first.
         VolumeAttachment attachment;
         if (key is null)
         {
@@ -222,6 +225,10 @@ internal static class AttachCommands
         return Combine(flags, GetSetFlags);
     }
 
+    /// <summary>
+    /// Replaces this process with `cairn-nbd`, passing on the cluster, the identity and the options. It never returns
+    /// normally.
+    /// </summary>
     private static Task Serve(
         Invocation cli,
         string[]? volumes,

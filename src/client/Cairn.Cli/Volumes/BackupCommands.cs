@@ -198,6 +198,7 @@ internal static class BackupCommands
             AddPolicyAsync
         );
 
+    /// <summary>Adds a backup policy, and reports how many volumes it currently selects.</summary>
     private static async Task AddPolicyAsync(
         Invocation cli,
         string name,
@@ -213,8 +214,8 @@ internal static class BackupCommands
             throw Usage("specify a pool or a volume with --from");
         }
 
-        int distinctLabels = labels.DistinctBy(static label => label.Key).Count();
-        if (distinctLabels < labels.Length)
+        bool hasRepeatedKey = labels.DistinctBy(static label => label.Key).Count() < labels.Length;
+        if (hasRepeatedKey)
         {
             throw Usage("a label can have only one value");
         }
@@ -285,11 +286,9 @@ internal static class BackupCommands
         BackupCatalog catalog = await OpenAsync(cli);
         (_, VolumeInfo volume) = await FindAsync(cli, path);
 
-        IReadOnlyList<BackupResult> results = [];
-        await TransferProgress.RunAsync(cli, path.Name, async count =>
-        {
-            results = await catalog.CreateAsync(target, volume, isFull, count, cli.Token);
-        });
+        (IReadOnlyList<BackupResult> results, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
+            catalog.CreateAsync(target, volume, isFull, count, cli.Token)
+        );
 
         await cli.Show(results, static all => all.Select(FormatResult));
     }
@@ -384,15 +383,17 @@ internal static class BackupCommands
             VerifyAsync
         );
 
+    /// <summary>
+    /// Verifies backups, and prints their problems. The command fails if one has a problem, or if there are none.
+    /// </summary>
     private static async Task VerifyAsync(Invocation cli, RepositoryArguments repository, string[]? ids)
     {
         using BackupRepository target = await OpenRepositoryAsync(cli, repository);
 
-        IReadOnlyList<BackupVerification> results = [];
-        TransferView read = await TransferProgress.RunAsync(cli, "verify", async count =>
-        {
-            results = await target.VerifyAsync(ids ?? [], count, cli.Token).ToListAsync(cli.Token);
-        });
+        async Task<IReadOnlyList<BackupVerification>> VerifyAllAsync(TransferCounter count) =>
+            await target.VerifyAsync(ids ?? [], count, cli.Token).ToListAsync(cli.Token);
+
+        var (results, read) = await TransferProgress.RunForResultAsync(cli, "verify", VerifyAllAsync);
 
         BackupVerification[] failures = [.. results.Where(static result => result.Problem != "")];
         cli.HasFailed = failures.Length > 0 || results.Count == 0;
@@ -420,6 +421,7 @@ internal static class BackupCommands
             RestoreAsync
         );
 
+    /// <summary>Restores a backup either to a new volume or to a file, which can be standard output.</summary>
     private static async Task RestoreAsync(
         Invocation cli,
         RepositoryArguments repository,
@@ -438,29 +440,52 @@ internal static class BackupCommands
         }
 
         BackupInfo backup = await target.GetAsync(id, cli.Token);
-        bool isStandardOutput = file is not null && StandardOutput.IsStandardOutputPath(file);
-        await using Stream? output = isStandardOutput ? new StandardOutput() : null;
-
-        async Task TransferAsync(TransferCounter count)
+        if (volume is not null)
         {
-            if (volume is null)
-            {
-                await BackupAdmin.RestoreAsync(target, backup, file!, output, count, cli.Token);
-            }
-            else
-            {
-                VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
-                await target.RestoreAsync(backup, pool, volume.Name, count, cli.Token);
-            }
+            await RestoreToVolumeAsync(cli, target, backup, id, volume);
         }
+        else
+        {
+            await RestoreToFileAsync(cli, target, backup, id, file!);
+        }
+    }
 
-        TransferView moved = await TransferProgress.RunAsync(cli, id, TransferAsync);
+    private static async Task RestoreToVolumeAsync(
+        Invocation cli,
+        BackupRepository target,
+        BackupInfo backup,
+        string id,
+        VolumePath volume
+    )
+    {
+        TransferView moved = await TransferProgress.RunAsync(cli, id, async count =>
+        {
+            VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
+            await target.RestoreAsync(backup, pool, volume.Name, count, cli.Token);
+        });
+        await VolumeTransferCommands.ShowTransfer(cli, moved, $"restored backup {id} to {volume}: {moved.Throughput}");
+    }
+
+    /// <summary>Writes a backup as a raw image to a file, a device or standard output.</summary>
+    private static async Task RestoreToFileAsync(
+        Invocation cli,
+        BackupRepository target,
+        BackupInfo backup,
+        string id,
+        string file
+    )
+    {
+        // Without a stream, the library opens the file itself.
+        bool isStandardOutput = StandardOutput.IsStandardOutputPath(file);
+        await using Stream? output = isStandardOutput ? new StandardOutput() : null;
+        TransferView moved = await TransferProgress.RunAsync(cli, id, count =>
+            BackupAdmin.RestoreAsync(target, backup, file, output, count, cli.Token)
+        );
 
         // If the image goes to standard output, a summary would corrupt it.
         if (!isStandardOutput)
         {
-            string destination = file ?? $"{volume}";
-            string message = $"restored backup {id} to {destination}: {moved.Throughput}";
+            string message = $"restored backup {id} to {file}: {moved.Throughput}";
             await VolumeTransferCommands.ShowTransfer(cli, moved, message);
         }
     }
@@ -510,6 +535,9 @@ internal static class BackupCommands
         );
     }
 
+    /// <summary>
+    /// Formats the plan of an adoption: the backups that are kept, the data that is deleted, and how to confirm it.
+    /// </summary>
     private static IEnumerable<string> FormatAdoption(BackupAdoption adoption)
     {
         if (adoption.Chains.Count == 0)
@@ -517,18 +545,24 @@ internal static class BackupCommands
             return ["there is nothing to adopt"];
         }
 
-        IEnumerable<string> emptyChains = adoption.Chains.Where(chain =>
-            !adoption.Backups.Any(backup => backup.Id.StartsWith(chain, StringComparison.Ordinal))
+        IEnumerable<string> lostWarnings = adoption.Lost.Select(static id =>
+            $"the records of backup {id} are missing, so it will be removed with its data"
         );
+
+        // A chain is the prefix that the IDs of one volume's backups share.
+        bool HasBackups(string chain) =>
+            adoption.Backups.Any(backup => backup.Id.StartsWith(chain, StringComparison.Ordinal));
+
+        IEnumerable<string> emptyChains = adoption.Chains.Where(chain => !HasBackups(chain));
+        IEnumerable<string> emptyChainWarnings = emptyChains.Select(static chain =>
+            $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"
+        );
+
         return
         [
             .. FormatBackups(adoption.Backups),
-            .. adoption.Lost.Select(static id =>
-                $"the records of backup {id} are missing, so it will be removed with its data"
-            ),
-            .. emptyChains.Select(static chain =>
-                $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"
-            ),
+            .. lostWarnings,
+            .. emptyChainWarnings,
             "a backup of these volumes that is not listed will lose its data",
             $"if none is missing, repeat the command with --confirm {adoption.Code}",
         ];

@@ -87,6 +87,7 @@ internal static class SnapshotCommands
             CreateAsync
         );
 
+    /// <summary>Snapshots volumes atomically. The first path gives all snapshots their name, if it has one.</summary>
     private static async Task CreateAsync(Invocation cli, VolumePath[] paths, bool freeze)
     {
         string? name = paths[0].Snapshot;
@@ -195,6 +196,9 @@ internal static class SnapshotCommands
         return [line];
     }
 
+    /// <summary>
+    /// Restores a volume to a snapshot, which is either named in the path or is the newest one at the given time.
+    /// </summary>
     private static async Task RestoreAsync(Invocation cli, VolumePath path, DateTimeOffset? time, bool force)
     {
         bool hasSnapshot = path.Snapshot is not null;
@@ -209,21 +213,31 @@ internal static class SnapshotCommands
             ? await pool.Snapshots.GetAsync(path.Name, path.Snapshot!, cli.Token)
             : await pool.Snapshots.FindAsync(path.Name, time.Value, cli.Token);
 
-        VolumeSnapshot? before = null;
-        await TransferProgress.RunAsync(cli, path.Name, async count =>
-        {
-            before = await pool.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", force, count, cli.Token);
-        });
+        // The restore saves the volume's previous contents as an undo snapshot, which is null if none was needed.
+        (VolumeSnapshot? undo, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
+            pool.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", force, count, cli.Token)
+        );
+        await ShowRestoreAsync(cli, pool, target, undo);
+    }
 
-        // The volume may have been renamed in the meantime, and its old name may belong to another one.
-        VolumeInfo restored = before?.Volume ?? await pool.GetAsync(target.Volume, cli.Token);
-        RestoreResultView result = RestoreResultView.From(restored, target, before);
+    /// <summary>Reports a completed restore, and how to undo it if that is possible.</summary>
+    private static async Task ShowRestoreAsync(
+        Invocation cli,
+        VolumePool pool,
+        VolumeSnapshot target,
+        VolumeSnapshot? undo
+    )
+    {
+        // The volume may have been renamed during the restore, so its name is not taken from the command line.
+        VolumeInfo restored = undo?.Volume ?? await pool.GetAsync(target.Volume, cli.Token);
+        RestoreResultView result = RestoreResultView.From(restored, target, undo);
 
         string created = FormatTimestamp(result.CreatedUnixMs);
         string message = $"restored volume {result.Volume} to snapshot {result.Snapshot} ({created})";
-        if (before is not null && before.Id != target.Id)
+        bool canUndo = undo is not null && undo.Id != target.Id;
+        if (canUndo)
         {
-            message += $"; to undo, run 'cairn volume restore {before}'";
+            message += $"; to undo, run 'cairn volume restore {undo}'";
         }
 
         await cli.Show(result, _ => [message]);

@@ -39,24 +39,28 @@ internal static class VmCommands
             ShowDiskAsync
         );
 
+    /// <summary>
+    /// Prints libvirt's disk element for a volume or snapshot, with a warning if libvirt may not support it.
+    /// </summary>
     private static async Task ShowDiskAsync(
         Invocation cli,
         VolumePath path,
-        string? target,
+        string? guestDiskName,
         bool readOnly,
         bool shared,
-        string? server
+        string? nbdServer
     )
     {
         (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
         if (path.Snapshot is not null)
         {
+            // The disk refers to the volume as it appears in the snapshot.
             VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(volume, path.Snapshot, cli.Token);
             volume = snapshot.Volume;
         }
 
-        string xml = Libvirt.FormatDisk(volume, target ?? "vda", readOnly, shared, server);
-        if (server is not null)
+        string xml = Libvirt.FormatDisk(volume, guestDiskName ?? "vda", readOnly, shared, nbdServer);
+        if (nbdServer is not null)
         {
             cli.Notify(
                 "libvirt before 9.2 ignores <reconnect>, and its guests then get I/O errors when the server restarts"

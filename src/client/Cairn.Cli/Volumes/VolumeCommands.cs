@@ -416,6 +416,7 @@ internal static class VolumeCommands
             UnpublishAsync
         );
 
+    /// <summary>Ends a client's access to a published volume, or that of all clients if the client is null.</summary>
     private static async Task UnpublishAsync(Invocation cli, VolumePath path, string? client)
     {
         if (client == "")
@@ -426,6 +427,7 @@ internal static class VolumeCommands
         (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
         await pool.Provisioning.UnpublishAsync(volume, client, cli.Token);
 
+        // The volume was looked up before the change, so it still lists the publications that have just ended.
         string message;
         if (client is null)
         {

@@ -84,17 +84,18 @@ internal static class VolumeTransferCommands
             ExportAsync
         );
 
+    /// <summary>
+    /// Exports a volume or snapshot as a raw image, or as a diff if one is requested or has a base snapshot.
+    /// </summary>
     private static async Task ExportAsync(Invocation cli, VolumePath source, string path, string? since, bool isDiff)
     {
         bool useDiffFormat = isDiff || since is not null;
         bool isStandardOutput = StandardOutput.IsStandardOutputPath(path);
         await using Stream? output = isStandardOutput ? new StandardOutput() : null;
 
-        (VolumeInfo? Volume, bool Replaced) result = default;
-        TransferView moved = await TransferProgress.RunAsync(cli, source.Name, async count =>
-        {
-            result = await cli.Admin.Volumes.ExportAsync(source, path, output, useDiffFormat, since, count, cli.Token);
-        });
+        var (result, moved) = await TransferProgress.RunForResultAsync(cli, source.Name, count =>
+            cli.Admin.Volumes.ExportAsync(source, path, output, useDiffFormat, since, count, cli.Token)
+        );
 
         // If the data goes to standard output, a summary would corrupt it.
         if (!isStandardOutput)
@@ -120,6 +121,7 @@ internal static class VolumeTransferCommands
             ImportAsync
         );
 
+    /// <summary>Creates a volume from a raw image in a file or on standard input.</summary>
     private static async Task ImportAsync(
         Invocation cli,
         string file,
@@ -137,11 +139,9 @@ internal static class VolumeTransferCommands
             Force = force,
         };
 
-        VolumeInfo? volume = null;
-        TransferView moved = await TransferProgress.RunAsync(cli, path.Name, async count =>
-        {
-            volume = await cli.Admin.Volumes.ImportAsync(path, input, options, count, cli.Token);
-        });
+        (VolumeInfo volume, TransferView moved) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
+            cli.Admin.Volumes.ImportAsync(path, input, options, count, cli.Token)
+        );
 
         await ShowTransfer(cli, moved, $"imported volume {volume}: {moved.Throughput}");
     }
@@ -173,13 +173,11 @@ internal static class VolumeTransferCommands
         await using Stream input = FileTransfer.OpenSource(file);
         VolumePool pool = await OpenAsync(cli, path);
 
-        DiffImportResult? result = null;
-        TransferView moved = await TransferProgress.RunAsync(cli, path.Name, async count =>
-        {
-            result = await pool.Transfer.ImportDiffAsync(path.Name, input, force, count, cli.Token);
-        });
+        var (result, moved) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
+            pool.Transfer.ImportDiffAsync(path.Name, input, force, count, cli.Token)
+        );
 
-        await ShowTransfer(cli, moved, DescribeDiffImport(result!, moved));
+        await ShowTransfer(cli, moved, DescribeDiffImport(result, moved));
     }
 
     private static string DescribeDiffImport(DiffImportResult result, TransferView moved)

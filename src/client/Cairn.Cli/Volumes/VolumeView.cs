@@ -52,6 +52,9 @@ internal sealed record VolumeView(
         }
     }
 
+    /// <summary>
+    /// Creates the view of a report. The schedule and the snapshots are null if the report omits them.
+    /// </summary>
     public static VolumeView From(VolumeReport report)
     {
         VolumeInfo volume = report.Volume;
@@ -84,6 +87,7 @@ internal sealed record VolumeView(
         );
     }
 
+    /// <summary>Formats the output of `cairn volume info`: one line per property, and a table of snapshots.</summary>
     public IEnumerable<string> Format()
     {
         string written = Written is null ? "-" : FormatBytes(Written.Value);
