@@ -113,9 +113,9 @@ public sealed class Bucket
         return total;
     }
 
-    /// <summary>Writes an object.</summary>
-    /// <param name="describe">Returns its attributes after the payload has been read.</param>
-    /// <param name="check">Examines the latest version.</param>
+    /// <summary>Stores a payload as the latest version of a key, and returns that version.</summary>
+    /// <param name="describe">Returns the object's attributes after the payload has been read.</param>
+    /// <param name="check">Gets the latest version, or null if there is none, and throws to refuse the write.</param>
     public Task<ObjectRecord> PutAsync(
         string key,
         Payload payload,
@@ -124,8 +124,10 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        // A small object is stored in its index entry instead of the data pool.
         bool isInline = payload.MaxLength <= Store.Options.InlineBytes;
-        return StoreAsync(key, payload, isInline, VersionRules.GetNames(key), AddVersion, token);
+        string[] entryNames = VersionRules.GetNames(key);
+        return StoreAsync(key, payload, isInline, entryNames, AddVersion, token);
 
         ObjectRecord AddVersion(KeyTransaction entries, Blob blob)
         {
@@ -134,7 +136,7 @@ public sealed class Bucket
             ObjectRecord added = describe().Clone();
             added.Size = blob.Size;
             added.Content = new Content { Blobs = { blob } };
-            return entries.Add(added, IsVersioned, Store.NowMs, blob.Id);
+            return entries.Add(added, IsVersioned, Store.NowMs, random: blob.Id);
         }
     }
 
@@ -163,7 +165,9 @@ public sealed class Bucket
     /// <summary>
     /// Deletes a version. Without an ID, a bucket that has ever had versioning gets a delete marker instead.
     /// </summary>
-    /// <param name="check">Examines the version, if it exists.</param>
+    /// <param name="versionId">Null for the latest version.</param>
+    /// <param name="user">The owner of the delete marker, if one is added.</param>
+    /// <param name="check">Gets the version, if it exists, and throws to refuse the deletion.</param>
     /// <returns>The new delete marker or the deleted version, or null if there was nothing to delete.</returns>
     public Task<ObjectRecord?> DeleteAsync(
         string key,
@@ -185,7 +189,8 @@ public sealed class Bucket
             }
 
             long nowMs = Store.NowMs;
-            if (versionId is null && NeedsDeleteMarker(version))
+            bool isByKeyOnly = versionId is null;
+            if (isByKeyOnly && NeedsDeleteMarker(version))
             {
                 return AddDeleteMarker(entries, user, nowMs);
             }
@@ -202,32 +207,35 @@ public sealed class Bucket
     /// <summary>
     /// Applies a lifecycle rule to a version if it is still due. A current object is deleted as if no ID were given.
     /// </summary>
+    /// <param name="isDue">Returns whether the rule applies to the version in its present state.</param>
     /// <returns>Whether it was deleted. Versions under object lock are not.</returns>
     public Task<bool> ExpireAsync(
         string key,
-        string id,
+        string versionId,
         long nowMs,
         Func<VersionState, bool> isDue,
         CancellationToken token
     )
     {
-        return Index.ForCleanup.RunAsync(key, GetNamesForDeletion(key, id), ExpireVersion, token);
+        return Index.ForCleanup.RunAsync(key, GetNamesForDeletion(key, versionId), ExpireVersion, token);
 
         bool ExpireVersion(KeyTransaction entries)
         {
-            bool isLatest = entries.GetLatest()?.Id == id;
-            ObjectRecord? version = entries.Find(id);
+            bool isLatest = entries.GetLatest()?.Id == versionId;
+            ObjectRecord? version = entries.Find(versionId);
             if (version is null)
             {
                 return false;
             }
 
-            bool isOnly = isLatest && entries.Get(Space.Noncurrent) is null;
-            if (!isDue(new VersionState(version, isLatest, isOnly)))
+            bool isOnlyVersion = isLatest && entries.Get(Space.Noncurrent) is null;
+            if (!isDue(new VersionState(version, isLatest, isOnlyVersion)))
             {
                 return false;
             }
 
+            // Object lock forbids only the removal of a version, and a current object may merely be hidden behind a
+            // delete marker.
             bool isCurrentObject = isLatest && !version.IsDeleteMarker;
             if (!isCurrentObject && version.IsLocked(nowMs, bypassGovernance: false))
             {
@@ -270,7 +278,7 @@ public sealed class Bucket
     public async Task RevalidateAsync(long bytes, CancellationToken token)
     {
         bool isSmall = bytes <= Store.Options.InlineBytes;
-        if (isSmall && Store.Time.GetElapsedTime(_openedAt) <= ConfigLifetime)
+        if (isSmall && WasOpenedRecently())
         {
             return;
         }
@@ -284,6 +292,7 @@ public sealed class Bucket
             throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
         }
 
+        // A bucket with another ID is a new one that has taken the name of this one.
         BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
         if (current is null || current.Id != Record.Id)
         {
@@ -332,11 +341,15 @@ public sealed class Bucket
         return Content.Parser.ParseFrom(data.GetBuffer());
     }
 
-    /// <summary>Commits a change that may add to the usage.</summary>
+    /// <summary>Commits a change to the index entries of a key, unless it would exceed a quota.</summary>
+    /// <param name="entryNames">The entries that the change probably reads.</param>
     /// <param name="bytes">The size of the data that it adds.</param>
+    /// <param name="decide">
+    /// Makes the change, and returns the result of this method. It can be called several times.
+    /// </param>
     internal async Task<T> CommitAsync<T>(
         string key,
-        string[] names,
+        string[] entryNames,
         long bytes,
         Func<KeyTransaction, T> decide,
         CancellationToken token
@@ -344,19 +357,22 @@ public sealed class Bucket
     {
         await RevalidateAsync(bytes, token);
 
-        // Other commits of this process may not be in the published usage yet.
-        BucketUsage own = new(Objects: 1, bytes);
+        // Commits in progress may not be in the published usage yet, so each reserves its share in the ledger of this
+        // process.
+        BucketUsage thisCommit = new(Objects: 1, bytes);
         string? account = Quotas.GetCommitAccount();
-        BucketUsage otherCommits = Store.Ledger.Reserve(account, own);
+        BucketUsage otherCommits = Store.Ledger.Reserve(account, thisCommit);
         try
         {
             BucketUsage headroom = await Store.GetHeadroomAsync(Record, _owner, token);
             headroom -= otherCommits;
-            return await Index.RunAsync(key, names, entries => DecideWithinQuota(entries, decide, headroom), token);
+            return await Index.RunAsync(key, entryNames, Decide, token);
+
+            T Decide(KeyTransaction entries) => DecideWithinQuota(entries, decide, headroom);
         }
         finally
         {
-            Store.Ledger.Release(account, own);
+            Store.Ledger.Release(account, thisCommit);
         }
     }
 
@@ -366,15 +382,20 @@ public sealed class Bucket
     /// owns it, and never both.
     /// </summary>
     /// <param name="isInline">Whether the data is stored in the index entry, and so has no pieces.</param>
+    /// <param name="entryNames">The index entries that the change probably reads.</param>
+    /// <param name="decide">
+    /// Makes the change, and returns the result of this method. It can be called several times.
+    /// </param>
     internal async Task<T> StoreAsync<T>(
         string key,
         Payload payload,
         bool isInline,
-        string[] names,
+        string[] entryNames,
         Func<KeyTransaction, Blob, T> decide,
         CancellationToken token
     )
     {
+        // Writing the blob replaces its maximum size with the actual one.
         Blob blob = new()
         {
             Id = Store.Options.NewId(),
@@ -383,26 +404,29 @@ public sealed class Bucket
         };
         if (isInline)
         {
+            // Setting this field makes the write collect the data in the blob itself.
             blob.Inline = ByteString.Empty;
             await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
-            return await CommitAsync(key, names, blob.Size, entries => decide(entries, blob), token);
+            return await CommitAsync(key, entryNames, blob.Size, entries => decide(entries, blob), token);
         }
 
-        (string? account, long limit) = Quotas.GetSizeLimit();
-        BucketUsage own = new(Objects: 0, payload.MaxLength);
+        // Pieces use space before their commit is checked against the quota, so the uploads in progress are limited
+        // separately.
+        (string? account, long maxBytes) = Quotas.GetSizeLimit();
+        BucketUsage thisUpload = new(Objects: 0, payload.MaxLength);
         try
         {
-            BucketUsage otherUploads = Store.Ledger.Reserve(account, own);
-            if (otherUploads.Bytes > limit)
+            BucketUsage otherUploads = Store.Ledger.Reserve(account, thisUpload);
+            if (otherUploads.Bytes > maxBytes)
             {
                 throw new S3Exception(S3Error.SlowDown, "The uploads in progress exceed the quota.");
             }
 
-            return await StorePiecesAsync(key, payload, blob, names, decide, token);
+            return await StorePiecesAsync(key, payload, blob, entryNames, decide, token);
         }
         finally
         {
-            Store.Ledger.Release(account, own);
+            Store.Ledger.Release(account, thisUpload);
         }
     }
 
@@ -426,16 +450,24 @@ public sealed class Bucket
         return result;
     }
 
+    /// <summary>Returns whether the failure of a commit proves that it was not applied.</summary>
+    private static bool IsDefiniteRefusal(Exception failure) => failure is S3Exception or NoSpaceException;
+
     /// <summary>Returns the names of a version's entries, and of the version that may become the latest.</summary>
     private static string[] GetNamesForDeletion(string key, string? versionId) =>
         [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
 
-    /// <summary>Records a blob as pending garbage, writes its pieces, and commits it.</summary>
+    /// <summary>
+    /// Records a blob as pending garbage, writes its pieces, and commits it. If this process dies before the commit,
+    /// the garbage collector removes the pieces.
+    /// </summary>
+    /// <param name="entryNames">The index entries that the commit probably reads.</param>
+    /// <param name="decide">Makes the change that refers to the blob, and returns the result of this method.</param>
     private async Task<T> StorePiecesAsync<T>(
         string key,
         Payload payload,
         Blob blob,
-        string[] names,
+        string[] entryNames,
         Func<KeyTransaction, Blob, T> decide,
         CancellationToken token
     )
@@ -450,11 +482,12 @@ public sealed class Bucket
 
             // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
             isCommitting = true;
-            return await CommitAsync(key, [.. names, .. garbageNames], blob.Size, TakeOverBlob, CancellationToken.None);
+            string[] allNames = [.. entryNames, .. garbageNames];
+            return await CommitAsync(key, allNames, blob.Size, TakeOverBlob, CancellationToken.None);
         }
-        catch (Exception e) when (!isCommitting || e is S3Exception or NoSpaceException)
+        catch (Exception e) when (!isCommitting || IsDefiniteRefusal(e))
         {
-            // These failures prove that the commit was not applied, so no object refers to the blob.
+            // The commit was not applied, so no object refers to the blob.
             await Index.DeferOnFailureAsync("remove the data of a failed upload", cleanupToken =>
                 DiscardFailedUploadAsync(key, blob, e, cleanupToken)
             );
@@ -463,13 +496,14 @@ public sealed class Bucket
 
         T TakeOverBlob(KeyTransaction entries)
         {
+            // The commit takes the blob back from the garbage collector, unless that has already claimed it.
             GarbageRecord? garbage = entries.Get(Space.Garbage, blob.Id)?.Garbage;
             if (garbage is not { IsPending: true })
             {
                 throw new S3Exception(S3Error.RequestTimeout, "The upload took so long that its data was discarded.");
             }
 
-            entries.Set(Space.Garbage, blob.Id, null);
+            entries.Set(Space.Garbage, blob.Id, entry: null);
             return decide(entries, blob);
         }
     }
@@ -477,16 +511,20 @@ public sealed class Bucket
     /// <summary>Removes the pieces of a blob that was not committed, or leaves them to the garbage collector.</summary>
     private async Task DiscardFailedUploadAsync(string key, Blob blob, Exception failure, CancellationToken token)
     {
-        string[] names = [IndexNames.Format(Space.Garbage, key, blob.Id)];
+        string[] entryNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         if (failure is CairnException { MayBeApplied: true })
         {
             // After a timeout, a piece may still arrive. The garbage collector's delay covers that.
-            await Index.ForCleanup.RunAsync(key, names, entries => SetGarbage(entries, blob, isPending: false), token);
+            await Index.ForCleanup.RunAsync(key, entryNames, LeaveToCollector, token);
             return;
         }
 
         await Blobs.RemoveAsync(blob, token);
-        await Index.ForCleanup.UpdateAsync(key, names, entries => entries.Set(Space.Garbage, blob.Id, null), token);
+        await Index.ForCleanup.UpdateAsync(key, entryNames, RemoveGarbageEntry, token);
+
+        GarbageRecord LeaveToCollector(KeyTransaction entries) => SetGarbage(entries, blob, isPending: false);
+
+        void RemoveGarbageEntry(KeyTransaction entries) => entries.Set(Space.Garbage, blob.Id, entry: null);
     }
 
     /// <summary>Records a blob as garbage from now on, and returns the record.</summary>
@@ -510,7 +548,8 @@ public sealed class Bucket
     private async Task AccountAsync(string shardId, string key, KeyTransaction committed)
     {
         BucketUsage delta = committed.Delta;
-        if (delta.Objects != 0 || delta.Bytes != 0)
+        bool hasUsageChanged = delta.Objects != 0 || delta.Bytes != 0;
+        if (hasUsageChanged)
         {
             await Index.Map.PublishAsync(shardId, CancellationToken.None);
             if (Quotas.HasOwnerQuota)
@@ -519,11 +558,18 @@ public sealed class Bucket
             }
         }
 
+        // Garbage normally remains for the downloads in progress, but a quota on the size also limits its amount.
         foreach (KeyTransaction.DiscardedData data in committed.Discarded)
         {
             (string? account, long limit) = Quotas.GetSizeLimit();
+            if (account is null)
+            {
+                // No quota limits the size.
+                continue;
+            }
+
             long chargedBytes = Math.Max(data.Bytes, Store.Options.InlineBytes);
-            bool canRemain = account is null || Store.Ledger.TryKeepGarbage(account, chargedBytes, limit);
+            bool canRemain = Store.Ledger.TryKeepGarbage(account, chargedBytes, limit);
             if (!canRemain)
             {
                 await BucketMaintenance.CollectAsync(this, key, data.Id, data.Garbage, CancellationToken.None);
@@ -549,6 +595,8 @@ public sealed class Bucket
             await Task.WhenAll(aborts);
         }
     }
+
+    private bool WasOpenedRecently() => Store.Time.GetElapsedTime(_openedAt) <= ConfigLifetime;
 
     /// <summary>Returns whether a deletion without a version ID adds a delete marker, or removes the version.</summary>
     private bool NeedsDeleteMarker(ObjectRecord? latest)

@@ -44,12 +44,20 @@ public sealed record ListedItem(string Key, ObjectRecord? Object, bool IsLatest 
 /// <summary>A page of a listing, in the order of the keys' UTF-8 bytes.</summary>
 public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTruncated)
 {
+    /// <summary>The number of entries that are read beyond a page, to find out whether it is truncated.</summary>
+    private const int SpareEntries = 2;
+
+    /// <summary>
+    /// Reads one page of a listing. All keys that share a common prefix become one item, like a directory.
+    /// </summary>
     internal static async Task<BucketListing> ReadAsync(BucketIndex index, ListingQuery query, CancellationToken token)
     {
         string after = await GetStartPositionAsync(index, query, token);
-        IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, batch: query.Max + 2);
+        IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, query.Max + SpareEntries);
 
         List<ListedItem> items = [];
+
+        // If the previous page ended with a common prefix, this page must not repeat it.
         string? lastCommonPrefix = query.GetCommonPrefix(query.AfterKey);
         while (true)
         {
@@ -59,6 +67,7 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
                 return new BucketListing(items, IsTruncated: false);
             }
 
+            // The entry of a completed or aborted upload remains only until its parts have been cleaned up.
             if (item.Entry.Upload is { IsFinished: true })
             {
                 continue;
@@ -70,6 +79,7 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
             {
                 if (items.Count == query.Max)
                 {
+                    // The page is full and another item follows. A request for no items is never reported as truncated.
                     return new BucketListing(items, IsTruncated: query.Max > 0);
                 }
 
@@ -94,6 +104,8 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
     {
         string key = query.AfterKey;
         string id = query.AfterId;
+
+        // Without a version or an upload to continue after, the entire key is skipped.
         if (id.Length == 0)
         {
             return IndexNames.After(key);

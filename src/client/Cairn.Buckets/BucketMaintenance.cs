@@ -81,7 +81,8 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>
-    /// Visits every bucket once. A failure in one is reported, and does not keep the others from being visited.
+    /// Tidies every bucket once, and then purges the indexes that belong to no bucket. A failure in one bucket is
+    /// reported, and does not keep the others from being visited.
     /// </summary>
     /// <param name="visit">Further work for each bucket.</param>
     public async Task RunAsync(long nowMs, Func<Bucket, Task>? visit, CancellationToken token)
@@ -96,6 +97,8 @@ public sealed class BucketMaintenance(BucketStore store)
             await RunOnBucketAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
         }
 
+        // An orphan is the index of a bucket that was removed, or whose creation has not finished. A creator gets some
+        // time before it is presumed dead.
         await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
         {
             bool isBeingCreated =
@@ -110,6 +113,7 @@ public sealed class BucketMaintenance(BucketStore store)
     /// <summary>
     /// Removes the data of a garbage entry, and then the entry. So an interrupted attempt is repeated.
     /// </summary>
+    /// <param name="id">The suffix of the garbage entry among the entries of the key.</param>
     /// <param name="found">The garbage entry as the caller has read it.</param>
     internal static async Task CollectAsync(
         Bucket bucket,
@@ -119,14 +123,14 @@ public sealed class BucketMaintenance(BucketStore store)
         CancellationToken token
     )
     {
-        string[] names = [IndexNames.Format(Space.Garbage, key, id)];
+        string[] entryNames = [IndexNames.Format(Space.Garbage, key, id)];
         GarbageRecord claimed = found.Clone();
         claimed.IsPending = false;
 
         if (found.IsPending)
         {
             // The writer may be slow rather than dead. Clearing the pending flag makes its commit fail.
-            bool isClaimed = await TryReplaceAsync(found, new IndexEntry { Garbage = claimed });
+            bool isClaimed = await CompareAndSwapAsync(expected: found, next: new IndexEntry { Garbage = claimed });
             if (!isClaimed)
             {
                 return;
@@ -134,10 +138,14 @@ public sealed class BucketMaintenance(BucketStore store)
         }
 
         await RemoveContentAsync(bucket, claimed.Content, token);
-        await TryReplaceAsync(claimed, next: null);
+        await CompareAndSwapAsync(expected: claimed, next: null);
 
-        Task<bool> TryReplaceAsync(GarbageRecord expected, IndexEntry? next) =>
-            bucket.Index.ForCleanup.RunAsync(key, names, entries => TryReplace(entries, id, expected, next), token);
+        // Replaces the entry, or removes it if next is null. Returns false if the entry has changed.
+        Task<bool> CompareAndSwapAsync(GarbageRecord expected, IndexEntry? next)
+        {
+            BucketIndex index = bucket.Index.ForCleanup;
+            return index.RunAsync(key, entryNames, entries => TryReplace(entries, id, expected, next), token);
+        }
     }
 
     /// <summary>Replaces or removes a garbage entry, and returns false instead if it is not the expected one.</summary>
@@ -156,6 +164,7 @@ public sealed class BucketMaintenance(BucketStore store)
     /// <summary>Removes blobs from the data pool. A manifest is removed after the blobs that it lists.</summary>
     private static async Task RemoveContentAsync(Bucket bucket, Content content, CancellationToken token)
     {
+        // An object with many parts lists its blobs in a manifest, which is itself a blob.
         Blob? manifest = content.Manifest;
         if (manifest is not null)
         {
@@ -242,10 +251,11 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>Removes the entries of finished uploads, and collects the garbage that is due.</summary>
+    /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
     private async Task CleanUpEntriesAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
     {
         IndexCursor cursor = new(bucket.Index.Map, [Space.Garbage, Space.Upload], prefix: "", after: "", PageEntries);
-        List<IndexItem> due = [];
+        List<IndexItem> dueGarbage = [];
         while (true)
         {
             IndexItem? item = await cursor.NextAsync(token);
@@ -254,29 +264,31 @@ public sealed class BucketMaintenance(BucketStore store)
                 break;
             }
 
+            // Each entry is either an upload or garbage.
             UploadRecord? upload = item.Entry.Upload;
             GarbageRecord? garbage = item.Entry.Garbage;
             if (upload is { IsFinished: true })
             {
-                await bucket.Uploads.CleanUpAsync(item.Key, item.Suffix, token);
+                await bucket.Uploads.CleanUpAsync(item.Key, id: item.Suffix, token);
             }
             else if (upload is not null && isRemoved)
             {
-                await bucket.Uploads.AbortIfOpenAsync(item.Key, item.Suffix, token);
+                await bucket.Uploads.AbortIfOpenAsync(item.Key, id: item.Suffix, token);
             }
             else if (garbage is not null && IsDue(garbage, nowMs))
             {
-                due.Add(item);
+                dueGarbage.Add(item);
             }
 
-            if (due.Count == Concurrency)
+            // Garbage is collected in small batches, whose entries are processed concurrently.
+            if (dueGarbage.Count == Concurrency)
             {
-                await CollectBatchAsync(bucket, due, token);
-                due.Clear();
+                await CollectBatchAsync(bucket, dueGarbage, token);
+                dueGarbage.Clear();
             }
         }
 
-        await CollectBatchAsync(bucket, due, token);
+        await CollectBatchAsync(bucket, dueGarbage, token);
     }
 
     private Task CollectBatchAsync(Bucket bucket, List<IndexItem> items, CancellationToken token) =>
@@ -297,7 +309,10 @@ public sealed class BucketMaintenance(BucketStore store)
         }
     }
 
-    /// <summary>Publishes the usage of a shard, and splits or retires the shard if its weight calls for it.</summary>
+    /// <summary>
+    /// Publishes the usage of a shard, and splits or retires the shard if its weight calls for it. The weight is the
+    /// size of its index entries.
+    /// </summary>
     private async Task MaintainShardAsync(ShardMap map, IndexShard shard, CancellationToken token)
     {
         long weight = ShardMap.GetUsage(shard).Weight;
@@ -305,13 +320,14 @@ public sealed class BucketMaintenance(BucketStore store)
 
         if (ShardMap.GetObjectSize(shard) != weight)
         {
-            // A pool's quota and statistics ignore omaps, but count the size of a sparse object.
+            // A pool's quota and statistics ignore omaps, so the shard's object is made a sparse file of the same size.
             ObjectOperation resize = new ObjectOperation().AssertExists().Truncate(weight);
             await map.TryAsync(shard.Id, resize, token).SkipIfFullAsync();
         }
 
         if (!shard.IsActive)
         {
+            // A split or a merge is in progress, and the gateway that began it may have died.
             await map.Editor.FinishAsync(shard, token).SkipIfFullAsync();
         }
         else if (weight > store.Options.ShardWeight)
@@ -320,6 +336,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
         else if (weight == 0 && shard.Id != ShardMap.RootId)
         {
+            // The shard is empty, so it is merged into its predecessor. The root has none.
             await map.Editor.RetireAsync(shard, token).SkipIfFullAsync();
         }
     }
@@ -352,6 +369,7 @@ public sealed class BucketMaintenance(BucketStore store)
             // The index was never created, or an earlier attempt removed it.
         }
 
+        // The index no longer exists, so its orphan record is removed.
         await TryReplaceOrphanAsync(bucket.Record.Id, next: null, token);
     }
 

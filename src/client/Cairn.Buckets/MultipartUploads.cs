@@ -36,8 +36,8 @@ public readonly struct MultipartUploads(Bucket bucket)
         upload.Template.ModifiedMs = nowMs;
         upload.Template.Id = id;
 
-        string[] names = [.. GetNames(key, id), .. VersionRules.GetNames(key)];
-        return bucket.CommitAsync(key, names, upload.CalculateSize(), AddUpload, token);
+        string[] entryNames = [.. GetUploadNames(key, id), .. VersionRules.GetNames(key)];
+        return bucket.CommitAsync(key, entryNames, upload.CalculateSize(), AddUpload, token);
 
         string AddUpload(KeyTransaction entries)
         {
@@ -48,9 +48,11 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     /// <returns>Null if the upload is not open.</returns>
     public Task<UploadRecord?> FindAsync(string key, string id, CancellationToken token) =>
-        bucket.Index.RunAsync(key, GetNames(key, id), entries => FindOpen(entries, id), token);
+        bucket.Index.RunAsync(key, GetUploadNames(key, id), entries => FindOpen(entries, id), token);
 
     /// <summary>Adds a part to an upload, or replaces the part that has the same number.</summary>
+    /// <param name="id">The ID of the upload.</param>
+    /// <param name="number">The part number.</param>
     /// <param name="describe">Returns the part's ETag and checksum after the payload has been read.</param>
     public Task<PartRecord> PutPartAsync(
         string key,
@@ -64,11 +66,12 @@ public readonly struct MultipartUploads(Bucket bucket)
         BucketStore store = bucket.Store;
         string suffix = GetSuffix(id, number);
         string partName = IndexNames.Format(Space.Part, key, suffix);
-        string[] names = [.. GetNames(key, id), .. VersionRules.GetNames(key), partName];
-        return bucket.StoreAsync(key, payload, isInline: false, names, AddPart, token);
+        string[] entryNames = [.. GetUploadNames(key, id), .. VersionRules.GetNames(key), partName];
+        return bucket.StoreAsync(key, payload, isInline: false, entryNames, AddPart, token);
 
         PartRecord AddPart(KeyTransaction entries, Blob blob)
         {
+            // The new revision makes a concurrent completion notice that its list of parts is out of date.
             UploadRecord upload = GetOpen(entries, id).Clone();
             upload.Revision++;
 
@@ -101,6 +104,7 @@ public readonly struct MultipartUploads(Bucket bucket)
         CancellationToken token
     )
     {
+        // The position of a part's entry consists of the key, the upload's ID and the part number.
         string prefix = IndexNames.FormatPosition(key, id);
         string afterSuffix = GetSuffix(id, Math.Min(after, MaxParts));
         string afterPosition = IndexNames.FormatPosition(key, afterSuffix);
@@ -121,9 +125,16 @@ public readonly struct MultipartUploads(Bucket bucket)
         return parts;
     }
 
-    /// <summary>Turns an upload into an object.</summary>
-    /// <param name="assemble">Gets all parts, and returns those to keep and the attributes of the object.</param>
-    /// <param name="check">Examines the latest version.</param>
+    /// <summary>
+    /// Turns an upload into an object, and returns the new version. It starts again whenever a part is uploaded
+    /// meanwhile.
+    /// </summary>
+    /// <param name="assemble">
+    /// Gets all parts, and returns the attributes of the object and the blobs of the parts to keep.
+    /// </param>
+    /// <param name="check">
+    /// Gets the latest version, or null if there is none, and throws to refuse the completion.
+    /// </param>
     public async Task<ObjectRecord> CompleteAsync(
         string key,
         string id,
@@ -160,6 +171,7 @@ public readonly struct MultipartUploads(Bucket bucket)
                 continue;
             }
 
+            // The object now refers to its blobs, so the entries of the upload and its parts can be removed.
             await CleanUpOrDeferAsync(key, id);
             return result;
         }
@@ -168,7 +180,7 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// <summary>Aborts an open upload, and discards its parts.</summary>
     public async Task AbortAsync(string key, string id, CancellationToken token)
     {
-        await bucket.Index.ForCleanup.UpdateAsync(key, GetNames(key, id), Abort, token);
+        await bucket.Index.ForCleanup.UpdateAsync(key, GetUploadNames(key, id), Abort, token);
         await CleanUpOrDeferAsync(key, id);
 
         void Abort(KeyTransaction entries) => MarkFinished(entries, GetOpen(entries, id), kept: []);
@@ -206,7 +218,7 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     /// <summary>Returns the name of an upload's entry.</summary>
     /// <exception cref="S3Exception">The ID is malformed.</exception>
-    private static string[] GetNames(string key, string id)
+    private static string[] GetUploadNames(string key, string id)
     {
         if (id.Length != IdLength || !VersionRules.IsValidId(id))
         {
@@ -274,12 +286,14 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         BucketStore store = bucket.Store;
         var partNames = numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number)));
-        string[] names = [.. GetNames(key, id), .. partNames];
-        return bucket.Index.ForCleanup.UpdateAsync(key, names, RemoveParts, token);
+        string[] entryNames = [.. GetUploadNames(key, id), .. partNames];
+        return bucket.Index.ForCleanup.UpdateAsync(key, entryNames, RemoveParts, token);
 
         void RemoveParts(KeyTransaction entries)
         {
             UploadRecord? upload = entries.Get(Space.Upload, id)?.Upload;
+
+            // Another gateway may already have finished the cleanup.
             if (upload is not { IsFinished: true })
             {
                 return;
@@ -287,18 +301,19 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             foreach (int number in numbers)
             {
+                // The data of a kept part now belongs to the object. That of any other part is garbage.
                 string suffix = GetSuffix(id, number);
                 if (!ContainsPart(upload.KeptParts, number))
                 {
                     DiscardPart(entries, suffix, store.NowMs);
                 }
 
-                entries.Set(Space.Part, suffix, null);
+                entries.Set(Space.Part, suffix, entry: null);
             }
 
             if (removeUpload)
             {
-                entries.Set(Space.Upload, id, null);
+                entries.Set(Space.Upload, id, entry: null);
             }
         }
     }
@@ -317,10 +332,14 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// Adds the object and finishes the upload in one transaction. If the object has too many parts for its index
     /// entry, they are first listed in a manifest in the data pool.
     /// </summary>
+    /// <param name="upload">The upload as it was when its parts were listed.</param>
+    /// <param name="attributes">The attributes of the new object.</param>
+    /// <param name="content">The blobs of the parts that the object keeps.</param>
+    /// <param name="check">Gets the latest version, or null if there is none, and throws to refuse the commit.</param>
     private Task<ObjectRecord> CommitAsync(
         string key,
         UploadRecord upload,
-        ObjectRecord result,
+        ObjectRecord attributes,
         Content content,
         Action<ObjectRecord?>? check,
         CancellationToken token
@@ -328,15 +347,18 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         BucketStore store = bucket.Store;
         bool isVersioned = bucket.IsVersioned;
-        string[] names = [.. GetNames(key, upload.Template.Id), .. VersionRules.GetNames(key)];
-        if (content.Blobs.Count <= store.Options.InlineParts)
+        string[] entryNames = [.. GetUploadNames(key, upload.Template.Id), .. VersionRules.GetNames(key)];
+
+        bool fitsInIndexEntry = content.Blobs.Count <= store.Options.InlineParts;
+        if (fitsInIndexEntry)
         {
-            return bucket.CommitAsync(key, names, bytes: 0, entries => AddObject(entries, manifest: null), token);
+            return bucket.CommitAsync(key, entryNames, bytes: 0, entries => AddObject(entries, manifest: null), token);
         }
 
+        // The list of blobs is stored as a blob of its own, which is passed to AddObject as the manifest.
         byte[] serialized = content.ToByteArray();
-        Payload payload = new(new MemoryStream(serialized), serialized.Length);
-        return bucket.StoreAsync(key, payload, isInline: false, names, AddObject, token);
+        Payload manifestPayload = new(new MemoryStream(serialized), serialized.Length);
+        return bucket.StoreAsync(key, manifestPayload, isInline: false, entryNames, AddObject, token);
 
         ObjectRecord AddObject(KeyTransaction entries, Blob? manifest)
         {
@@ -348,9 +370,9 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             check?.Invoke(entries.GetLatest());
 
-            MarkFinished(entries, upload, content.Blobs);
-            result.Content = manifest is null ? content : new Content { Manifest = manifest };
-            return entries.Add(result, isVersioned, store.NowMs, store.Options.NewId());
+            MarkFinished(entries, upload, kept: content.Blobs);
+            attributes.Content = manifest is null ? content : new Content { Manifest = manifest };
+            return entries.Add(attributes, isVersioned, store.NowMs, random: store.Options.NewId());
         }
     }
 }

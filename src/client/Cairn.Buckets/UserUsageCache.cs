@@ -15,7 +15,7 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<string, Entry> _users = [];
-    private long _reads;
+    private long _lastReadNumber;
 
     /// <summary>Returns the usage of all buckets of a user except the given one.</summary>
     public async Task<BucketUsage> GetOthersAsync(string user, string bucket, CancellationToken token)
@@ -37,6 +37,10 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
     }
 
     /// <summary>Reads the usage of a bucket again, if its owner is cached.</summary>
+    /// <remarks>
+    /// Reads run outside the lock and can finish in any order. Each is numbered before it starts, so that a slow one
+    /// cannot overwrite the result of a later one.
+    /// </remarks>
     public async Task RefreshAsync(string user, string bucket, Func<Task<BucketUsage>> read)
     {
         Entry? entry;
@@ -44,8 +48,8 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
         lock (_users)
         {
             entry = _users.GetValueOrDefault(user);
-            _reads++;
-            readNumber = _reads;
+            _lastReadNumber++;
+            readNumber = _lastReadNumber;
         }
 
         if (entry is null)
@@ -57,7 +61,8 @@ internal sealed class UserUsageCache(TimeProvider time, Func<string, Task> scan)
         lock (_users)
         {
             Reading cached = entry.Buckets.GetValueOrDefault(bucket);
-            if (cached.Number <= readNumber)
+            bool isSuperseded = cached.Number > readNumber;
+            if (!isSuperseded)
             {
                 entry.Buckets[bucket] = new Reading(readNumber, usage);
             }

@@ -48,9 +48,12 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         Entity = options.User ?? Config.Entity.ToString();
         _ownsIdentity = options.SharedIdentity is null;
 
+        // The simulator supplies its own environment, and needs no certificate.
         if (options.Simulated is null)
         {
             _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
+
+            // GetMap is first called after the objecter has been created below.
             DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, _identity) with
             {
                 GetMap = () => _objecter!.Map,
@@ -162,6 +165,8 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     {
         ArgumentNullException.ThrowIfNull(name);
         await ConnectAsync(cancellationToken).NoContext();
+
+        // OSDs ignore a client whose monitors have lost map history, so that is checked until it has passed once.
         if (!_isHistoryVerified)
         {
             try
@@ -175,6 +180,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             }
         }
 
+        // The pool may be newer than the latest map that this client has.
         OsdMap map = Map;
         if (map.FindPool(name) is null)
         {
@@ -287,6 +293,8 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         using CancellationTokenSource abort = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Task<OsdMap> firstMap = WaitForMapAsync(new Epoch(1), abort.Token);
         long startedAt = Time.GetTimestamp();
+
+        // A rejection does not complete the wait for the map, so the session is polled for one.
         while (!firstMap.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(startedAt) < timeout)
         {
             Task nextPoll = Task.Delay(FaultPollInterval, Time, cancellationToken).Combinable();
@@ -299,6 +307,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             throw CreateConnectError(timeout);
         }
 
+        // This throws if the wait was canceled or the client was disposed.
         await firstMap.NoContext();
     }
 
@@ -327,7 +336,8 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         IMonitorSession? rejectedSession = null;
         lock (_lock)
         {
-            if (_isSubscribed && Monitors.Fault is not null)
+            bool wasRejected = _isSubscribed && Monitors.Fault is not null;
+            if (wasRejected)
             {
                 rejectedSession = Monitors;
                 Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
@@ -341,6 +351,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
             }
         }
 
+        // Disposal is asynchronous, so it cannot happen under the lock.
         if (rejectedSession is not null)
         {
             await rejectedSession.DisposeAsync().NoContext();

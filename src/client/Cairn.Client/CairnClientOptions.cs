@@ -135,6 +135,9 @@ public sealed record CairnClientOptions
         }
     }
 
+    /// <summary>
+    /// Returns the identity from the certificates in these options or, if there are none, from the TLS directory.
+    /// </summary>
     /// <exception cref="CairnException">The certificate is missing or invalid.</exception>
     internal EntityIdentity LoadIdentity(CairnConfig config)
     {

@@ -12,6 +12,8 @@ internal static class OmapRangeRemover
 {
     private const int PageKeys = 1000;
 
+    /// <summary>Removes a range of an object's omap keys, and returns the object's new version.</summary>
+    /// <param name="to">The end of the range, or null for the end of the omap.</param>
     public static async Task<ObjectVersion> RemoveAsync(
         PoolContext pool,
         string name,
@@ -30,6 +32,7 @@ internal static class OmapRangeRemover
             }
             catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
             {
+                // The range has too many keys for one operation, so it is shortened by removing its first keys by name.
                 OmapQuery query = new() { After = from, KeysOnly = true };
                 OmapPage page = await pool.GetOmapRangeAsync(name, query, PageKeys, cancellationToken).NoContext();
                 string[] keys = SelectFirstKeys(new OmapRange(from, to), page);
@@ -45,6 +48,7 @@ internal static class OmapRangeRemover
     /// <param name="page">A listing that starts after the range's first key.</param>
     private static string[] SelectFirstKeys(OmapRange range, OmapPage page)
     {
+        // The listing excludes the key that it starts after, but the range includes it.
         IEnumerable<string> candidates = page.Entries.Select(static entry => entry.Key).Prepend(range.From);
         List<string> keys = [];
         long bytes = 0;

@@ -48,7 +48,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     /// <summary>
     /// Runs this instance's edits one at a time and in call order, because it serves asynchronous waiters in order.
     /// </summary>
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly SemaphoreSlim _editLock = new(1);
 
     /// <summary>The object name.</summary>
     public string Name => name;
@@ -145,6 +145,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     )
     {
         ValidateName();
+
+        // The object is first created or emptied, as the mode requires.
         switch (mode)
         {
             case FileMode.Create:
@@ -165,6 +167,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
                 throw new ArgumentOutOfRangeException(nameof(mode));
         }
 
+        // This throws if the object does not exist.
         StripedInfo info = await StatAsync(cancellationToken).NoContext();
         bool isAppend = mode == FileMode.Append;
         return new StripedWriteStream(this, info.Size, isAppend);
@@ -184,9 +187,12 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     {
         ArgumentNullException.ThrowIfNull(destination);
 
+        // One operation reads the metadata together with the first stripe unit, which is all of a small object.
         ObjectOperation readHead = new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize);
         OperationResult head = await pool.OperateAsync(name, readHead, cancellationToken).NoContext();
         StripedInfo info = Describe(name, head, out StripeLayout? layout);
+
+        // Only a striped object has a layout.
         if (layout is not null)
         {
             ValidateFirstUnit(head, layout);
@@ -235,10 +241,13 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     {
         while (true)
         {
+            // The first underlying object is removed only if its layout is still the one read here. A plain object has
+            // none.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
             ObjectOperation remove = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove();
 
-            // The intent ensures that the other stripe units are removed, even if this client dies.
+            // A striped object also gets an intent: a durable record which ensures that its other stripe units are
+            // removed, even if this client dies.
             List<StripeIntent> intents = [];
             if (layout is not null)
             {
@@ -257,6 +266,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
             }
             finally
             {
+                // Ending the intent removes the stripe units that no layout refers to any longer.
                 await Task.WhenAll(intents.Select(intent => intent.EndAsync(cancellationToken))).NoContext();
             }
 
@@ -290,6 +300,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         }
         catch (ObjectNotFoundException)
         {
+            // The object did not exist at the snapshot, so restoring it means removing it.
             try
             {
                 await RemoveAsync(cancellationToken).NoContext();
@@ -316,7 +327,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     )
     {
         ValidateName();
-        await _turn.WaitAsync(cancellationToken).NoContext();
+        await _editLock.WaitAsync(cancellationToken).NoContext();
         try
         {
             int plainBytesMax = Math.Clamp(PlainBytesMax, ObjectSize, PlainBytesLimit);
@@ -330,7 +341,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         }
         finally
         {
-            _turn.Release();
+            _editLock.Release();
         }
     }
 

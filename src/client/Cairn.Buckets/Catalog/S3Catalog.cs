@@ -88,8 +88,8 @@ public sealed class S3Catalog
     public IAsyncEnumerable<ReferenceRecord> ListOwnedAsync(string user, string after, CancellationToken token) =>
         ListAsync<ReferenceRecord>(GetOwnedPrefix(user), after, token);
 
-    /// <summary>Changes the current record of a bucket.</summary>
-    /// <param name="change">Can be called several times.</param>
+    /// <summary>Changes the current record of a bucket in a transaction, and returns the new record.</summary>
+    /// <param name="change">Modifies a copy of the record. It is called again after each conflict.</param>
     public Task<BucketRecord> UpdateBucketAsync(
         BucketRecord bucket,
         Action<BucketRecord> change,
@@ -182,7 +182,13 @@ public sealed class S3Catalog
         }
     }
 
-    /// <summary>Reads the catalog's version after the previous refresh has ended, and returns a view of it.</summary>
+    /// <summary>
+    /// Waits for the previous refresh, reads the catalog's version, and returns a view of that version.
+    /// </summary>
+    /// <remarks>
+    /// At most one refresh is running, and one is queued behind it. Callers share the queued one, because the running
+    /// one may have read the version before they arrived.
+    /// </remarks>
     private async Task<S3CatalogView> RefreshAsync(Task previous)
     {
         // Yielding lets the caller store this task in _queued and release the lock before the rest runs.
@@ -192,12 +198,14 @@ public sealed class S3Catalog
                 | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
 
+        // This refresh is about to read, so later callers must queue a new one.
         lock (_gate)
         {
             _running = _queued;
             _queued = null;
         }
 
+        // A view caches records, so it is kept for as long as the catalog is unchanged.
         ObjectInfo info = await _pool.StatAsync(ObjectName);
         if (_view is null || _view.Version != info.Version)
         {

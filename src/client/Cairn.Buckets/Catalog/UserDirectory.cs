@@ -24,14 +24,12 @@ public sealed class UserDirectory(S3Catalog catalog)
         async Task<UserRecord> AddUserAsync(CatalogTransaction transaction)
         {
             string name = user.Name;
-            Require(
-                IsToken(name, minLength: 1, maxLength: 64, "._-@+="),
-                $"The user name '{name}' is not 1 to 64 letters, digits and characters from ._-@+=."
-            );
+            ValidateName(name);
 
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + name);
             RequireNew(existing, $"The user '{name}' already exists.");
 
+            // The catalog keeps a tombstone for each removed user.
             if (!reuseName)
             {
                 ReferenceRecord? removed = await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + name);
@@ -87,6 +85,9 @@ public sealed class UserDirectory(S3Catalog catalog)
     public Task<UserRecord> RemoveAsync(string name, CancellationToken token) =>
         catalog.UpdateAsync(transaction => RemoveUserAsync(transaction, name), token);
 
+    /// <summary>
+    /// Removes a user's entries from the catalog, leaves a tombstone, and returns the removed record.
+    /// </summary>
     private static async Task<UserRecord> RemoveUserAsync(CatalogTransaction transaction, string name)
     {
         UserRecord user = await transaction.GetUserAsync(name);
@@ -158,6 +159,12 @@ public sealed class UserDirectory(S3Catalog catalog)
         transaction.Set(S3Catalog.Keys + id, new AccessKeyRecord { User = user.Name, Secret = secret });
     }
 
+    private static void ValidateName(string name)
+    {
+        bool isValid = IsToken(name, minLength: 1, maxLength: 64, "._-@+=");
+        Require(isValid, $"The user name '{name}' is not 1 to 64 letters, digits and characters from ._-@+=.");
+    }
+
     private static void ValidateAttributes(UserRecord user)
     {
         bool isValidDisplayName =
@@ -173,6 +180,7 @@ public sealed class UserDirectory(S3Catalog catalog)
     }
 
     /// <summary>Validates and stores a user, and updates the entry that maps the email address to the user.</summary>
+    /// <param name="oldEmail">The address that is stored now, or empty if there is none.</param>
     private static async Task<UserRecord> SaveAsync(CatalogTransaction transaction, string oldEmail, UserRecord user)
     {
         ValidateAttributes(user);
@@ -187,6 +195,7 @@ public sealed class UserDirectory(S3Catalog catalog)
             transaction.Remove(S3Catalog.Emails + oldEmail);
             if (user.Email.Length == 0)
             {
+                // A user without an address has no such entry.
                 transaction.Remove(emailEntry);
             }
             else

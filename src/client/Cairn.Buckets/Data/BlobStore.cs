@@ -20,55 +20,66 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>The number of reads or writes that one transfer has in flight.</summary>
     private const int Window = 8;
 
-    /// <summary>Reads a stream to its end, and stores it.</summary>
+    /// <summary>Reads a stream to its end, and stores it one chunk at a time.</summary>
+    /// <remarks>
+    /// A chunk in a large buffer is written in the background while the next is read. If the shared budget has no large
+    /// buffer, the chunk uses the one small buffer of this transfer, and is written before the next is read.
+    /// </remarks>
     /// <param name="blob">
-    /// Has the ID and the maximum size. Afterward, its size is what has been sent to the pool, even after a failure.
+    /// On entry, its size is the maximum that is allowed. Afterward, it is what has been sent to the pool, even after a
+    /// failure.
     /// </param>
+    /// <param name="key">The encryption key, or null to store the data unencrypted.</param>
     public async Task WriteAsync(Blob blob, Stream source, byte[]? key, CancellationToken token)
     {
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
-        long limit = blob.Size;
+        long maxSize = blob.Size;
         blob.Size = 0;
 
-        byte[] small = ArrayPool<byte>.Shared.Rent(BufferBudget.SmallBytes);
-        Queue<Task> writes = new();
+        byte[] smallBuffer = ArrayPool<byte>.Shared.Rent(BufferBudget.SmallBytes);
+        Queue<Task> writesInFlight = new();
         try
         {
             bool hasMore = true;
             while (hasMore)
             {
-                while (ShouldAwaitOldest(writes))
+                // Waiting for earlier writes limits their number, and reports their failures early.
+                while (ShouldAwaitOldest(writesInFlight))
                 {
-                    await writes.Dequeue();
+                    await writesInFlight.Dequeue();
                 }
 
-                long offset = SegmentCipher.GetStoredSize(blob);
-                byte[]? large = TryRentLargeBuffer(blob, limit);
+                long storedOffset = SegmentCipher.GetStoredSize(blob);
+                byte[]? largeBuffer = TryRentLargeBuffer(blob, maxSize);
                 Task write = Task.CompletedTask;
                 try
                 {
-                    Memory<byte> room = LimitToPiece(large ?? small, offset);
-                    (int plainBytes, int storedBytes) = await FillAsync(source, room, cipher, offset, token);
-                    if (plainBytes > limit - blob.Size)
+                    // Encryption adds tags, so more bytes may be stored than were read.
+                    Memory<byte> chunk = LimitToPiece(largeBuffer ?? smallBuffer, storedOffset);
+                    (int plainBytes, int storedBytes) = await FillAsync(source, chunk, cipher, storedOffset, token);
+                    if (plainBytes > maxSize - blob.Size)
                     {
-                        throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {limit} bytes.");
+                        throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {maxSize} bytes.");
                     }
 
                     blob.Size += plainBytes;
-                    hasMore = storedBytes == room.Length;
+
+                    // Only the end of the stream leaves a chunk partly filled.
+                    hasMore = storedBytes == chunk.Length;
                     if (storedBytes > 0)
                     {
-                        write = StoreAsync(blob, offset, room[..storedBytes]);
+                        write = StoreAsync(blob, storedOffset, chunk[..storedBytes]);
                     }
                 }
                 finally
                 {
-                    Task inFlight = large is null ? Task.CompletedTask : ReturnAfterAsync(write, large);
-                    writes.Enqueue(inFlight);
+                    // A large buffer goes back to the budget after its write, or at once if none was started.
+                    Task inFlight = largeBuffer is null ? Task.CompletedTask : ReturnAfterAsync(write, largeBuffer);
+                    writesInFlight.Enqueue(inFlight);
                 }
 
                 // The transfer has only one small buffer, which cannot be refilled until it has been written.
-                if (large is null)
+                if (largeBuffer is null)
                 {
                     await write;
                 }
@@ -76,14 +87,16 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         }
         finally
         {
-            BufferRelease.ReturnToSharedPool(small);
+            BufferRelease.ReturnToSharedPool(smallBuffer);
 
             // The failure of a write replaces any other, because it shows the caller whether a piece may still arrive.
-            await Task.WhenAll(writes);
+            await Task.WhenAll(writesInFlight);
         }
     }
 
     /// <summary>Reads a range of a sequence of blobs. Each chunk is valid until the next one is requested.</summary>
+    /// <remarks>Several reads run ahead of the caller, and their data is returned in order.</remarks>
+    /// <param name="key">The decryption key, or null if the blobs are not encrypted.</param>
     /// <exception cref="CairnException">A piece is missing or too short.</exception>
     public async IAsyncEnumerable<ReadOnlyMemory<byte>> ReadAsync(
         IReadOnlyList<Blob> blobs,
@@ -93,45 +106,49 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         [EnumeratorCancellation] CancellationToken token
     )
     {
-        RemainingRange rest = new() { Offset = offset, Length = length };
-        Queue<PendingRead> reads = new();
-        byte[]? plain = key is null ? null : ArrayPool<byte>.Shared.Rent(SegmentCipher.PlainBytes);
+        RemainingRange unrequested = new() { Offset = offset, Length = length };
+        Queue<PendingRead> readsInFlight = new();
+        byte[]? plaintext = key is null ? null : ArrayPool<byte>.Shared.Rent(SegmentCipher.PlainBytes);
         try
         {
-            while (rest.Length > 0 || reads.Count > 0)
+            while (unrequested.Length > 0 || readsInFlight.Count > 0)
             {
-                StartReads(blobs, ref rest, reads, token);
+                StartReads(blobs, ref unrequested, readsInFlight, token);
 
                 // The read stays in the queue while the caller uses its data, so that it is released if the caller
                 // stops early.
-                PendingRead next = reads.Peek();
-                ReadBuffer buffer = await next.Data;
+                PendingRead oldest = readsInFlight.Peek();
+                ReadBuffer buffer = await oldest.Data;
                 ReadOnlyMemory<byte> data = buffer.Memory;
-                using SegmentCipher? cipher = next.Blob.IsEncrypted ? new(key!, next.Blob.Id) : null;
+                using SegmentCipher? cipher = oldest.Blob.IsEncrypted ? new(key!, oldest.Blob.Id) : null;
                 if (cipher is null)
                 {
                     yield return data;
                 }
                 else
                 {
-                    long returned = 0;
-                    while (returned < next.Plan.PlainBytes)
+                    // Encrypted data is returned one segment at a time, each in the same buffer.
+                    long yielded = 0;
+                    while (yielded < oldest.Plan.PlainBytes)
                     {
-                        ReadOnlyMemory<byte> chunk = DecryptNextChunk(cipher, next.Plan, data, returned, plain);
-                        returned += chunk.Length;
+                        ReadOnlyMemory<byte> chunk = DecryptNextChunk(cipher, oldest.Plan, data, yielded, plaintext);
+                        yielded += chunk.Length;
                         yield return chunk;
                     }
                 }
 
-                reads.Dequeue();
-                await ReleaseAsync(next.Data, next.IsLarge);
+                readsInFlight.Dequeue();
+                await ReleaseAsync(oldest.Data, oldest.IsLarge);
             }
         }
         finally
         {
-            await Task.WhenAll(reads.Select(read => ReleaseAsync(read.Data, read.IsLarge)));
-            plain.AsSpan().Clear();
-            BufferRelease.ReturnToSharedPool(plain ?? []);
+            // Reads remain only after a failure, or if the caller has stopped early.
+            await Task.WhenAll(readsInFlight.Select(read => ReleaseAsync(read.Data, read.IsLarge)));
+
+            // Decrypted data must not stay in a pooled buffer.
+            plaintext.AsSpan().Clear();
+            BufferRelease.ReturnToSharedPool(plaintext ?? []);
         }
     }
 
@@ -167,6 +184,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>
     /// Reads from a stream until the buffer is full or the stream ends, and encrypts the data in place.
     /// </summary>
+    /// <param name="cipher">Null if the blob is not encrypted.</param>
     /// <param name="offset">The offset of the buffer in the stored blob.</param>
     /// <returns>
     /// The number of bytes read, and the number that they take in the buffer together with their tags.
@@ -185,19 +203,21 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         {
             // Without encryption, one read fills the buffer. With encryption, each read fills one segment.
             Memory<byte> room = cipher is null ? buffer : buffer.Slice(storedBytes, SegmentCipher.PlainBytes);
-            int read = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
+            int readBytes = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
 
-            int length = read;
-            if (cipher is not null && read > 0)
+            int bytesWithTag = readBytes;
+            if (cipher is not null && readBytes > 0)
             {
-                length += SegmentCipher.TagBytes;
+                bytesWithTag += SegmentCipher.TagBytes;
                 long segmentNumber = (offset + storedBytes) / SegmentCipher.StoredBytes;
-                cipher.Encrypt(segmentNumber, buffer.Span.Slice(storedBytes, length));
+                cipher.Encrypt(segmentNumber, buffer.Span.Slice(storedBytes, bytesWithTag));
             }
 
-            plainBytes += read;
-            storedBytes += length;
-            if (read < room.Length)
+            plainBytes += readBytes;
+            storedBytes += bytesWithTag;
+
+            bool hasStreamEnded = readBytes < room.Length;
+            if (hasStreamEnded)
             {
                 break;
             }
@@ -250,9 +270,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>Returns the number of bytes from a stored offset to the end of its piece.</summary>
     private long GetRestOfPiece(long offset) => bucket.PieceBytes - (offset % bucket.PieceBytes);
 
-    /// <summary>
-    /// Starts as many reads as the window and the budget allow, and removes their data from the range.
-    /// </summary>
+    /// <summary>Starts as many reads as the window and the budget allow, and advances the range past them.</summary>
+    /// <param name="rest">The part of the requested range for which no read has been started yet.</param>
+    /// <param name="reads">The reads in flight, to which the new ones are added.</param>
     private void StartReads(
         IReadOnlyList<Blob> blobs,
         ref RemainingRange rest,
@@ -269,6 +289,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 return;
             }
 
+            // The offset is relative to the current blob, so blobs that end before it are skipped.
             while (rest.Offset >= blobs[rest.BlobIndex].Size)
             {
                 rest.Offset -= blobs[rest.BlobIndex].Size;
@@ -333,6 +354,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     {
         if (blob.HasInline)
         {
+            // The data of a small blob is in its index entry, which has already been read.
             return new ReadBuffer(blob.Inline.Memory.Slice((int)offset, length));
         }
 

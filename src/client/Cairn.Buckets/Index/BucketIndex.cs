@@ -43,27 +43,34 @@ internal sealed class BucketIndex(
     public BucketIndex ForCleanup => new(map, time, cancelRemoval: null, account);
 
     /// <summary>Reads a key's entries, and commits the changes that a function makes, atomically.</summary>
-    /// <param name="names">The entries that the function probably needs.</param>
+    /// <remarks>
+    /// This is optimistic concurrency: each attempt reads a snapshot, runs the function on it, and writes the changes
+    /// on the condition that nothing it has read has changed.
+    /// </remarks>
+    /// <param name="entryNames">The entries that the function probably needs.</param>
     /// <param name="decide">Can be called several times, so it must have no other effects.</param>
+    /// <returns>The result of the last call of the function.</returns>
     /// <exception cref="S3Exception">
     /// Nothing was changed. After any other exception, the changes may still be applied.
     /// </exception>
     public async Task<T> RunAsync<T>(
         string key,
-        string[] names,
+        string[] entryNames,
         Func<KeyTransaction, T> decide,
         CancellationToken token
     )
     {
-        long? frozenAt = null;
+        long? waitingForSplitSince = null;
         int conflicts = 0;
         while (true)
         {
-            (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, names, token);
+            (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
             T result = DecideOnSnapshot(transaction, decide);
+
+            // The function has asked for entries that were not read, so it runs again on a larger snapshot.
             if (transaction.Missing.Count > 0)
             {
-                names = [.. names.Union(transaction.Missing)];
+                entryNames = [.. entryNames.Union(transaction.Missing)];
                 continue;
             }
 
@@ -72,12 +79,15 @@ internal sealed class BucketIndex(
                 return result;
             }
 
+            // The key is read-only while a split copies it to another shard.
             if (shard.IsFrozen(key))
             {
-                frozenAt = await WaitForSplitAsync(shard, frozenAt, token);
+                waitingForSplitSince = await WaitForSplitAsync(shard, waitingForSplitSince, token);
                 continue;
             }
 
+            // A seal means that the bucket is being removed. A client's write cancels the removal and lifts the seal.
+            // Cleanup has no cancelRemoval, and ignores seals.
             if (shard.Header.IsSealed && cancelRemoval is not null)
             {
                 await cancelRemoval(token);
@@ -90,20 +100,21 @@ internal sealed class BucketIndex(
             OperationResult? committed = await map.TryAsync(shard.Id, write, CancellationToken.None);
             if (committed is not null)
             {
-                long newWeight = BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span);
+                long newWeight = GetNewWeight(committed);
                 await FollowUpAsync(shard, key, newWeight, transaction);
                 return result;
             }
 
+            // Another writer has changed the shard or the entries since they were read.
             conflicts++;
             await BackOffAsync(conflicts, token);
         }
     }
 
     /// <summary>Like <see cref="RunAsync"/>, for a change that has no result.</summary>
-    public Task UpdateAsync(string key, string[] names, Action<KeyTransaction> change, CancellationToken token)
+    public Task UpdateAsync(string key, string[] entryNames, Action<KeyTransaction> change, CancellationToken token)
     {
-        return RunAsync(key, names, Apply, token);
+        return RunAsync(key, entryNames, Apply, token);
 
         bool Apply(KeyTransaction entries)
         {
@@ -142,29 +153,37 @@ internal sealed class BucketIndex(
         }
     }
 
+    /// <summary>Returns the weight of a shard after a commit, whose last step reports it.</summary>
+    private static long GetNewWeight(OperationResult committed) =>
+        BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span);
+
     /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
-    private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] names, CancellationToken token)
+    private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
     {
-        // No entry has this name. It stands for the newest noncurrent version, which is the first with this prefix.
-        string newestName = IndexNames.Format(Space.Noncurrent, key);
-        bool needsNewest = names.Contains(newestName);
+        // A caller cannot know the name of the newest noncurrent version, so it asks for an alias: the prefix of all
+        // noncurrent versions. The newest is the first entry with that prefix.
+        string newestAlias = IndexNames.Format(Space.Noncurrent, key);
+        bool needsNewest = entryNames.Contains(newestAlias);
         IndexShard shard = await map.ReadAsync(key, AddSteps, token);
 
         // The read omits the entries that do not exist, but the snapshot must record their absence.
         KeyTransaction transaction = new(key);
-        foreach (string name in names)
+        foreach (string name in entryNames)
         {
             transaction.Load(name, ReadOnlyMemory<byte>.Empty);
         }
 
-        foreach ((string name, ReadOnlyMemory<byte> raw) in shard.Steps[0].Entries)
+        StepOutput namedEntries = shard.Steps[0];
+        foreach ((string name, ReadOnlyMemory<byte> raw) in namedEntries.Entries)
         {
             transaction.Load(name, raw);
         }
 
+        // The second step has found the newest noncurrent version, if there is one. It is loaded under both its alias
+        // and its real name.
         if (needsNewest && shard.Steps[1].Entries is [var newest])
         {
-            transaction.Load(newestName, newest.Value);
+            transaction.Load(newestAlias, newest.Value);
             transaction.Load(newest.Key, newest.Value);
         }
 
@@ -172,10 +191,10 @@ internal sealed class BucketIndex(
 
         void AddSteps(ObjectOperation read)
         {
-            read.GetOmapKeys(names);
+            read.GetOmapKeys(entryNames);
             if (needsNewest)
             {
-                read.GetOmapRange(new OmapQuery { Prefix = newestName }, max: 1);
+                read.GetOmapRange(new OmapQuery { Prefix = newestAlias }, max: 1);
             }
         }
     }

@@ -58,26 +58,30 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     /// <summary>A key of the shard to read next, or null at the end.</summary>
     private string? _nextKey = IndexNames.Max(IndexNames.GetKey(prefix), IndexNames.GetKey(after));
 
-    private int _batch = Math.Clamp(batch, MinBatch, MaxBatch);
+    private int _batchSize = Math.Clamp(batch, MinBatch, MaxBatch);
 
     /// <summary>The number of entries that the caller has taken since the last read.</summary>
-    private int _taken;
+    private int _takenSinceRead;
 
     /// <summary>Returns the next entry, or null at the end.</summary>
     public async ValueTask<IndexItem?> NextAsync(CancellationToken token)
     {
         int emptyShards = 0;
+
+        // The queue is refilled from the shards until it has an entry, or no shard is left to read.
         while (_items.Count == 0 && _nextKey is not null)
         {
-            IndexShard shard = await map.ReadAsync(_nextKey, read => AddSteps(read, _batch), token);
-            Accept(shard);
+            IndexShard shard = await map.ReadAsync(_nextKey, read => AddSteps(read, _batchSize), token);
+            EnqueueAndAdvance(shard);
 
-            bool wasEmpty = _items.Count == 0 && _nextKey == shard.Header.High;
+            bool hasMovedToNextShard = _nextKey == shard.Header.High;
+            bool wasEmpty = _items.Count == 0 && hasMovedToNextShard;
             if (!wasEmpty)
             {
                 continue;
             }
 
+            // Two empty shards suggest a long run of them, which is faster to skip with concurrent reads.
             emptyShards++;
             if (emptyShards > 1)
             {
@@ -85,7 +89,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             }
         }
 
-        _taken++;
+        _takenSinceRead++;
         return _items.TryDequeue(out IndexItem? item) ? item : null;
     }
 
@@ -100,7 +104,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         if (_items.Count == 0 && _nextKey is not null)
         {
             // If most of a batch was skipped, most of the next one will be too.
-            _batch = Math.Clamp(2 * _taken, MinBatch, MaxBatch);
+            _batchSize = Math.Clamp(2 * _takenSinceRead, MinBatch, MaxBatch);
             _after = IndexNames.Max(_after, position);
             _nextKey = IndexNames.Max(_nextKey, IndexNames.GetKey(_after));
         }
@@ -123,8 +127,9 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     }
 
     /// <summary>Queues the entries that have been read from a shard, and decides where the next read starts.</summary>
-    private void Accept(IndexShard shard)
+    private void EnqueueAndAdvance(IndexShard shard)
     {
+        // The read has returned one sorted page for each space, and the pages are merged here.
         List<IndexItem> items = ParsePages(shard, out string? truncatedAt);
         items.RemoveAll(item => !IsWanted(item, shard, truncatedAt));
         if (spaces.Length > 1)
@@ -137,9 +142,11 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             _items.Enqueue(item);
         }
 
-        _taken = 0;
-        _batch = Math.Min(2 * _batch, MaxBatch);
+        // A caller that keeps reading gets larger batches.
+        _takenSinceRead = 0;
+        _batchSize = Math.Min(2 * _batchSize, MaxBatch);
 
+        // The shard has more entries than one read could return, so the next read continues in it.
         if (truncatedAt is not null)
         {
             _after = truncatedAt;
@@ -152,6 +159,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             _after = items[^1].Position;
         }
 
+        // The next shard is read only if its keys can still match the prefix. Otherwise the listing ends.
         bool continuesInNextShard = !shard.IsLast && shard.Header.High.StartsWith(prefix, StringComparison.Ordinal);
         _nextKey = continuesInNextShard ? shard.Header.High : null;
     }
@@ -168,6 +176,8 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         {
             items.AddRange(page.Entries.Select(static entry => new IndexItem(entry)));
 
+            // Entries beyond the end of the shard are stale copies from a split, so a page that has reached them is
+            // complete.
             bool isTruncated = page.More && shard.EndsAfter(items[^1].Key);
             if (!isTruncated)
             {
@@ -218,7 +228,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
                 return;
             }
 
-            Accept(shard);
+            EnqueueAndAdvance(shard);
         }
     }
 }

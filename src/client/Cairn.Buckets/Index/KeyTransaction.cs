@@ -70,6 +70,14 @@ internal sealed class KeyTransaction(string key)
     /// </summary>
     public ObjectOperation AddTo(ObjectOperation operation)
     {
+        AddComparisons(operation);
+        AddChanges(operation);
+        return Delta.AddTo(operation);
+    }
+
+    /// <summary>Adds the steps that fail the operation if an entry of the snapshot has changed.</summary>
+    private void AddComparisons(ObjectOperation operation)
+    {
         // This name only stands for the newest noncurrent version. It needs no comparison, because a newer one cannot
         // appear without a change to the latest version.
         string newestName = IndexNames.Format(Space.Noncurrent, key);
@@ -80,7 +88,11 @@ internal sealed class KeyTransaction(string key)
                 operation.CompareOmap(name, ValueComparison.Equal, read.Raw);
             }
         }
+    }
 
+    /// <summary>Adds the steps that remove and write the changed entries.</summary>
+    private void AddChanges(ObjectOperation operation)
+    {
         List<string> removed = [];
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> written = [];
         foreach ((string name, StoredEntry changed) in _changes)
@@ -101,7 +113,6 @@ internal sealed class KeyTransaction(string key)
         }
 
         operation.SetOmap(written);
-        return Delta.AddTo(operation);
     }
 
     /// <summary>A new garbage entry.</summary>

@@ -67,22 +67,27 @@ internal readonly struct ShardEditor(ShardMap map)
     public async Task SplitAsync(string key, CancellationToken token)
     {
         IndexShard shard = await ReadActiveAsync(key, token);
+
+        // No split is needed if the bucket is being removed, or if another gateway has already made the shard smaller.
         if (shard.Header.IsSealed || ShardMap.GetUsage(shard).Weight <= map.Options.ShardWeight)
         {
             return;
         }
 
+        // The boundary is the first key that moves. If it is not in this shard, there is nothing to move.
         string? boundary = await FindBoundaryAsync(shard, key, token);
         if (boundary is null || !shard.EndsAfter(boundary))
         {
             return;
         }
 
+        // The header names the target in advance as its spare, so an earlier attempt may already have created it.
         ObjectOperation createTarget = new ObjectOperation()
             .Create(exclusive: true)
             .SetXattr(IndexShard.HeaderName, FillingHeader);
         await map.TryAsync(shard.Header.Spare, createTarget, token);
 
+        // This state makes the keys from the boundary on read-only, so that they can be copied.
         ObjectOperation freeze = shard.Change(header =>
         {
             header.State = ShardState.Splitting;
@@ -103,15 +108,17 @@ internal readonly struct ShardEditor(ShardMap map)
     /// <returns>False if a shard contains an object.</returns>
     public async Task<bool> TrySealAsync(CancellationToken token)
     {
-        string key = "";
+        // The shards are visited in order, and each starts where the previous one ends.
+        string nextKey = "";
         while (true)
         {
-            IndexShard shard = await ReadActiveAsync(key, token);
+            IndexShard shard = await ReadActiveAsync(nextKey, token);
             if (ShardMap.GetUsage(shard).Objects != 0)
             {
                 return false;
             }
 
+            // The seal is applied only if the shard still has no objects.
             ObjectOperation seal = shard.Change(static header => header.IsSealed = true);
             RequireZero(seal, BucketUsage.ObjectsName);
             OperationResult? result = await map.TryAsync(shard.Id, seal, token);
@@ -126,7 +133,7 @@ internal readonly struct ShardEditor(ShardMap map)
                 return true;
             }
 
-            key = shard.Header.High;
+            nextKey = shard.Header.High;
         }
     }
 
@@ -229,32 +236,38 @@ internal readonly struct ShardEditor(ShardMap map)
     private Task RemoveAsync(string id, CancellationToken token) =>
         map.TryAsync(id, new ObjectOperation().Remove(), token);
 
-    /// <summary>
-    /// Returns the first key after those that a split would leave in a shard, or null if there is none.
-    /// </summary>
+    /// <summary>Chooses where to split a shard.</summary>
+    /// <param name="writtenKey">The key whose write has caused the split.</param>
+    /// <returns>The first key that moves to the new shard, or null if no key is left to move.</returns>
     private async Task<string?> FindBoundaryAsync(IndexShard shard, string writtenKey, CancellationToken token)
     {
         IndexCursor cursor = new(map, IndexNames.AllSpaces, prefix: "", after: shard.Header.Low, PageEntries);
-        IndexItem? lastKept = null;
+        string? lastKeptKey = null;
         long keptWeight = 0;
-        while (keptWeight < GetWeightToKeep(lastKept, writtenKey))
+
+        // The first entries stay in the shard. The weight to keep is recomputed for each, because it is higher while
+        // they precede the written key.
+        while (keptWeight < GetWeightToKeep(lastKeptKey, writtenKey))
         {
-            lastKept = await cursor.NextAsync(token);
-            if (lastKept is null)
+            IndexItem? item = await cursor.NextAsync(token);
+            if (item is null)
             {
-                break;
+                // The index has ended, so all of its entries stay.
+                return null;
             }
 
-            keptWeight += lastKept.Usage.Weight;
+            lastKeptKey = item.Key;
+            keptWeight += item.Usage.Weight;
         }
 
-        if (lastKept is null)
+        // Nothing has been kept only if the weight limit is too small to be divided.
+        if (lastKeptKey is null)
         {
             return null;
         }
 
         // All entries of one key must stay in one shard.
-        cursor.Seek(IndexNames.After(lastKept.Key));
+        cursor.Seek(IndexNames.After(lastKeptKey));
         IndexItem? firstMoved = await cursor.NextAsync(token);
         return firstMoved?.Key;
     }
@@ -263,10 +276,10 @@ internal readonly struct ShardEditor(ShardMap map)
     /// Returns the weight that a split leaves in a shard: half of the limit, or up to seven eighths until the written
     /// key is reached.
     /// </summary>
-    private long GetWeightToKeep(IndexItem? lastKept, string writtenKey)
+    private long GetWeightToKeep(string? lastKeptKey, string writtenKey)
     {
         // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
-        bool isBeforeWrittenKey = lastKept is not null && IndexNames.Compare(lastKept.Key, writtenKey) < 0;
+        bool isBeforeWrittenKey = lastKeptKey is not null && IndexNames.Compare(lastKeptKey, writtenKey) < 0;
         long eighth = map.Options.ShardWeight / 8;
         return isBeforeWrittenKey ? 7 * eighth : 4 * eighth;
     }
@@ -299,22 +312,25 @@ internal readonly struct ShardEditor(ShardMap map)
     }
 
     /// <summary>
-    /// The step for the state Splitting: fills and activates the new shard, and links it into the list.
+    /// Runs the step for the state Splitting: fills and activates the new shard, and links it into the list. It does
+    /// nothing more if another gateway turns out to have finished the step.
     /// </summary>
     private async Task CopyAsync(IndexShard shard, CancellationToken token)
     {
-        BucketUsage? copied = await CopyEntriesAsync(shard, token);
-        if (copied is null)
+        BucketUsage? copiedUsage = await CopyEntriesAsync(shard, token);
+        if (copiedUsage is null)
         {
             return;
         }
 
-        bool isActivated = await TryActivateTargetAsync(shard, copied.Value, token);
+        bool isActivated = await TryActivateTargetAsync(shard, copiedUsage.Value, token);
         if (!isActivated)
         {
             return;
         }
 
+        // One change of the header gives up the keys from the boundary on, links to the former spare that now owns
+        // them, and subtracts their usage.
         string newSpare = map.Options.NewId();
         ObjectOperation link = shard.Change(header =>
         {
@@ -323,7 +339,7 @@ internal readonly struct ShardEditor(ShardMap map)
             header.Next = header.Spare;
             header.Spare = newSpare;
         });
-        BucketUsage usageChange = -copied.Value;
+        BucketUsage usageChange = -copiedUsage.Value;
         usageChange.AddTo(link);
         await map.TryAsync(shard.Id, link, token);
     }
@@ -334,11 +350,14 @@ internal readonly struct ShardEditor(ShardMap map)
     {
         string targetId = shard.Header.Spare;
         BucketUsage copied = default;
+
+        // Each kind of entry has its own range of omap keys, which starts with the letter of its space.
         foreach (Space space in IndexNames.AllSpaces)
         {
             string prefix = $"{(char)space}";
-            string? after = prefix + shard.Header.Boundary;
-            while (after is not null)
+            string after = prefix + shard.Header.Boundary;
+            bool hasMore = true;
+            while (hasMore)
             {
                 StepOutput? page = await ReadPageAsync(shard, new OmapQuery { Prefix = prefix, After = after }, token);
                 if (page is null)
@@ -346,13 +365,18 @@ internal readonly struct ShardEditor(ShardMap map)
                     return null;
                 }
 
+                // The writes are conditional, so that a slow gateway cannot overwrite a target that is already in use.
                 await WritePageAsync(targetId, page.Entries, static batch => WhileFilling().SetOmap(batch), token);
                 foreach (OmapEntry entry in page.Entries)
                 {
                     copied += new IndexItem(entry).Usage;
                 }
 
-                after = page.More ? page.Entries[^1].Key : null;
+                hasMore = page.More;
+                if (hasMore)
+                {
+                    after = page.Entries[^1].Key;
+                }
             }
         }
 
@@ -360,6 +384,7 @@ internal readonly struct ShardEditor(ShardMap map)
     }
 
     /// <summary>Activates the target of a split, unless another gateway already has.</summary>
+    /// <param name="copied">The usage of the entries that have been copied to the target.</param>
     /// <returns>False if the target no longer exists, because the split was finished long ago.</returns>
     private async Task<bool> TryActivateTargetAsync(IndexShard shard, BucketUsage copied, CancellationToken token)
     {
@@ -374,15 +399,19 @@ internal readonly struct ShardEditor(ShardMap map)
         AddActivation(activate, targetHeader, copied);
         await map.TryAsync(targetId, activate, token);
 
+        // The target is read back, because its state counts whether this gateway or another has activated it.
         IndexShard? target = await map.TryReadAsync(targetId, addSteps: null, token);
         if (target is not null && target.Header.State != ShardState.Filling)
         {
             return true;
         }
 
-        // If the split is still in progress, the only copy of the entries is the one that would be trimmed.
-        OperationResult? unchanged = await map.TryAsync(shard.Id, shard.Guard(), token);
-        if (unchanged is not null)
+        // The target is missing or was not activated. That is harmless if the source's header has changed since,
+        // because the split is then over. Otherwise the split must not continue, because it would trim the only copy of
+        // the entries.
+        OperationResult? headerCheck = await map.TryAsync(shard.Id, shard.Guard(), token);
+        bool isStillSplitting = headerCheck is not null;
+        if (isStillSplitting)
         {
             throw new CairnException(
                 CairnStatus.IoError,
@@ -423,6 +452,9 @@ internal readonly struct ShardEditor(ShardMap map)
             After = $"{(char)space}{shard.Header.High}",
             KeysOnly = true,
         };
+
+        // Each round removes the first page, so the same query returns the next. A null page means that another gateway
+        // has changed the header.
         while (true)
         {
             StepOutput? page = await ReadPageAsync(shard, beyondRange, token);
@@ -449,6 +481,8 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
+        // The predecessor gets the range and the link of the retired shard. It also records what the next step must
+        // remove: that shard's hint, object and spare.
         ObjectOperation takeOver = previous.Change(header =>
         {
             header.State = ShardState.Merging;

@@ -59,45 +59,52 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         bool isBefore = false
     )
     {
-        string? id = isBefore ? null : FindCached(key);
-        IndexShard? previous = null;
-        ShardLink brokenLink = default;
+        // The cache cannot answer a search for the keys before a key. Without a candidate, the hints are consulted.
+        string? candidateId = isBefore ? null : FindCached(key);
+
+        // This is the shard whose link has led to the candidate, or null if the cache or a hint has.
+        IndexShard? linkedFrom = null;
+        ShardLink lastBrokenLink = default;
         while (true)
         {
             string? hintedLow = null;
-            if (id is null)
+            if (candidateId is null)
             {
-                (hintedLow, id) = await FindHintAsync(key, isBefore, token);
-                previous = null;
+                (hintedLow, candidateId) = await FindHintAsync(key, isBefore, token);
+                linkedFrom = null;
             }
 
-            IndexShard? shard = await TryReadAsync(id, addSteps, token);
+            IndexShard? shard = await TryReadAsync(candidateId, addSteps, token);
             if (shard is null)
             {
-                brokenLink = CheckBrokenLink(previous, brokenLink);
-                await ForgetMissingShardAsync(id, hintedLow, token);
-                id = null;
+                // The shard has been removed. The same link cannot lead to a removed shard twice, unless the index is
+                // damaged.
+                lastBrokenLink = ThrowIfBrokenAgain(linkedFrom, lastBrokenLink);
+                await ForgetMissingShardAsync(candidateId, hintedLow, token);
+                candidateId = null;
                 continue;
             }
 
             if (shard.IsRetired)
             {
-                Evict(id);
+                // The shard is being merged into its predecessor. Finishing the merge gives its keys an owner again.
+                Evict(candidateId);
                 await Editor.FinishAsync(shard, token);
-                id = null;
+                candidateId = null;
                 continue;
             }
 
             Remember(shard);
             if (!EndsSearch(shard, key, isBefore))
             {
-                previous = shard;
-                id = shard.Header.Next;
+                // The key is in a later shard.
+                linkedFrom = shard;
+                candidateId = shard.Header.Next;
                 continue;
             }
 
             // The search had to follow a link to this shard, so the shard's hint may be missing.
-            if (previous is not null)
+            if (linkedFrom is not null)
             {
                 await PublishAsync(shard.Id, token);
             }
@@ -253,8 +260,12 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     private static ShardHint ParseHint(ReadOnlyMemory<byte> raw) => ShardHint.Parser.ParseFrom(raw.Span);
 
     /// <summary>
-    /// Returns an operation that replaces or removes a hint if it is unchanged, and adjusts the total.
+    /// Returns an operation on the root that replaces or removes a hint if it is unchanged, and adds the difference in
+    /// its usage to the bucket's total.
     /// </summary>
+    /// <param name="oldRaw">The stored hint, which must still be there.</param>
+    /// <param name="old">The same hint in parsed form, or null if there is none.</param>
+    /// <param name="next">The new hint, or null to remove it.</param>
     private static ObjectOperation CreateHintUpdate(
         string name,
         ReadOnlyMemory<byte> oldRaw,
@@ -290,7 +301,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     /// </summary>
     /// <param name="previous">The shard that links to the missing one, or null if no link was followed.</param>
     /// <param name="lastBrokenLink">The result of the search's previous call.</param>
-    private ShardLink CheckBrokenLink(IndexShard? previous, ShardLink lastBrokenLink)
+    /// <returns>The last broken link that the search has followed.</returns>
+    private ShardLink ThrowIfBrokenAgain(IndexShard? previous, ShardLink lastBrokenLink)
     {
         if (previous is null)
         {
@@ -321,6 +333,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Changes a hint and the bucket's total atomically, and retries after a conflict.</summary>
+    /// <param name="low">The first key of the hint's shard.</param>
     /// <param name="change">Returns the new hint, null to remove the hint, or its argument to change nothing.</param>
     private async Task UpdateHintAsync(string low, Func<ShardHint?, ShardHint?> change, CancellationToken token)
     {
@@ -331,11 +344,13 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             ReadOnlyMemory<byte> raw = root.Steps[0].Entries.FirstOrDefault().Value;
             ShardHint? old = raw.IsEmpty ? null : ParseHint(raw);
             ShardHint? next = change(old);
-            if (ReferenceEquals(old, next))
+            bool isUnchanged = ReferenceEquals(old, next);
+            if (isUnchanged)
             {
                 return;
             }
 
+            // The update fails if another gateway has changed the hint since it was read.
             ObjectOperation update = CreateHintUpdate(name, raw, old, next);
             OperationResult? result = await TryAsync(RootId, update, token);
             if (result is not null)
@@ -391,6 +406,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         }
     }
 
+    /// <summary>Caches the range of a shard, in place of any cached range that has the same first key.</summary>
     private void Remember(IndexShard shard)
     {
         CachedRange range = new(shard.Header.Low, shard.Header.High, shard.Id);
@@ -400,15 +416,18 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             if (index >= 0)
             {
                 _cached[index] = range;
+                return;
             }
-            else if (_cached.Count < MaxCached)
+
+            int insertionIndex = ~index;
+            if (_cached.Count < MaxCached)
             {
-                _cached.Insert(~index, range);
+                _cached.Insert(insertionIndex, range);
             }
             else
             {
                 // The cache is full. Replacing a neighbor keeps it sorted.
-                _cached[Math.Min(~index, MaxCached - 1)] = range;
+                _cached[Math.Min(insertionIndex, MaxCached - 1)] = range;
             }
         }
     }

@@ -78,6 +78,8 @@ public static class VersionRules
             return latest;
         }
 
+        // Clients call a version that was written without versioning "null". It is stored under an ordinary ID, which
+        // the latest version records.
         string id = versionId == NullId ? latest.NullId : versionId;
         if (id == latest.Id)
         {
@@ -93,8 +95,11 @@ public static class VersionRules
         return entries.Get(Space.Noncurrent, id)?.Object;
     }
 
-    /// <summary>Adds a version or a delete marker. Without versioning, it replaces the null version.</summary>
-    /// <param name="random">At least 16 random hexadecimal digits.</param>
+    /// <summary>Adds a version or a delete marker as the latest version of its key.</summary>
+    /// <param name="isVersioned">
+    /// False if versioning is not enabled. The new version is then the "null version", of which a key has only one.
+    /// </param>
+    /// <param name="random">At least 16 random hexadecimal digits for the ID.</param>
     /// <returns>The version as it is stored.</returns>
     internal static ObjectRecord Add(
         this KeyTransaction entries,
@@ -105,19 +110,23 @@ public static class VersionRules
     )
     {
         ObjectRecord? latest = entries.GetLatest();
-        ObjectRecord? replaced = isVersioned ? null : entries.Find(NullId);
-        if (replaced is not null)
+
+        // A new null version replaces the old one, whether or not that is the latest.
+        ObjectRecord? oldNullVersion = isVersioned ? null : entries.Find(NullId);
+        if (oldNullVersion is not null)
         {
-            entries.Destroy(replaced, nowMs, bypassGovernance: false);
+            entries.Destroy(oldNullVersion, nowMs, bypassGovernance: false);
         }
 
-        if (latest is not null && latest.Id != replaced?.Id)
+        // The previous latest version becomes noncurrent, unless it has just been destroyed.
+        if (latest is not null && latest.Id != oldNullVersion?.Id)
         {
             ObjectRecord demoted = latest.Clone();
             demoted.NoncurrentMs = nowMs;
             entries.Set(Space.Noncurrent, latest.Id, new IndexEntry { Object = demoted });
         }
 
+        // The latest version records the ID of the key's null version, so that it can be found.
         string previousNullId = latest?.NullId ?? "";
         ObjectRecord next = added.Clone();
         next.Id = CreateId(latest, nowMs, random);

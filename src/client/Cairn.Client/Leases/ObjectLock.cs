@@ -83,13 +83,19 @@ internal sealed class ObjectLock : IObjectLock
                 return held;
             }
 
+            // Each attempt is a write, so the delay grows exponentially. Up to half of it is dropped at random, so that
+            // waiters do not retry in step.
             long jitterMs = (long)(pool.Objecter.NextRandom() % (uint)delayMs / 2);
-            await Task.Delay(TimeSpan.FromMilliseconds(delayMs - jitterMs), pool.Time, cancellationToken).NoContext();
+            TimeSpan delay = TimeSpan.FromMilliseconds(delayMs - jitterMs);
+            await Task.Delay(delay, pool.Time, cancellationToken).NoContext();
             delayMs = Math.Min(2 * delayMs, MaxRetryMs);
         }
     }
 
     /// <summary>Acquires a lock, or returns null if a conflicting one is held.</summary>
+    /// <remarks>
+    /// If anything fails after the OSD has granted the lease, the lease is released in the background.
+    /// </remarks>
     /// <param name="expiresLocally">
     /// False if the holder relies only on the OSD's answers, and so can wait out any outage.
     /// </param>
@@ -104,6 +110,7 @@ internal sealed class ObjectLock : IObjectLock
         Lease request = CreateRequest(options);
         while (true)
         {
+            // The lease is counted from the request, so that it ends here before it ends on the OSD.
             long submittedAt = pool.Time.GetTimestamp();
             ObjectLock? held = null;
             try
@@ -118,7 +125,7 @@ internal sealed class ObjectLock : IObjectLock
                     await pool.ApplyAsync(name, [new RenewLockOp(held.Id)], cancellationToken).NoContext();
                 }
 
-                held.Extend(submittedAt);
+                held.RestartLease(submittedAt);
                 if (options.AutoRenew)
                 {
                     _ = held.KeepRenewingAsync();
@@ -133,6 +140,7 @@ internal sealed class ObjectLock : IObjectLock
             }
             catch (CairnException e) when (e.Status == CairnStatus.Locked)
             {
+                // Another holder has a conflicting lock.
                 _ = held?.AbandonAndReleaseAsync();
                 return null;
             }
@@ -151,7 +159,7 @@ internal sealed class ObjectLock : IObjectLock
         {
             long submittedAt = _pool.Time.GetTimestamp();
             await _pool.ApplyAsync(_name, [new RenewLockOp(Id)], wait.Token).NoContext();
-            Extend(submittedAt);
+            RestartLease(submittedAt);
             Lost.ThrowIfCancellationRequested();
         }
         catch (OperationCanceledException) when (Lost.IsCancellationRequested)
@@ -205,7 +213,7 @@ internal sealed class ObjectLock : IObjectLock
     }
 
     /// <summary>Restarts the local lease from the moment at which a successful request was submitted.</summary>
-    private void Extend(long submittedAt)
+    private void RestartLease(long submittedAt)
     {
         lock (_lock)
         {

@@ -63,7 +63,7 @@ internal sealed class ObjectWatch : IObjectWatch
     private bool _isSilenceReported;
 
     /// <summary>Whether the last event in the queue is <see cref="WatchEvent.Missed"/>.</summary>
-    private bool _isMissedLast;
+    private bool _queueEndsWithMissed;
 
     /// <summary>Whether the watch has stopped polling, because it has failed or is disposed.</summary>
     private bool _isEnded;
@@ -108,9 +108,16 @@ internal sealed class ObjectWatch : IObjectWatch
         return watch;
     }
 
+    /// <summary>
+    /// Yields the events as they arrive, and acknowledges each when the application asks for the next. It ends when the
+    /// watch is disposed. If the watch fails, it throws after the events that were already queued.
+    /// </summary>
     public async IAsyncEnumerator<WatchEvent> GetAsyncEnumerator(CancellationToken cancellationToken = default)
     {
-        using CancellationTokenRegistration wakeOnCancel = cancellationToken.UnsafeRegister(_ => Wake(), null);
+        using CancellationTokenRegistration wakeOnCancel = cancellationToken.UnsafeRegister(
+            _ => WakeEnumerator(),
+            null
+        );
         while (true)
         {
             WatchEvent? next;
@@ -129,9 +136,10 @@ internal sealed class ObjectWatch : IObjectWatch
                     break;
                 }
 
+                // A Missed event is omitted only while another is last in the queue, and now none is.
                 if (_events.Count == 0)
                 {
-                    _isMissedLast = false;
+                    _queueEndsWithMissed = false;
                 }
 
                 if (!hasEvent)
@@ -140,6 +148,7 @@ internal sealed class ObjectWatch : IObjectWatch
                 }
             }
 
+            // The queue was empty, so the loop waits for an event, a cancellation or the end of the watch.
             if (next is null)
             {
                 await arrival!.NoContext();
@@ -150,6 +159,7 @@ internal sealed class ObjectWatch : IObjectWatch
             next.Acknowledge();
         }
 
+        // A watch that has ended without being disposed has failed.
         if (!_isDisposed)
         {
             ExceptionDispatchInfo.Throw(_error!);
@@ -170,7 +180,7 @@ internal sealed class ObjectWatch : IObjectWatch
         await _stop.CancelNoContext();
     }
 
-    /// <summary>Returns a task that <see cref="Wake"/> completes. The caller holds the lock.</summary>
+    /// <summary>Returns a task that <see cref="WakeEnumerator"/> completes. The caller holds the lock.</summary>
     private Task RegisterWaiter()
     {
         if (_waiter is not null)
@@ -196,7 +206,7 @@ internal sealed class ObjectWatch : IObjectWatch
         }
 
         Poll();
-        Wake();
+        WakeEnumerator();
     }
 
     /// <summary>
@@ -249,6 +259,7 @@ internal sealed class ObjectWatch : IObjectWatch
     }
 
     /// <summary>Sends one poll and handles its outcome. After a reply, it starts the next poll.</summary>
+    /// <param name="registration">The lease that the poll renews.</param>
     private async Task PollAsync(Registration registration, PollWatchOp step)
     {
         try
@@ -256,44 +267,59 @@ internal sealed class ObjectWatch : IObjectWatch
             long submittedAt = _pool.Time.GetTimestamp();
             OsdOpReply reply = await _pool.ApplyAsync(_name, [step], _stop.Token).NoContext();
             OnReply(registration, reply, submittedAt);
-            Wake();
+            WakeEnumerator();
             Poll();
         }
         catch (LockLostException)
         {
+            // The OSD no longer has the watch's lease.
             await RegisterAgainAsync(registration).NoContext();
         }
         catch (CairnException e) when (e.IsTransient)
         {
             // The next tick sends another poll, which carries these acknowledgements again.
-            lock (_lock)
-            {
-                registration.PollsInFlight--;
-                foreach (KeyValuePair<string, ReadOnlyMemory<byte>> acknowledgement in step.Acknowledgements)
-                {
-                    _acknowledgements.Enqueue(acknowledgement);
-                }
-            }
+            OnPollFailed(registration, step);
         }
         catch (Exception e)
         {
+            // Any other error is permanent. It ends the watch, and the enumerator throws it.
             End(e);
         }
     }
 
+    /// <summary>Counts off a poll that has failed, and queues the acknowledgements that it carried again.</summary>
+    private void OnPollFailed(Registration registration, PollWatchOp step)
+    {
+        lock (_lock)
+        {
+            registration.PollsInFlight--;
+            foreach (KeyValuePair<string, ReadOnlyMemory<byte>> acknowledgement in step.Acknowledgements)
+            {
+                _acknowledgements.Enqueue(acknowledgement);
+            }
+        }
+    }
+
     /// <summary>Queues the new notifications in a poll's reply, and reports any that may have been missed.</summary>
+    /// <remarks>
+    /// The primary numbers the notifications within each interval. A version is a pair of an interval's epoch and such
+    /// a number, so a skipped number reveals a lost notification.
+    /// </remarks>
+    /// <param name="submittedAt">The timestamp at which the poll was submitted.</param>
     private void OnReply(Registration registration, OsdOpReply reply, long submittedAt)
     {
         lock (_lock)
         {
             registration.PollsInFlight--;
 
+            // A reply is ignored if it is for an earlier lease, or from an earlier interval.
             bool isStale = registration != _current || reply.Version.Epoch < registration.Received.Epoch;
             if (isStale)
             {
                 return;
             }
 
+            // The reply shows that the OSD still had the watch when the poll was submitted.
             _confirmedAt = Math.Max(_confirmedAt, submittedAt);
             _isSilenceReported = false;
 
@@ -306,26 +332,34 @@ internal sealed class ObjectWatch : IObjectWatch
 
             foreach ((string key, ReadOnlyMemory<byte> payload) in reply.Results[0].Values)
             {
-                // A key has the form NUMBER/ID.
-                string[] parts = key.Split('/', 2);
-                ulong number = ulong.Parse(parts[0], CultureInfo.InvariantCulture);
-                if (number > registration.Received.Version)
-                {
-                    SkipTo(registration, number - 1);
-                    registration.Received = registration.Received with { Version = number };
-                    EnqueueNotification(id: parts[1], payload);
-                }
+                ReceiveNotification(registration, key, payload);
             }
 
             // The reply's version is the highest number that it covers.
-            SkipTo(registration, reply.Version.Version);
+            ReportGapUpTo(registration, reply.Version.Version);
+        }
+    }
+
+    /// <summary>
+    /// Queues a notification of a reply, unless its number has already been received. The caller holds the lock.
+    /// </summary>
+    /// <param name="key">Has the form NUMBER/ID.</param>
+    private void ReceiveNotification(Registration registration, string key, ReadOnlyMemory<byte> payload)
+    {
+        string[] parts = key.Split('/', 2);
+        ulong number = ulong.Parse(parts[0], CultureInfo.InvariantCulture);
+        if (number > registration.Received.Version)
+        {
+            ReportGapUpTo(registration, number - 1);
+            registration.Received = registration.Received with { Version = number };
+            EnqueueNotification(id: parts[1], payload);
         }
     }
 
     /// <summary>
     /// Reports a gap unless all notifications up to this number have been received. The caller holds the lock.
     /// </summary>
-    private void SkipTo(Registration registration, ulong number)
+    private void ReportGapUpTo(Registration registration, ulong number)
     {
         if (number > registration.Received.Version)
         {
@@ -350,13 +384,15 @@ internal sealed class ObjectWatch : IObjectWatch
             return;
         }
 
-        _replies.Add(id, null);
+        // The notification is remembered without a reply until the application acknowledges it. The oldest is
+        // forgotten.
+        _replies.Add(id, value: null);
         if (_replies.Count > MaxRemembered)
         {
             _replies.RemoveAt(0);
         }
 
-        _isMissedLast = false;
+        _queueEndsWithMissed = false;
 
         // An ID has the form ENTITY/CLIENT/SEQUENCE.
         string[] parts = id.Split('/');
@@ -369,9 +405,9 @@ internal sealed class ObjectWatch : IObjectWatch
     /// <summary>Queues <see cref="WatchEvent.Missed"/>, unless it is already last. The caller holds the lock.</summary>
     private void EnqueueMissed()
     {
-        if (!_isMissedLast)
+        if (!_queueEndsWithMissed)
         {
-            _isMissedLast = true;
+            _queueEndsWithMissed = true;
             _events.Enqueue(WatchEvent.Missed);
         }
     }
@@ -397,14 +433,10 @@ internal sealed class ObjectWatch : IObjectWatch
     /// </summary>
     private async Task RegisterAgainAsync(Registration lost)
     {
-        lock (_lock)
+        // Several polls can report the same loss, and only the first replaces the registration.
+        if (!TryMarkLost(lost))
         {
-            if (lost.IsLost || _isEnded)
-            {
-                return;
-            }
-
-            lost.IsLost = true;
+            return;
         }
 
         while (!_isEnded)
@@ -414,17 +446,11 @@ internal sealed class ObjectWatch : IObjectWatch
                 long submittedAt = _pool.Time.GetTimestamp();
                 Lease lease = await LeaseClient.AcquireAsync(_pool, _name, lost.Lease, _stop.Token).NoContext();
 
-                bool hasEndedMeanwhile;
-                lock (_lock)
-                {
-                    _current = new Registration(lease);
-                    _confirmedAt = submittedAt;
-                    hasEndedMeanwhile = _isEnded;
-                    EnqueueMissed();
-                }
-
+                bool hasEndedMeanwhile = SwitchToLease(lease, submittedAt);
                 Poll();
-                Wake();
+                WakeEnumerator();
+
+                // A watch that was disposed during the request may have released only its old lease.
                 if (hasEndedMeanwhile)
                 {
                     await LeaseClient.TryReleaseAsync(_pool, _name, lease.Id).NoContext();
@@ -444,6 +470,36 @@ internal sealed class ObjectWatch : IObjectWatch
         }
     }
 
+    /// <summary>
+    /// Marks a registration as lost, and returns false instead if it already is or the watch has ended.
+    /// </summary>
+    private bool TryMarkLost(Registration registration)
+    {
+        lock (_lock)
+        {
+            if (registration.IsLost || _isEnded)
+            {
+                return false;
+            }
+
+            registration.IsLost = true;
+            return true;
+        }
+    }
+
+    /// <summary>Makes a new lease the current one, and queues <see cref="WatchEvent.Missed"/>.</summary>
+    /// <returns>Whether the watch had already ended.</returns>
+    private bool SwitchToLease(Lease lease, long submittedAt)
+    {
+        lock (_lock)
+        {
+            _current = new Registration(lease);
+            _confirmedAt = submittedAt;
+            EnqueueMissed();
+            return _isEnded;
+        }
+    }
+
     /// <summary>Stops polling, and keeps the first error for the enumerator.</summary>
     private void End(Exception? error)
     {
@@ -454,11 +510,11 @@ internal sealed class ObjectWatch : IObjectWatch
         }
 
         _timer?.Dispose();
-        Wake();
+        WakeEnumerator();
     }
 
     /// <summary>Runs the enumerator on this thread, which must not hold the lock.</summary>
-    private void Wake()
+    private void WakeEnumerator()
     {
         TaskCompletionSource? waiter;
         lock (_lock)

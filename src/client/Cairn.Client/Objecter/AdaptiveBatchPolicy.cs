@@ -7,7 +7,7 @@ namespace Cairn.Client.Objecter;
 /// </summary>
 /// <remarks>
 /// Time is divided into windows of at least 50 ms, and the mean latency of each is measured. Each trial is a vote for
-/// or against the current setting, which changes once the votes against it lead by <see cref="MinTrials"/>.
+/// or against the normal setting, which changes once the votes against it lead by <see cref="MinTrials"/>.
 /// </remarks>
 internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
 {
@@ -28,10 +28,10 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
     private int _replies;
     private int _windowsUntilTrial = MinWindows;
     private int _windowsBetweenTrials = MinWindows;
-    private double _lastLatency; // The mean latency in the last window that was not a trial.
+    private double _normalLatency; // The mean latency in the last window that was not a trial.
     private double _trialLatency; // The mean latency in the last window, if that was a trial.
-    private int _netVotesAgainst; // Trials against the current setting, minus those for it.
-    private bool _isBeneficial = true; // The current setting, which applies to every window that is not a trial.
+    private int _netVotesAgainst; // Trials against the normal setting, minus those for it.
+    private bool _batchesNormally = true; // The normal setting, which applies to every window that is not a trial.
 
     /// <summary>Whether writes are currently batched.</summary>
     public bool IsEnabled { get; private set; } = true;
@@ -59,39 +59,51 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
         }
     }
 
-    /// <summary>Records the result of a window, and chooses the setting for the next one.</summary>
+    /// <summary>
+    /// Records the mean latency of a time window, and chooses whether the next window batches writes.
+    /// </summary>
+    /// <remarks>
+    /// An occasional trial window uses the opposite of the normal setting. It is evaluated after the following window,
+    /// so that it can be compared with both of its neighbors.
+    /// </remarks>
     private void EndWindow(double meanLatency)
     {
-        bool wasTrial = IsEnabled != _isBeneficial;
+        bool wasTrial = IsEnabled != _batchesNormally;
         if (wasTrial)
         {
             _trialLatency = meanLatency;
         }
         else
         {
-            if (_trialLatency > 0)
+            bool followsTrial = _trialLatency > 0;
+            if (followsTrial)
             {
                 // Compare with the faster adjacent window, in case the host was slow only before or after the trial.
-                EvaluateTrial(Math.Min(_lastLatency, meanLatency));
+                EvaluateTrial(Math.Min(_normalLatency, meanLatency));
                 _trialLatency = 0;
             }
 
-            _lastLatency = meanLatency;
+            _normalLatency = meanLatency;
         }
 
         _windowsUntilTrial--;
         bool isTrialNext = _windowsUntilTrial == 0;
-        IsEnabled = isTrialNext ? !_isBeneficial : _isBeneficial;
+        IsEnabled = isTrialNext ? !_batchesNormally : _batchesNormally;
     }
 
-    /// <summary>Counts the vote of the last trial, and schedules the next trial.</summary>
-    /// <param name="baseline">The mean latency with the current setting.</param>
+    /// <summary>
+    /// Counts the last trial, which used the opposite of the normal setting, as a vote for or against that setting.
+    /// Enough votes against it reverse it.
+    /// </summary>
+    /// <param name="baseline">The mean latency with the normal setting.</param>
     private void EvaluateTrial(double baseline)
     {
-        double batchedLatency = _isBeneficial ? baseline : _trialLatency;
-        double unbatchedLatency = _isBeneficial ? _trialLatency : baseline;
+        double batchedLatency = _batchesNormally ? baseline : _trialLatency;
+        double unbatchedLatency = _batchesNormally ? _trialLatency : baseline;
         bool favorsBatching = batchedLatency <= MaxSlowdown * unbatchedLatency;
-        if (favorsBatching != _isBeneficial)
+
+        bool isVoteAgainst = favorsBatching != _batchesNormally;
+        if (isVoteAgainst)
         {
             _netVotesAgainst++;
         }
@@ -100,13 +112,14 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
             _netVotesAgainst--;
         }
 
+        // Trials become rarer while they confirm the setting, and frequent again once one disputes it.
         bool isUndisputed = _netVotesAgainst == 0;
         _windowsBetweenTrials = isUndisputed ? Math.Min(_windowsBetweenTrials * 2, MaxWindows) : MinWindows;
         _windowsUntilTrial = _windowsBetweenTrials;
 
         if (_netVotesAgainst == MinTrials)
         {
-            _isBeneficial = !_isBeneficial;
+            _batchesNormally = !_batchesNormally;
             _netVotesAgainst = 0;
         }
     }

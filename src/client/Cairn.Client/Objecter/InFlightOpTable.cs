@@ -89,10 +89,12 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         bool wasInFlight = _inFlight.Remove(op.Sequence);
         if (!wasInFlight)
         {
+            // An operation that was still waiting for capacity has not been charged to the budget.
             _waiting.Remove(op.QueueNode!);
             return;
         }
 
+        // Lease renewals are not counted. The count is read without the lock.
         if (!op.KeepsAlive)
         {
             Volatile.Write(ref _count, _count - 1);

@@ -46,6 +46,7 @@ internal sealed class OpSender(
             return;
         }
 
+        // If the OSD has requested a backoff for the PG or the object, the operation is held until that ends.
         op.Session = sessions.GetOrCreate(primary, state);
         if (op.Session.Backoffs.IsBlocked(op))
         {
@@ -65,6 +66,8 @@ internal sealed class OpSender(
     {
         op.State = OpState.Sent;
         op.SentEpoch = map.Epoch;
+
+        // An operation that was submitted before the first map starts in the epoch of its first attempt.
         if (op.StartEpoch == Epoch.None)
         {
             op.StartEpoch = map.Epoch;
@@ -76,6 +79,7 @@ internal sealed class OpSender(
             return;
         }
 
+        // A deferred operation is only queued on the connection, which the batcher flushes later.
         bool isDeferred = batcher.TryDefer(op);
 
         // The frame depends on whether the operation was sent before, so it is created before BorrowBuffers marks the
@@ -161,6 +165,8 @@ internal sealed class OpSender(
         HashSet<PgId> retriedPgs = [];
         foreach (PendingOp op in ops.InOrder)
         {
+            // Operations on one object must stay in order, so only the oldest can be retried. One on a PG has no
+            // object.
             bool isOldestOfObject = op.Object is null || seenObjects.Add(op.Object);
             if (op.State != OpState.Held || !isOldestOfObject)
             {

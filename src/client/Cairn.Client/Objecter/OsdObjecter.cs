@@ -39,7 +39,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private OsdMap? _map;
     private PgTargetCache? _targets;
     private bool _isDisposed;
-    private bool _hasDivergentHistory;
+    private bool _isNextMapFromOtherHistory;
 
     public OsdObjecter(ObjecterOptions options, IClientEnvironment environment, ILogger logger)
     {
@@ -142,7 +142,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         lock (_lock)
         {
-            _hasDivergentHistory = true;
+            _isNextMapFromOtherHistory = true;
         }
     }
 
@@ -151,18 +151,20 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// </summary>
     public void OnMap(OsdMap map)
     {
-        List<PendingOp> failed = [];
+        List<PendingOp> opsWithoutPool = [];
         lock (_lock)
         {
-            bool isStale = _map is not null && map.Epoch <= _map.Epoch && !_hasDivergentHistory;
+            // Epochs from different map histories cannot be compared, so a map from another is always applied.
+            bool isNewer = _map is null || map.Epoch > _map.Epoch;
+            bool isStale = !isNewer && !_isNextMapFromOtherHistory;
             if (_isDisposed || isStale)
             {
                 return;
             }
 
             // If epochs were skipped, a PG may have gone through intervals that neither of the two maps shows.
-            bool isGap = _hasDivergentHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
-            _hasDivergentHistory = false;
+            bool isGap = _isNextMapFromOtherHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
+            _isNextMapFromOtherHistory = false;
             Volatile.Write(ref _map, map);
             _targets = new PgTargetCache(map);
 
@@ -170,15 +172,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _sender.ReleaseAllBackoffs();
             foreach (PendingOp op in _ops.InOrder.ToList())
             {
-                RecalculateTarget(map, op, isGap, failed);
+                RecalculateTarget(map, op, isGap, opsWithoutPool);
             }
 
             AdmitWaitingOps();
-            _nextMap.SetResult();
-            _nextMap = CreateMapSignal();
+            WakeMapWaiters();
         }
 
-        FailAll(failed, CreatePoolNotFoundError);
+        // Operations are failed outside the lock, because their continuations may submit others.
+        FailAll(opsWithoutPool, CreatePoolNotFoundError);
     }
 
     /// <summary>Completes the operation that a reply belongs to, if any. Takes ownership of the payload.</summary>
@@ -201,6 +203,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             }
         }
 
+        // The operation is unknown if it has already finished. Otherwise it is completed outside the lock, because its
+        // continuation may run inline.
         if (op is null)
         {
             payload.Dispose();
@@ -228,17 +232,19 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            if (rejected.Backoff > 0)
+            bool requestsBackoff = rejected.Backoff > 0;
+            if (requestsBackoff)
             {
                 _sender.HandleBackoff(_map!, session, op, rejected);
                 return;
             }
 
+            // Otherwise the OSD has dropped the operation because it has a different map, whose epoch it reports.
             op.State = OpState.Dropped;
             op.DroppedEpoch = rejected.Epoch;
 
-            // If our map is newer than the attempt's, retry with it. Otherwise wait for the OSD's map or, if that is
-            // not newer, for the next tick.
+            // A resend helps now only if this client has a newer map than it used, and has caught up with the OSD.
+            // Otherwise a later map or the timer resends the operation.
             if (_map is not null && _map.Epoch > op.SentEpoch && _map.Epoch >= rejected.Epoch)
             {
                 _sender.Send(_map, op);
@@ -251,6 +257,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         lock (_lock)
         {
+            // While the connection was being established, the OSD may have gone down or the client may have been
+            // disposed.
             if (session.IsRetired || _isDisposed)
             {
                 connection.Close();
@@ -281,12 +289,16 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         lock (_lock)
         {
+            // The session has already replaced this connection, or has not registered it yet.
             if (session.Connection != connection)
             {
                 return;
             }
 
             session.Connection = null;
+
+            // The connection was expected to close, because the OSD has gone down or restarted, or the client is
+            // disposed.
             if (session.IsRetired || _isDisposed)
             {
                 return;
@@ -308,26 +320,26 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// Handles a session that cannot be connected by failing its operations. Those that were sent earlier may have been
     /// applied.
     /// </summary>
-    /// <param name="volumesWait">
+    /// <param name="keepVolumeOps">
     /// Whether operations on volumes keep waiting. The user of a block device cannot handle an error that will clear
     /// once an administrator fixes the OSD.
     /// </param>
     /// <returns>Whether any operations are still waiting, in which case the caller keeps trying to connect.</returns>
-    internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool volumesWait = false)
+    internal bool OnUnreachable(OsdSession session, OpStatus status, Exception reason, bool keepVolumeOps = false)
     {
         List<PendingOp> failed;
-        bool hasWaiters;
+        bool hasRemainingOps;
         lock (_lock)
         {
             failed = [.. _ops.InFlight.Where(o => o.Session == session)];
-            if (volumesWait)
+            if (keepVolumeOps)
             {
                 failed.RemoveAll(static o => o.IsVolumeOp);
             }
 
             RemoveAll(failed);
-            hasWaiters = HasOpsInFlight(session);
-            if (!hasWaiters)
+            hasRemainingOps = HasOpsInFlight(session);
+            if (!hasRemainingOps)
             {
                 _sessions.Remove(session);
             }
@@ -335,6 +347,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             AdmitWaitingOps();
         }
 
+        // Operations are failed outside the lock. A write that was sent on an earlier connection has an unknown
+        // outcome.
         foreach (PendingOp op in failed)
         {
             OpStatus opStatus = op.MayBeApplied ? OpStatus.OutcomeUnknown : status;
@@ -342,9 +356,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             op.Fail(new CairnException(opStatus, message, reason));
         }
 
-        return hasWaiters;
+        return hasRemainingOps;
     }
 
+    /// <summary>Closes all connections, and fails every operation that has not completed.</summary>
     public async ValueTask DisposeAsync()
     {
         List<PendingOp> pending;
@@ -360,17 +375,28 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             pending = [.. _ops.All];
             RemoveAll(pending);
             connections = [.. _sessions.All.Select(s => s.Connection).OfType<IDataConnection>()];
+
+            // The callers that wait for a map wake up, and find the client disposed.
             _nextMap.SetResult();
         }
 
         await _timer.DisposeAsync().NoContext();
         await _closing.CancelNoContext();
+
+        // The operations are failed without waiting until the connections have closed.
         Task closed = _sessions.CloseAsync(connections);
         FailAll(pending, static _ => new ObjectDisposedException(nameof(CairnClient)));
         await closed.NoContext();
     }
 
     private static TaskCompletionSource CreateMapSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Resumes the callers of <see cref="WaitForMapAsync"/>. The caller holds the lock.</summary>
+    private void WakeMapWaiters()
+    {
+        _nextMap.SetResult();
+        _nextMap = CreateMapSignal();
+    }
 
     private PendingOp? FindInFlightOp(RequestId id) => id.Client == ClientId ? _ops.Find(id.Sequence) : null;
 
@@ -385,10 +411,14 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
+    /// <summary>Sends an operation, or queues it if too many are in flight.</summary>
+    /// <returns>
+    /// The operation's response. It fails with <see cref="PoolNotFoundException"/> if the pool does not exist.
+    /// </returns>
     private ValueTask<OpResponse> SubmitAsync(PendingOp op, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        bool isPoolMissing = false;
+        bool poolExists = true;
 
         // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop
         // iteration, together with that iteration's other sends.
@@ -398,16 +428,12 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             lock (_lock)
             {
                 ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
-                op.SubmittedAt = op.IsWrite ? Time.GetTimestamp() : 0;
-                op.SubmittedMs = Time.GetMonotonicMs();
-                if (op.StartEpoch == Epoch.None && _map is not null)
-                {
-                    op.StartEpoch = _map.Epoch;
-                }
+                RecordSubmission(op);
 
-                if (_ops.TryAdmit(op))
+                bool isAdmitted = _ops.TryAdmit(op);
+                if (isAdmitted)
                 {
-                    isPoolMissing = !TrySend(op);
+                    poolExists = SendIfPoolExists(op);
                 }
             }
         }
@@ -416,7 +442,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             LoopIteration.End();
         }
 
-        if (isPoolMissing)
+        // Both of these can complete the operation, which must not happen under the lock.
+        if (!poolExists)
         {
             op.Fail(CreatePoolNotFoundError(op));
         }
@@ -426,6 +453,20 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
 
         return op.Response;
+    }
+
+    /// <summary>
+    /// Records when an operation was submitted and, unless the caller has chosen one, in which epoch. The caller holds
+    /// the lock.
+    /// </summary>
+    private void RecordSubmission(PendingOp op)
+    {
+        op.SubmittedAt = op.IsWrite ? Time.GetTimestamp() : 0;
+        op.SubmittedMs = Time.GetMonotonicMs();
+        if (op.StartEpoch == Epoch.None && _map is not null)
+        {
+            op.StartEpoch = _map.Epoch;
+        }
     }
 
     /// <summary>Abandons the operation when the token is canceled. Must not be called under the lock.</summary>
@@ -440,6 +481,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             (this, op)
         );
 
+        // The operation keeps the registration, and removes it when it finishes.
         lock (_lock)
         {
             if (op.State != OpState.Finished)
@@ -472,7 +514,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     /// <summary>Sends an operation for the first time, or leaves it queued until the first map arrives.</summary>
     /// <returns>False if its pool does not exist, in which case it has been removed from the table.</returns>
-    private bool TrySend(PendingOp op)
+    private bool SendIfPoolExists(PendingOp op)
     {
         OsdMap? map = _map;
         if (map is null)
@@ -496,7 +538,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     {
         while (_ops.TryAdmitNext() is { } next)
         {
-            if (!TrySend(next))
+            if (!SendIfPoolExists(next))
             {
                 _ = FailOutsideLockAsync(next); // Its continuation may submit another operation.
             }
@@ -513,15 +555,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
     /// <summary>
     /// Maps an operation with a new map, and resends it if necessary. If its pool no longer exists, the operation moves
-    /// from the table to <paramref name="failed"/>.
+    /// from the table to <paramref name="opsWithoutPool"/>.
     /// </summary>
-    private void RecalculateTarget(OsdMap map, PendingOp op, bool isGap, List<PendingOp> failed)
+    private void RecalculateTarget(OsdMap map, PendingOp op, bool isGap, List<PendingOp> opsWithoutPool)
     {
         PgTarget? target = _targets!.Find(op);
         if (target is null)
         {
             _ops.Remove(op);
-            failed.Add(op);
+            opsWithoutPool.Add(op);
             return;
         }
 
@@ -547,18 +589,27 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
             long now = Time.GetMonotonicMs();
             timedOut = AbandonTimedOutOps(now);
+
+            // After the certificate is replaced, connections are reopened with the new one. If it is revoked,
+            // operations fail instead of waiting forever.
             _revocation.CloseOutdatedConnections(_sessions.All);
             revoked = _revocation.AbandonExpiredOps(_map, _ops, now);
+
+            // Operations that have been waiting for long are reported in the log.
             _stalls.Check(_ops.All, now, DescribeWaitReason);
-            AdmitWaitingOps(); // This comes after the timeouts, so that no expired operation is admitted.
+
+            // This comes after the timeouts, so that no expired operation is admitted.
+            AdmitWaitingOps();
 
             ResendDroppedOps();
-            if (_sessions.All.Any(static s => s.Backoffs.HasAny))
+            bool hasBackoffs = _sessions.All.Any(static s => s.Backoffs.HasAny);
+            if (hasBackoffs)
             {
                 _sender.RetryHeldOps(_map!);
             }
         }
 
+        // Operations are failed outside the lock, because their continuations may submit others.
         FailAll(revoked, _revocation.CreateError);
         foreach ((PendingOp op, string waitReason) in timedOut)
         {

@@ -28,6 +28,11 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     private bool _isResent;
     private volatile bool _hasFailed;
 
+    /// <summary>
+    /// Creates an operation on either an object or a PG, and sums up the sizes and traits of its steps.
+    /// </summary>
+    /// <param name="target">The object, or null for an operation on a PG.</param>
+    /// <param name="pg">The PG, or null for an operation on an object.</param>
     /// <param name="describe">Describes the operation's target, for exception messages.</param>
     public PendingOp(
         long pool,
@@ -50,6 +55,7 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
             Traits |= steps[i].Traits;
         }
 
+        // Lease renewals are not traced.
         _span = KeepsAlive ? null : ClientTracer.StartSpan(this);
     }
 

@@ -70,6 +70,9 @@ internal sealed class PoolScanner(
     /// <param name="timeout">
     /// How long to wait for a PG. If it does not reply, its objects are reported as existing.
     /// </param>
+    /// <returns>
+    /// One bit for each name, which is set if the object may exist, and whether any PG did not reply in time.
+    /// </returns>
     public async Task<(BitArray MayExist, bool TimedOut)> FindObjectsAsync(
         IReadOnlyList<string> names,
         TimeSpan timeout,
@@ -78,38 +81,45 @@ internal sealed class PoolScanner(
     {
         while (true)
         {
-            using TimeoutSource limit = new(timeout, objecter.Time, cancellationToken);
+            using TimeoutSource deadline = new(timeout, objecter.Time, cancellationToken);
             OsdMap map = objecter.Map!;
             PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
-            var exists = new BitArray(names.Count, defaultValue: true);
 
-            // If the pool has been removed, there are no PGs, and the names cannot be mapped.
-            int mappedNames = pgs.Length > 0 ? names.Count : 0;
-            ILookup<PgId, int> indexesByPg = Enumerable
-                .Range(0, mappedNames)
-                .ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
+            // Each object is assumed to exist until its PG replies that it does not.
+            var mayExist = new BitArray(names.Count, defaultValue: true);
+            ILookup<PgId, int> indexesByPg = GroupIndexesByPg(map, names, poolExists: pgs.Length > 0);
 
             bool timedOut = false;
             try
             {
                 IEnumerable<Task> queries = pgs.Select(pg =>
-                    FindInPgAsync(pg, names, [.. indexesByPg[pg]], exists, limit.Token)
+                    FindInPgAsync(pg, names, [.. indexesByPg[pg]], mayExist, deadline.Token)
                 );
                 await Task.WhenAll(queries).NoContext();
             }
-            catch (OperationCanceledException) when (limit.IsCancellationRequested)
+            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
             {
+                // The caller's cancellation is thrown, whereas the timeout is only reported.
                 cancellationToken.ThrowIfCancellationRequested();
                 timedOut = true;
             }
 
-            if (GetPool().PgNum == pgs.Length)
+            // If PGs have split meanwhile, an object that moved may be missing from all replies, so the query is
+            // repeated.
+            bool isPgCountUnchanged = GetPool().PgNum == pgs.Length;
+            if (isPgCountUnchanged)
             {
-                return (exists, timedOut);
+                return (mayExist, timedOut);
             }
-
-            // Some PGs split in the meantime. An object that moved may be missing from all replies.
         }
+    }
+
+    /// <summary>Groups the indexes of the names by the PG that stores each object.</summary>
+    private ILookup<PgId, int> GroupIndexesByPg(OsdMap map, IReadOnlyList<string> names, bool poolExists)
+    {
+        // If the pool has been removed, the names cannot be mapped.
+        int mappedNames = poolExists ? names.Count : 0;
+        return Enumerable.Range(0, mappedNames).ToLookup(i => map.ObjectToPg(pool.Id, nspace, names[i]));
     }
 
     /// <summary>Queries one PG in batches, and records its answers in <paramref name="exists"/>.</summary>
@@ -130,6 +140,8 @@ internal sealed class PoolScanner(
             FindObjectsOp query = new(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot };
             using OpResponse response = await SubmitToPgAsync(pg, query, cancellationToken).NoContext();
 
+            // The reply has one bit for each name of the batch. The result is locked because all PGs write to it
+            // concurrently.
             ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
             lock (exists)
             {

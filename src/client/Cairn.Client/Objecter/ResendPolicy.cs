@@ -24,17 +24,20 @@ internal static class ResendPolicy
             return true;
         }
 
+        // The operation has no OSD, or its OSD has gone down or restarted.
         if (op.Session is null || op.Session.IsRetired)
         {
             return true;
         }
 
+        // A primary drops its queued operations when the PG enters a new interval.
         bool mayBeNewInterval = isGap || before is null || !now.IsSameIntervalAs(before);
         if (mayBeNewInterval)
         {
             return true;
         }
 
+        // Within an interval, only a dropped operation is resent, and only with a newer map than it was sent with.
         return CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch;
     }
 

@@ -47,7 +47,8 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
     /// </summary>
     public List<PendingOp> AbandonExpiredOps(OsdMap? map, InFlightOpTable ops, long nowMs)
     {
-        if (_credential.GetRevocationReason(map) is null)
+        bool isRevoked = _credential.GetRevocationReason(map) is not null;
+        if (!isRevoked)
         {
             _revokedSinceMs = null;
             return [];
@@ -57,6 +58,8 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
         List<PendingOp> expired = [];
         foreach (PendingOp op in ops.All)
         {
+            // The grace period lets an OSD reject the operation first. Operations on volumes keep waiting, because a
+            // guest cannot handle the error.
             long graceStartMs = Math.Max(_revokedSinceMs.Value, op.SubmittedMs);
             if (!op.IsVolumeOp && nowMs - graceStartMs >= GracePeriodMs)
             {

@@ -20,9 +20,14 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     private bool _hasOnlySmallWrites;
     private int _deferredCount;
 
-    /// <inheritdoc/>
+    /// <summary>
+    /// Sends the deferred operations, unless the batch should wait for more writes. The event loop calls this after
+    /// each iteration until it returns true.
+    /// </summary>
+    /// <param name="isDue">Whether the batch has waited for a millisecond, and must be sent now.</param>
     public bool TrySend(bool isDue)
     {
+        // Within this scope, the writes to the sockets are postponed until the lock has been released.
         LoopIteration.Begin();
         try
         {
@@ -62,6 +67,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
             return false;
         }
 
+        // The first operation starts a batch, provided that an event loop agrees to send it later.
         if (!_isDeferring)
         {
             if (!environment.TryDeferSends(this))
@@ -76,6 +82,8 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
 
         _hasOnlySmallWrites &= op.IsSmallWrite;
         _deferredCount++;
+
+        // The session is recorded once, so that its connection is flushed with the batch.
         if (!op.Session!.HoldsOps)
         {
             op.Session.HoldsOps = true;

@@ -78,6 +78,10 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
         await Task.WhenAll(connections.Select(static c => c.Closed)).NoContext();
     }
 
+    /// <summary>
+    /// Connects a session, and notifies the objecter of the outcome. Network errors are retried with a growing delay,
+    /// until the session is retired or the client is disposed.
+    /// </summary>
     private async Task ConnectAsync(OsdSession session)
     {
         // The caller holds the objecter's lock, and connecting must happen outside it.
@@ -92,10 +96,10 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // The mismatch persists until one side is restarted with different settings. Only operations on volumes
-                // wait for that.
-                bool hasWaiters = objecter.OnUnreachable(session, OpStatus.NotSupported, e, volumesWait: true);
-                if (!hasWaiters)
+                // The mismatch persists until one side is restarted with different settings. Operations on volumes
+                // wait for that, and all others fail.
+                bool hasRemainingOps = objecter.OnUnreachable(session, OpStatus.NotSupported, e, keepVolumeOps: true);
+                if (!hasRemainingOps)
                 {
                     return;
                 }
@@ -108,6 +112,7 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
             }
             catch (OperationCanceledException)
             {
+                // The client is being disposed.
                 return;
             }
             catch (Exception e)

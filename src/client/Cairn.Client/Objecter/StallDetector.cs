@@ -21,6 +21,10 @@ internal sealed class StallDetector(ILogger logger)
     /// <summary>The number of stalled operations.</summary>
     public int StalledCount => Volatile.Read(ref _stalled);
 
+    /// <summary>
+    /// Counts the stalled operations, and logs a warning for each of their PGs that has not had one recently. It does
+    /// nothing if the previous check was less than a second ago.
+    /// </summary>
     /// <param name="describeBlocker">Describes what an operation is waiting for.</param>
     public void Check(IEnumerable<PendingOp> ops, long nowMs, Func<PendingOp, string> describeBlocker)
     {

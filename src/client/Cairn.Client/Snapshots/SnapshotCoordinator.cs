@@ -39,21 +39,30 @@ internal sealed class SnapshotCoordinator(
     /// <summary>The commands that create and remove the snapshot, or null to use the standard ones.</summary>
     public CustomSnapshotCommands? Commands { get; init; }
 
+    /// <summary>
+    /// Takes a snapshot that is consistent across all clients. One that turns out to be inconsistent is removed and
+    /// taken again.
+    /// </summary>
     public async Task<Snapshot> CreateSnapshotAsync(CancellationToken cancellationToken)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
-            OsdMap before = objecter.Map!;
+            OsdMap startMap = objecter.Map!;
             ulong id;
             bool isConsistent;
-            if (attempt > 0 || SnapshotBarrier.NeedsPause(before, _ids))
+
+            // The PGs need not be paused if only one process can write the namespaces. A retry does not rely on that.
+            bool needsPause = attempt > 0 || SnapshotBarrier.NeedsPause(startMap, _ids);
+            if (needsPause)
             {
-                (id, isConsistent) = await CreateWithPgsPausedAsync(before, cancellationToken).NoContext();
+                (id, isConsistent) = await CreateWithPgsPausedAsync(startMap, cancellationToken).NoContext();
             }
             else
             {
                 id = await SubmitCreateCommandAsync(cancellationToken).NoContext();
-                isConsistent = SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, before.Epoch);
+
+                // The snapshot is consistent unless the writers have changed since the attempt began.
+                isConsistent = SnapshotBarrier.WasSafeWithoutPause(objecter.Map!, _ids, startMap.Epoch);
             }
 
             if (isConsistent)
@@ -76,30 +85,17 @@ internal sealed class SnapshotCoordinator(
     /// The snapshot number or <see cref="NoSnapshot"/>, and whether every PG was paused while the snapshot was created.
     /// </returns>
     private async Task<(ulong Id, bool IsConsistent)> CreateWithPgsPausedAsync(
-        OsdMap before,
+        OsdMap startMap,
         CancellationToken cancellationToken
     )
     {
         TaskCompletionSource mayResume = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        List<Task> pauses = [];
-        List<Task<bool>> resumes = [];
-        foreach (IGrouping<long, PoolContext> group in namespaces.GroupBy(static n => n.PoolId))
-        {
-            PoolHandle pool = group.First().Handle;
-            string[] names = [.. group.Select(static n => n.Namespace)];
-            foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(before, pool.Id))
-            {
-                Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(names), cancellationToken);
-                pauses.Add(pause);
-
-                Task<bool> resume = ResumePgAsync(pool, pg, names, pause, mayResume.Task);
-                resumes.Add(resume);
-            }
-        }
+        (List<Task> pauses, List<Task<bool>> resumes) = StartPausing(startMap, mayResume.Task, cancellationToken);
 
         ulong id = NoSnapshot;
         try
         {
+            // Paused PGs block their clients, so the wait is short. If it fails, this attempt creates no snapshot.
             Task allPaused = Task.WhenAll(pauses);
             Task pausedOrTimedOut = allPaused.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken);
             await pausedOrTimedOut.NoContext(ConfigureAwaitOptions.SuppressThrowing);
@@ -118,7 +114,9 @@ internal sealed class SnapshotCoordinator(
             // The PGs resume independently, so a PG that is not serving delays only this call.
             bool[] stayedPaused = await Task.WhenAll(resumes).WaitAsync(cancellationToken).NoContext();
             bool allStayedPaused = stayedPaused.All(static stayed => stayed);
-            bool isConsistent = id != NoSnapshot && allStayedPaused && ArePgCountsUnchanged(before);
+
+            // A PG that was created by a split in the meantime has not been paused.
+            bool isConsistent = id != NoSnapshot && allStayedPaused && ArePgCountsUnchanged(startMap);
             return (id, isConsistent);
         }
         catch (CairnException)
@@ -128,7 +126,38 @@ internal sealed class SnapshotCoordinator(
         }
     }
 
+    /// <summary>Asks every PG to pause, and arranges for each to resume after <paramref name="mayResume"/>.</summary>
+    /// <returns>
+    /// For each PG, a task for its pause, and one for its resumption that reports whether it stayed paused.
+    /// </returns>
+    private (List<Task> Pauses, List<Task<bool>> Resumes) StartPausing(
+        OsdMap startMap,
+        Task mayResume,
+        CancellationToken cancellationToken
+    )
+    {
+        List<Task> pauses = [];
+        List<Task<bool>> resumes = [];
+        foreach (IGrouping<long, PoolContext> group in namespaces.GroupBy(static n => n.PoolId))
+        {
+            PoolHandle pool = group.First().Handle;
+            string[] names = [.. group.Select(static n => n.Namespace)];
+            foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(startMap, pool.Id))
+            {
+                Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(names), cancellationToken);
+                pauses.Add(pause);
+
+                Task<bool> resume = ResumePgAsync(pool, pg, names, pause, mayResume);
+                resumes.Add(resume);
+            }
+        }
+
+        return (pauses, resumes);
+    }
+
     /// <summary>Resumes a PG once it has paused and <paramref name="mayResume"/> has completed.</summary>
+    /// <param name="names">The paused namespaces.</param>
+    /// <param name="pause">Returns the version that identifies the pause.</param>
     /// <returns>False if the pause had already ended.</returns>
     private async Task<bool> ResumePgAsync(
         PoolHandle pool,
@@ -149,6 +178,7 @@ internal sealed class SnapshotCoordinator(
         }
         catch (ObjectNotFoundException)
         {
+            // The PG no longer has this pause.
             return false;
         }
     }
@@ -215,8 +245,8 @@ internal sealed class SnapshotCoordinator(
     }
 
     /// <summary>Whether the pools still have as many PGs as in the map that determined which PGs to pause.</summary>
-    private bool ArePgCountsUnchanged(OsdMap before) =>
-        _ids.All(id => GetPgCount(objecter.Map!, id) == GetPgCount(before, id));
+    private bool ArePgCountsUnchanged(OsdMap startMap) =>
+        _ids.All(id => GetPgCount(objecter.Map!, id) == GetPgCount(startMap, id));
 
     private static uint? GetPgCount(OsdMap map, NamespaceId id) => map.Pools.GetValueOrDefault(id.Pool)?.PgNum;
 }

@@ -15,7 +15,11 @@ internal static class StripeCollector
     /// </summary>
     private static readonly TimeSpan IntentTimeout = TimeSpan.FromMinutes(1);
 
-    /// <param name="onFinished">Receives the printable name of each intent.</param>
+    /// <summary>
+    /// Finishes every intent in a pool whose writer has died. An intent is the record of an unfinished change to a
+    /// striped object.
+    /// </summary>
+    /// <param name="onFinished">Receives the printable name of each intent that has been finished.</param>
     /// <exception cref="CairnException">An intent could not be finished. The others have been.</exception>
     public static async Task CollectAsync(
         PoolContext pool,
@@ -38,6 +42,7 @@ internal static class StripeCollector
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
+                // One failure must not block the other intents, so it is thrown only at the end.
                 string message = $"intent '{name}': {PrintableText.Sanitize(e.Message)}";
                 firstFailure ??= new CairnException(CairnStatus.IoError, message, e);
             }

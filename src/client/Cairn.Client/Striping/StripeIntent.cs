@@ -44,17 +44,17 @@ internal sealed class StripeIntent
     private readonly string _name;
 
     /// <summary>The lock on the record, or null for a removal from a full pool, which has no record.</summary>
-    private readonly ObjectLock? _held;
+    private readonly ObjectLock? _recordLock;
 
     /// <summary>Whether the outcome of the last commit is unknown, so that an OSD may still apply it.</summary>
-    private bool _isCommitInFlight;
+    private bool _isCommitOutcomeUnknown;
 
     private StripeIntent(PoolContext pool, string name, ulong generation, ObjectLock? held)
     {
         _pool = pool;
         _name = name;
         Generation = generation;
-        _held = held;
+        _recordLock = held;
         _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
     }
 
@@ -102,12 +102,17 @@ internal sealed class StripeIntent
             intent = new StripeIntent(pool, name, layout.Generation, held: null);
         }
 
+        // The intent covers all stripe units after the first.
         intent.LastUnit = layout.ExtraUnitCount;
-        if (intent._held is null)
+
+        bool isPoolFull = intent._recordLock is null;
+        if (isPoolFull)
         {
             await intent
                 .RemoveUnitsAsync(kept: 0, intent.LastUnit, stopAtGap: false, onProgress: null, cancellationToken)
                 .NoContext();
+
+            // No stripe unit is left for the end of the intent to remove.
             intent.LastUnit = 0;
         }
 
@@ -122,20 +127,18 @@ internal sealed class StripeIntent
         CancellationToken cancellationToken
     )
     {
-        PoolContext parent = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
+        // A record is stored in a namespace of its own, whose name is derived from that of the striped object's
+        // namespace.
+        PoolContext objectPool = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
         if (!TryParseRecordName(record.Name, out string? name, out ulong generation))
         {
             return false;
         }
 
+        // A living writer keeps renewing its lock on the record.
+        PoolContext records = GetIntents(objectPool);
         ObjectLock? held = await ObjectLock
-            .TryAcquireAsync(
-                GetIntents(parent),
-                record.Name,
-                RecordLockOptions,
-                expiresLocally: false,
-                cancellationToken
-            )
+            .TryAcquireAsync(records, record.Name, RecordLockOptions, expiresLocally: false, cancellationToken)
             .NoContext();
         if (held is null)
         {
@@ -144,12 +147,13 @@ internal sealed class StripeIntent
 
         try
         {
-            StripeIntent intent = new(parent, name, generation, held);
+            StripeIntent intent = new(objectPool, name, generation, held);
             await intent.FinishAsync(onProgress: null, cancellationToken).NoContext();
             return true;
         }
         finally
         {
+            // The lock is removed with the record, or else expires. So it only has to stop being renewed.
             await held.AbandonAsync().NoContext();
         }
     }
@@ -168,28 +172,31 @@ internal sealed class StripeIntent
     )
     {
         List<ObjectOp> steps = [.. operation.Steps];
-        List<StripeIntent> recorded = intents.FindAll(static intent => intent._held is not null);
-        if (recorded.Count > 0)
+
+        // Each lock is renewed after the deadline has been fixed, so it outlasts the deadline. An intent in a full pool
+        // has no lock.
+        List<StripeIntent> lockedIntents = intents.FindAll(static intent => intent._recordLock is not null);
+        if (lockedIntents.Count > 0)
         {
             Eversion deadline = await GetCommitDeadlineAsync(pool, name, cancellationToken).NoContext();
             steps.Add(new AssertBeforeOp(deadline));
-            foreach (StripeIntent intent in recorded)
+            foreach (StripeIntent intent in lockedIntents)
             {
                 await intent.RenewAsync(cancellationToken).NoContext();
             }
         }
 
         // After a timeout or a cancellation, the OSD may still apply the operation.
-        bool isInFlight = true;
+        bool isOutcomeUnknown = true;
         try
         {
             await pool.ApplyAsync(name, steps, cancellationToken).NoContext();
-            isInFlight = false;
+            isOutcomeUnknown = false;
             return true;
         }
         catch (CairnException e) when (e is not OperationTimeoutException)
         {
-            isInFlight = false;
+            isOutcomeUnknown = false;
             if (e is ConditionFailedException or ObjectExistsException or ObjectNotFoundException)
             {
                 return false;
@@ -199,9 +206,10 @@ internal sealed class StripeIntent
         }
         finally
         {
+            // An intent must not remove any stripe units while its commit may still be applied.
             foreach (StripeIntent intent in intents)
             {
-                intent._isCommitInFlight = isInFlight;
+                intent._isCommitOutcomeUnknown = isOutcomeUnknown;
             }
         }
     }
@@ -211,7 +219,7 @@ internal sealed class StripeIntent
     /// </summary>
     public Task WriteNewUnitAsync(int index, ReadOnlyMemory<byte> data, CancellationToken cancellationToken)
     {
-        if (_held is not null && _held.Lost.IsCancellationRequested)
+        if (_recordLock is not null && _recordLock.Lost.IsCancellationRequested)
         {
             throw CreateLostError();
         }
@@ -228,19 +236,20 @@ internal sealed class StripeIntent
     /// <summary>Changes a stripe unit, unless a later holder of the lock has written it.</summary>
     public Task WriteUnitAsync(int index, ObjectOperation operation, CancellationToken cancellationToken)
     {
-        if (_held!.Lost.IsCancellationRequested)
+        if (_recordLock!.Lost.IsCancellationRequested)
         {
             throw CreateLostError();
         }
 
         // Storing the fencing token in the stripe unit locks out all earlier holders.
         AddFenceCheck(operation);
-        operation.SetXattr(FenceXattr, EncodeFencingToken(_held));
+        operation.SetXattr(FenceXattr, EncodeFencingToken(_recordLock));
         return ApplyToUnitAsync(index, operation, cancellationToken);
     }
 
     /// <summary>
-    /// Finishes the intent, or else leaves that to the cluster. It never fails, because the change itself is over.
+    /// Removes the stripe units that the change has left unreferenced, and then the record of the intent. It never
+    /// fails, because the change itself is over, and the cluster finishes whatever remains.
     /// </summary>
     /// <param name="cancellationToken">If it is canceled, the cleanup gets only a few seconds in total.</param>
     public async Task EndAsync(CancellationToken cancellationToken)
@@ -249,11 +258,13 @@ internal sealed class StripeIntent
         try
         {
             // The layout may still change, so it is not yet known which stripe units can be removed.
-            if (_isCommitInFlight)
+            if (_isCommitOutcomeUnknown)
             {
                 return;
             }
 
+            // Usually nothing is left over, and removing the record is enough. That fails if the record was inherited
+            // from an earlier writer, which may have left stripe units.
             bool hasUnitsToRemove = LastUnit > 0;
             if (!hasUnitsToRemove)
             {
@@ -264,7 +275,7 @@ internal sealed class StripeIntent
                 }
             }
 
-            await FinishAsync(ExtendTimeout, limit.Token).NoContext();
+            await FinishAsync(onProgress: ExtendTimeout, limit.Token).NoContext();
         }
         catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
         {
@@ -273,9 +284,9 @@ internal sealed class StripeIntent
         finally
         {
             // The lock is left to expire instead of being released. The deadline of a commit in flight passes first.
-            if (_held is not null)
+            if (_recordLock is not null)
             {
-                await _held.AbandonAsync().NoContext();
+                await _recordLock.AbandonAsync().NoContext();
             }
         }
 
@@ -322,6 +333,7 @@ internal sealed class StripeIntent
         int missingInARow = 0;
         while (last > kept)
         {
+            // Each round removes the last few stripe units in parallel.
             int count = Math.Min(StripedObject.MaxUnitsInFlight, last - kept);
             List<Task<bool>> removals = [];
             for (int i = 0; i < count; i++)
@@ -399,9 +411,9 @@ internal sealed class StripeIntent
     /// </summary>
     private void AddFenceCheck(ObjectOperation operation)
     {
-        if (_held is not null)
+        if (_recordLock is not null)
         {
-            operation.CompareXattr(FenceXattr, ValueComparison.LessOrEqual, EncodeFencingToken(_held));
+            operation.CompareXattr(FenceXattr, ValueComparison.LessOrEqual, EncodeFencingToken(_recordLock));
         }
     }
 
@@ -440,7 +452,7 @@ internal sealed class StripeIntent
     {
         try
         {
-            await _held!.RenewAsync(cancellationToken).NoContext();
+            await _recordLock!.RenewAsync(cancellationToken).NoContext();
         }
         catch (LockLostException)
         {
@@ -452,14 +464,14 @@ internal sealed class StripeIntent
     /// <returns>False if an earlier holder has created the record, and may have left stripe units.</returns>
     private async Task<bool> TryRemoveOwnRecordAsync(CancellationToken cancellationToken)
     {
-        if (_held is null)
+        if (_recordLock is null)
         {
             return true;
         }
 
         try
         {
-            ObjectOperation conditions = new ObjectOperation().AssertVersion(_held.FencingToken);
+            ObjectOperation conditions = new ObjectOperation().AssertVersion(_recordLock.FencingToken);
             await RemoveRecordAsync(conditions, cancellationToken).NoContext();
             return true;
         }
@@ -472,22 +484,27 @@ internal sealed class StripeIntent
     /// <summary>Removes the record, provided that the lock is still held and the given conditions are met.</summary>
     private Task RemoveRecordAsync(ObjectOperation conditions, CancellationToken cancellationToken)
     {
-        if (_held is null)
+        if (_recordLock is null)
         {
             return Task.CompletedTask;
         }
 
-        ObjectOperation operation = conditions.AssertLock(_held).Remove();
+        ObjectOperation operation = conditions.AssertLock(_recordLock).Remove();
         return GetIntents(_pool).OperateAsync(GetRecordName(_name, Generation), operation, cancellationToken);
     }
 
     /// <summary>Removes all data of this generation that the layout does not reference, and then the record.</summary>
+    /// <param name="onProgress">Is called after each round of removals.</param>
     private async Task FinishAsync(Action? onProgress, CancellationToken cancellationToken)
     {
         StripeLayout? layout = await StripeLayout.FindAsync(_pool, _name, cancellationToken).NoContext();
+
+        // If the object was removed, is plain, or has another generation, none of these stripe units are kept.
         int lastKept = layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
         int lastKnown = Math.Max(lastKept, LastUnit);
-        if (_held is not null)
+
+        // An earlier holder of the lock may have written stripe units beyond those that this one knows of.
+        if (_recordLock is not null)
         {
             await RemoveUnknownUnitsAsync(lastKnown, onProgress, cancellationToken).NoContext();
         }
@@ -495,7 +512,7 @@ internal sealed class StripeIntent
         await RemoveUnitsAsync(lastKept, lastKnown, stopAtGap: false, onProgress, cancellationToken).NoContext();
 
         // If the object ends within a stripe unit, that unit may have data beyond the end.
-        if (lastKept > 0 && _held is not null)
+        if (lastKept > 0 && _recordLock is not null)
         {
             int lastLength = layout!.GetUnitLength(lastKept);
             if (lastLength < layout.ObjectSize)
@@ -504,7 +521,7 @@ internal sealed class StripeIntent
             }
         }
 
-        await RemoveRecordAsync(new ObjectOperation(), cancellationToken).NoContext();
+        await RemoveRecordAsync(conditions: new ObjectOperation(), cancellationToken).NoContext();
     }
 
     /// <summary>Probes for stripe units after the last known one, and removes them until no more are found.</summary>
@@ -552,23 +569,24 @@ internal sealed class StripeIntent
     /// </remarks>
     private async Task<int> FindLastUnitAsync(int lastKnown, CancellationToken cancellationToken)
     {
-        int last = lastKnown;
-        long skip = 0;
+        int lastFound = lastKnown;
+        long unitsToSkip = 0;
         while (true)
         {
-            int? found = await FindLastUnitInWindowAsync(last + skip + 1, cancellationToken).NoContext();
+            int? found = await FindLastUnitInWindowAsync(lastFound + unitsToSkip + 1, cancellationToken).NoContext();
             if (found is not null)
             {
-                last = found.Value;
-                skip = (2 * skip) + ProbeWindow;
+                lastFound = found.Value;
+                unitsToSkip = (2 * unitsToSkip) + ProbeWindow;
             }
-            else if (skip > 0)
+            else if (unitsToSkip > 0)
             {
-                skip = 0;
+                // The probe may have jumped over the end, so the next one starts directly after the last unit found.
+                unitsToSkip = 0;
             }
             else
             {
-                return last;
+                return lastFound;
             }
         }
     }

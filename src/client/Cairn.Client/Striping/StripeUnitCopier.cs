@@ -5,6 +5,9 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
 {
     private readonly int _unitCount = (int)((content.Size + content.StripeUnitBytes - 1) / content.StripeUnitBytes);
 
+    /// <summary>
+    /// Writes every stripe unit except the first, which the caller has already written, to a stream in order.
+    /// </summary>
     public async Task CopyToAsync(Stream destination, IProgress<long>? progress, CancellationToken cancellationToken)
     {
         Queue<Task<ReadBuffer>> reads = new();
@@ -13,6 +16,7 @@ internal sealed class StripeUnitCopier(StripedObjectReader content)
         {
             for (int index = 1; index < _unitCount; index++)
             {
+                // Several reads are kept in flight ahead of the unit that is being written.
                 while (nextToRead < _unitCount && reads.Count < StripedObject.MaxUnitsInFlight)
                 {
                     reads.Enqueue(ReadUnitAsync(nextToRead, cancellationToken));

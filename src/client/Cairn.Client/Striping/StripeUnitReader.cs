@@ -34,6 +34,8 @@ internal sealed class StripeUnitReader(Stream source)
         int capacity = Math.Min(buffer.Length, FullUnitBytes);
         int length = await FillAsync(buffer.AsMemory(0, capacity), cancellationToken).NoContext();
 
+        // If a buffer smaller than a stripe unit was filled, the stream has grown, and the read continues in a
+        // full-size buffer.
         bool isLongerThanExpected = length == capacity && capacity < FullUnitBytes;
         if (isLongerThanExpected)
         {

@@ -18,6 +18,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <summary>A gap costs one empty object for each stripe unit. This allows 1 TiB per call.</summary>
     private const int MaxNewUnits = 1 << 18;
 
+    /// <summary>The position of the step that returns the data in <see cref="CreatePlainRead"/>.</summary>
+    private const int PlainReadDataStep = 2;
+
     /// <summary>Where to write <see cref="Data"/>, or null to append it.</summary>
     public long? Offset { get; init; }
 
@@ -45,7 +48,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <summary>Whether the object is plain or missing, and the edit can be made without striping it.</summary>
     private bool StaysPlain(Head head)
     {
-        if (head.Layout is not null || Data.Length > maxPlainBytes)
+        if (head.IsStriped || Data.Length > maxPlainBytes)
         {
             return false;
         }
@@ -91,7 +94,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <returns>The new size, or null if the object has changed since its head was read.</returns>
     private async Task<long?> TryEditPlainAsync(Head head, CancellationToken cancellationToken)
     {
-        ObjectOperation commit = CreateCommit(head, next: null);
+        ObjectOperation commit = CreateCommit(head, newLayout: null);
         bool isCommitted = await StripeIntent
             .TryCommitAsync(pool, name, commit, intents: [], cancellationToken)
             .NoContext();
@@ -122,56 +125,64 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
+    /// <summary>
+    /// Writes the affected stripe units, and then commits the new layout together with the first unit.
+    /// </summary>
+    /// <param name="intent">Holds the lock, and removes the stripe units that end up unreferenced.</param>
+    /// <param name="head">The state of the object, as read under the lock.</param>
     /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
     private async Task<long?> TryEditUnderLockAsync(StripeIntent intent, Head head, CancellationToken cancellationToken)
     {
         int objectSize = head.Layout?.ObjectSize ?? StripedObject.ObjectSize;
-        StripeLayout next = new(GetNewSize(head), objectSize, intent.Generation);
+        StripeLayout newLayout = new(GetNewSize(head), objectSize, intent.Generation);
 
         // The plain object has shrunk since it was first read, so it no longer needs to be striped.
-        if (head.Layout is null && next.Size <= next.ObjectSize)
+        if (!head.IsStriped && newLayout.Size <= newLayout.ObjectSize)
         {
             return null;
         }
 
-        long firstUnitBytes = Math.Min(head.Size, next.GetUnitLength(0));
-        RequireUnitSize(index: 0, head.FirstUnitSize, firstUnitBytes);
-        RequireGrowthWithinLimit(head, next);
+        long keptInFirstUnit = Math.Min(head.Size, newLayout.GetUnitLength(0));
+        RequireUnitSize(index: 0, head.FirstUnitSize, expected: keptInFirstUnit);
+        RequireGrowthWithinLimit(head, newLayout);
 
+        // A last unit above zero makes the intent clean up when it ends, which is needed if the edit fails from here
+        // on.
         intent.LastUnit = Math.Max(1, head.Layout?.ExtraUnitCount ?? 0);
         try
         {
-            await WriteUnitsAsync(intent, head, next, cancellationToken).NoContext();
+            await WriteUnitsAsync(intent, head, newLayout, cancellationToken).NoContext();
         }
         catch (ConditionFailedException)
         {
+            // The object was replaced while its stripe units were being written.
             return null;
         }
 
-        bool isCommitted = await TryCommitLayoutAsync(intent, head, next, cancellationToken).NoContext();
+        bool isCommitted = await TryCommitLayoutAsync(intent, head, newLayout, cancellationToken).NoContext();
         if (!isCommitted)
         {
             return null;
         }
 
         // Only an object that has shrunk leaves data for the intent to remove.
-        if (next.Size >= head.Size)
+        if (newLayout.Size >= head.Size)
         {
             intent.LastUnit = 0;
         }
 
-        return next.Size;
+        return newLayout.Size;
     }
 
-    private void RequireGrowthWithinLimit(Head head, StripeLayout next)
+    private void RequireGrowthWithinLimit(Head head, StripeLayout newLayout)
     {
-        long newUnits = (next.Size - head.Size) / next.ObjectSize;
-        long totalUnits = next.Size / next.ObjectSize;
+        long newUnits = (newLayout.Size - head.Size) / newLayout.ObjectSize;
+        long totalUnits = newLayout.Size / newLayout.ObjectSize;
         if (newUnits > MaxNewUnits || totalUnits >= int.MaxValue)
         {
             throw new CairnException(
                 CairnStatus.TooLarge,
-                $"cannot grow '{name}' from {head.Size} to {next.Size} bytes: the maximum is 1 TiB in one call"
+                $"cannot grow '{name}' from {head.Size} to {newLayout.Size} bytes: the maximum is 1 TiB in one call"
             );
         }
     }
@@ -181,13 +192,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     private async Task<bool> TryCommitLayoutAsync(
         StripeIntent intent,
         Head head,
-        StripeLayout next,
+        StripeLayout newLayout,
         CancellationToken cancellationToken
     )
     {
         while (true)
         {
-            ObjectOperation commit = CreateCommit(head, next);
+            ObjectOperation commit = CreateCommit(head, newLayout);
             bool isCommitted = await StripeIntent
                 .TryCommitAsync(pool, name, commit, [intent], cancellationToken)
                 .NoContext();
@@ -198,7 +209,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
 
             // A commit also fails if it misses its deadline. It is then repeated, because the object is unchanged.
             Head found = await ReadHeadAsync(cancellationToken).NoContext();
-            bool isUnchanged = head.Layout is null ? found == head : found.Layout == head.Layout;
+            bool isUnchanged = head.IsStriped ? found.Layout == head.Layout : found == head;
             if (!isUnchanged)
             {
                 return false;
@@ -208,15 +219,20 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
 
     /// <summary>Writes the affected stripe units in parallel, except the first, which the commit writes.</summary>
     /// <exception cref="ConditionFailedException">The object was replaced.</exception>
-    private Task WriteUnitsAsync(StripeIntent intent, Head head, StripeLayout next, CancellationToken cancellationToken)
+    private Task WriteUnitsAsync(
+        StripeIntent intent,
+        Head head,
+        StripeLayout newLayout,
+        CancellationToken cancellationToken
+    )
     {
-        (long from, long to) = GetRangeToWrite(head, next);
-        int first = (int)Math.Max(1, from / next.ObjectSize);
-        int count = 0;
+        (long from, long to) = GetRangeToWrite(head, newLayout);
+        int firstUnit = (int)Math.Max(1, from / newLayout.ObjectSize);
+        int unitCount = 0;
         if (to > from)
         {
-            int last = (int)((to - 1) / next.ObjectSize);
-            count = last - first + 1;
+            int lastUnit = (int)((to - 1) / newLayout.ObjectSize);
+            unitCount = lastUnit - firstUnit + 1;
         }
 
         ParallelOptions options = new()
@@ -226,25 +242,25 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         };
 
         // Parallel.ForEachAsync consumes an enumerable in order, which keeps the gaps among the stripe units small.
-        IEnumerable<int> units = RecordInIntent(Enumerable.Range(first, count), intent);
+        IEnumerable<int> units = RecordInIntent(Enumerable.Range(firstUnit, unitCount), intent);
         return Parallel.ForEachAsync(units, options, (index, _) =>
-            new ValueTask(WriteUnitAsync(intent, head, next, index, cancellationToken))
+            new ValueTask(WriteUnitAsync(intent, head, newLayout, index, cancellationToken))
         );
     }
 
     /// <summary>Returns the range of bytes whose stripe units must be written. The end is exclusive.</summary>
-    private (long From, long To) GetRangeToWrite(Head head, StripeLayout next)
+    private (long From, long To) GetRangeToWrite(Head head, StripeLayout newLayout)
     {
         // When a plain object becomes striped, none of its stripe units exist yet.
-        if (head.Layout is null)
+        if (!head.IsStriped)
         {
-            return (0, next.Size);
+            return (0, newLayout.Size);
         }
 
         // An edit beyond the end also fills the gap before it.
         long editStart = Size ?? GetDataOffset(head);
         long from = Math.Min(editStart, head.Size);
-        long to = next.Size > head.Size ? next.Size : from + Data.Length;
+        long to = newLayout.Size > head.Size ? newLayout.Size : from + Data.Length;
         return (from, to);
     }
 
@@ -264,56 +280,62 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <summary>
     /// Gives a stripe unit its new contents: the data that it keeps, the new data, and zeros elsewhere.
     /// </summary>
+    /// <param name="head">The state of the object before the edit.</param>
+    /// <param name="index">The index of the stripe unit.</param>
     private async Task WriteUnitAsync(
         StripeIntent intent,
         Head head,
-        StripeLayout next,
+        StripeLayout newLayout,
         int index,
         CancellationToken cancellationToken
     )
     {
-        long start = (long)index * next.ObjectSize;
-        int length = next.GetUnitLength(index);
-        long existingBytes = Math.Clamp(head.Size - start, 0, length);
-        bool isGrowing = existingBytes < length;
+        long unitStart = (long)index * newLayout.ObjectSize;
+        int newLength = newLayout.GetUnitLength(index);
+        long keptBytes = Math.Clamp(head.Size - unitStart, 0, newLength);
+        bool isGrowing = keptBytes < newLength;
+
+        // One operation first reduces the stripe unit to the bytes that it keeps, and then adds the new data.
         ObjectOperation operation = new();
         try
         {
-            if (existingBytes == 0)
+            if (keptBytes == 0)
             {
                 // The stripe unit is emptied, because an earlier writer may have left data beyond the end.
                 operation.WriteFull(ReadOnlyMemory<byte>.Empty);
             }
-            else if (head.Layout is null)
+            else if (!head.IsStriped)
             {
                 // The object is becoming striped, so its data is copied from the plain object.
-                ObjectOperation read = new ObjectOperation()
-                    .AssertVersion(head.Version!.Value)
-                    .GetXattrs()
-                    .Read(start, existingBytes);
+                ObjectOperation read = CreatePlainRead(head, unitStart, keptBytes);
                 OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
-                operation.WriteFull(result.Steps[2].Data);
+                ReadOnlyMemory<byte> keptData = result.Steps[PlainReadDataStep].Data;
+                operation.WriteFull(keptData);
             }
             else
             {
-                await RequireIntactUnitAsync(intent, head, index, existingBytes, cancellationToken).NoContext();
+                // The stripe unit keeps its data. If it grows, anything that an earlier writer has left beyond the old
+                // end is cut off first.
+                await RequireIntactUnitAsync(intent, head, index, keptBytes, cancellationToken).NoContext();
                 operation.AssertExists();
                 if (isGrowing)
                 {
-                    operation.Truncate(existingBytes);
+                    operation.Truncate(keptBytes);
                 }
             }
 
-            AddData(operation, head, start, length);
+            AddData(operation, head, unitStart, newLength);
             if (isGrowing)
             {
-                operation.Truncate(length);
+                // This pads the stripe unit with zeros.
+                operation.Truncate(newLength);
             }
 
             await intent.WriteUnitAsync(index, operation, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException e)
         {
+            // A missing stripe unit is damage, unless another writer has replaced the object.
             await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
             throw new CairnException(
                 CairnStatus.IoError,
@@ -322,6 +344,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             );
         }
     }
+
+    /// <summary>Creates a read of a range of the plain object that fails if the object has changed.</summary>
+    private static ObjectOperation CreatePlainRead(Head head, long offset, long length) =>
+        new ObjectOperation().AssertVersion(head.Version!.Value).GetXattrs().Read(offset, length);
 
     /// <summary>Throws if a stripe unit is too short, because the object was either replaced or damaged.</summary>
     private async Task RequireIntactUnitAsync(
@@ -347,7 +373,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// </summary>
     private async Task ThrowIfReplacedAsync(Head head, CancellationToken cancellationToken)
     {
-        if (head.Layout is not null)
+        if (head.IsStriped)
         {
             Head current = await ReadHeadAsync(cancellationToken).NoContext();
             if (current.Layout == head.Layout)
@@ -373,24 +399,19 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    /// <summary>Creates the operation on the first object, which fails if the object was replaced.</summary>
-    /// <param name="next">The new layout, or null if the object stays plain.</param>
-    private ObjectOperation CreateCommit(Head head, StripeLayout? next)
+    /// <summary>
+    /// Creates the operation that commits an edit: it writes the part of the data that is in the first underlying
+    /// object, and updates the layout. It fails if the object was replaced.
+    /// </summary>
+    /// <param name="head">The state of the object before the edit.</param>
+    /// <param name="newLayout">The new layout, or null if the object stays plain.</param>
+    private ObjectOperation CreateCommit(Head head, StripeLayout? newLayout)
     {
         ObjectOperation operation = new();
-        if (head.Version is null)
-        {
-            operation.Create(exclusive: true);
-        }
-        else if (head.Layout is null)
-        {
-            operation.AssertVersion(head.Version.Value);
-        }
-
-        StripeLayout.AddLayoutAssertion(operation, head.Layout);
+        AddNotReplacedAssertion(operation, head);
 
         long oldLength = GetFirstObjectLength(head.Size, head.Layout);
-        long newLength = GetFirstObjectLength(GetNewSize(head), next);
+        long newLength = GetFirstObjectLength(GetNewSize(head), newLayout);
         AddData(operation, head, start: 0, newLength);
         if (newLength != oldLength)
         {
@@ -398,16 +419,34 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
 
         // A striped object that shrinks to a single stripe unit becomes plain.
-        if (next is not null && next.Size > next.ObjectSize)
+        if (newLayout is not null && newLayout.Size > newLayout.ObjectSize)
         {
-            operation.SetXattr(StripeLayout.Xattr, next.Encode());
+            operation.SetXattr(StripeLayout.Xattr, newLayout.Encode());
         }
-        else if (head.Layout is not null)
+        else if (head.IsStriped)
         {
             operation.RemoveXattr(StripeLayout.Xattr);
         }
 
         return operation;
+    }
+
+    /// <summary>
+    /// Adds the steps that require a missing object to be still missing, a plain one to have the same version, and a
+    /// striped one to have the same layout.
+    /// </summary>
+    private static void AddNotReplacedAssertion(ObjectOperation operation, Head head)
+    {
+        if (head.Version is null)
+        {
+            operation.Create(exclusive: true);
+        }
+        else if (!head.IsStriped)
+        {
+            operation.AssertVersion(head.Version.Value);
+        }
+
+        StripeLayout.AddLayoutAssertion(operation, head.Layout);
     }
 
     private static long GetFirstObjectLength(long totalSize, StripeLayout? layout) =>
@@ -428,5 +467,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
 
     /// <summary>The state of the object, as read from its first underlying object.</summary>
     /// <param name="Version">Null if the object does not exist.</param>
-    private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize);
+    private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize)
+    {
+        /// <summary>False if the object is plain or does not exist.</summary>
+        public bool IsStriped => Layout is not null;
+    }
 }

@@ -28,6 +28,9 @@ internal sealed class StripedObjectReader(
     public int StripeUnitBytes => layout?.ObjectSize ?? StripedObject.ObjectSize;
 
     /// <summary>Reads a range that is within a single stripe unit.</summary>
+    /// <remarks>
+    /// If a read of a striped object fails or is short, its layout is read again to distinguish a change from damage.
+    /// </remarks>
     /// <exception cref="CairnException">The object was changed or removed in the meantime, or is corrupted.</exception>
     public async Task<ReadBuffer> ReadAsync(long offset, int length, CancellationToken cancellationToken)
     {
@@ -38,12 +41,15 @@ internal sealed class StripedObjectReader(
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
+            // A plain object has no layout. Its read fails only if it has changed or was removed.
             if (layout is null)
             {
                 throw CreateChangedError(e.Status, e);
             }
 
-            await RefreshLayoutAsync(e.Status, e, cancellationToken).NoContext();
+            await RefreshLayoutOrThrowAsync(e.Status, cause: e, cancellationToken).NoContext();
+
+            // The object has not been replaced or shortened, so a missing stripe unit is damage.
             if (e is ObjectNotFoundException)
             {
                 string message = $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing";
@@ -56,16 +62,18 @@ internal sealed class StripedObjectReader(
 
         if (read.Memory.Length != length)
         {
-            int found = read.Memory.Length;
+            int actualLength = read.Memory.Length;
             read.Dispose();
+
+            // A short read is damage, unless the striped object has been replaced or truncated.
             if (layout is not null)
             {
-                await RefreshLayoutAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
+                await RefreshLayoutOrThrowAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
             }
 
             throw new CairnException(
                 CairnStatus.IoError,
-                $"short read from a stripe unit of '{name}': got {found} bytes, expected {length}"
+                $"short read from a stripe unit of '{name}': got {actualLength} bytes, expected {length}"
             );
         }
 
@@ -82,7 +90,11 @@ internal sealed class StripedObjectReader(
     /// Reads the layout again after a failed read, and throws with the given status and cause if the object was
     /// replaced, removed or shortened. An append also changes the layout, but not the data that is being read.
     /// </summary>
-    private async Task RefreshLayoutAsync(CairnStatus status, Exception? cause, CancellationToken cancellationToken)
+    private async Task RefreshLayoutOrThrowAsync(
+        CairnStatus status,
+        Exception? cause,
+        CancellationToken cancellationToken
+    )
     {
         StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
         if (found is null || found.Generation != layout!.Generation || found.Size < Size)
@@ -93,10 +105,14 @@ internal sealed class StripedObjectReader(
         _latestLayout = found;
     }
 
+    /// <summary>
+    /// Reads a range from the underlying object that holds it. The read fails if the object was replaced.
+    /// </summary>
     private ValueTask<ReadBuffer> ReadCoreAsync(long offset, int length, CancellationToken cancellationToken)
     {
         if (layout is null)
         {
+            // A plain object has no layout, so its version identifies its data.
             AssertVersionOp sameVersion = new(info.Version.ToEversion());
             return pool.ReadWithGuardAsync(name, sameVersion, offset, length, cancellationToken);
         }

@@ -59,6 +59,9 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         }
     }
 
+    /// <summary>
+    /// Appends the buffered data to the object, or writes it at its position. After a failure, the stream is unusable.
+    /// </summary>
     public override async Task FlushAsync(CancellationToken cancellationToken)
     {
         ArrayBufferWriter<byte> data = Buffer;
@@ -71,6 +74,7 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
         _buffer = null;
         if (isAppend)
         {
+            // Other clients may have appended too, so the position becomes the new end of the object.
             _length = await target.AppendAsync(data.WrittenMemory, cancellationToken).NoContext();
             _start = _length;
         }

@@ -22,16 +22,20 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     private readonly List<StripeIntent> _intents = [];
 
     // The size is known only at the end, and the names of the underlying objects do not depend on it.
-    private StripeLayout _layout = new(StripedObject.ObjectSize, StripedObject.ObjectSize, pool.Objecter.NextRandom());
+    private StripeLayout _newLayout = new(
+        StripedObject.ObjectSize,
+        StripedObject.ObjectSize,
+        pool.Objecter.NextRandom()
+    );
 
     /// <summary>The intent of the generation that this write replaces, or null if none is held.</summary>
-    private StripeIntent? _replaced;
+    private StripeIntent? _replacedIntent;
     private bool _hasFailed;
 
     /// <summary>Whether to remove the xattrs of an earlier version that are not specified again.</summary>
     public bool ReplacesXattrs { get; init; }
 
-    private bool IsStriped => _layout.Size > StripedObject.ObjectSize;
+    private bool IsStriped => _newLayout.Size > StripedObject.ObjectSize;
 
     /// <returns>The number of bytes written.</returns>
     public async Task<long> WriteAsync(
@@ -53,6 +57,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
     }
 
+    /// <summary>
+    /// Writes the stream as one plain object if it is small enough, and as a striped object otherwise.
+    /// </summary>
+    /// <returns>The number of bytes written.</returns>
     private async Task<long> WriteCoreAsync(
         Stream source,
         IReadOnlyDictionary<string, byte[]> xattrs,
@@ -60,13 +68,19 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     )
     {
         StripeUnitReader reader = new(source);
+
+        // A plain object is written in one operation, whose size limit includes the xattrs.
         long xattrBytes = xattrs.Sum(static xattr => (long)xattr.Value.Length);
         long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrBytes);
+
+        // The length of a stream may be unknown, so its start is buffered until it ends or exceeds that limit.
         List<StripeUnit> leading = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
         long leadingBytes = leading.Sum(static unit => (long)unit.Length);
 
-        if (reader.HasEnded && leadingBytes <= maxPlain)
+        bool fitsInOneObject = reader.HasEnded && leadingBytes <= maxPlain;
+        if (fitsInOneObject)
         {
+            // A cluster with lower limits refuses this write, and the data is then striped after all.
             bool isWritten = await TryWriteUnstripedAsync(leading, xattrs, cancellationToken).NoContext();
             if (isWritten)
             {
@@ -76,7 +90,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
 
         await WriteStripedAsync(leading, reader, xattrs, cancellationToken).NoContext();
-        return _layout.Size;
+        return _newLayout.Size;
     }
 
     /// <summary>Writes all stripe units after the first as a new generation, and commits them with the first.</summary>
@@ -91,8 +105,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         // If the object cannot be replaced, reading its layout fails before much data is sent.
         await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
 
+        // The intent is a durable record, which ensures that the new stripe units are removed if they are never
+        // committed.
         StripeIntent intent = await StripeIntent
-            .BeginAsync(pool, name, _layout.Generation, cancellationToken)
+            .BeginAsync(pool, name, _newLayout.Generation, cancellationToken)
             .NoContext();
         _intents.Insert(0, intent);
         await WriteUnitsAsync(intent, leading.Skip(1), reader, cancellationToken).NoContext();
@@ -125,12 +141,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     /// <summary>
     /// Buffers the input until it ends or is too large for one object. The rest is sent one stripe unit at a time.
     /// </summary>
+    /// <param name="maxPlain">The largest size that is written as one object.</param>
     private static async Task<List<StripeUnit>> ReadLeadingUnitsAsync(
         StripeUnitReader reader,
         long maxPlain,
         CancellationToken cancellationToken
     )
     {
+        // If the input is already known to be too large, only its first stripe unit is read.
         bool mayBePlain = reader.RemainingBytes <= maxPlain;
         List<StripeUnit> units = [];
         long length = 0;
@@ -188,29 +206,35 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         } while (!isReplaced);
     }
 
-    /// <summary>Replaces the first object, provided that its layout does not change after it is read.</summary>
+    /// <summary>
+    /// Replaces the first underlying object, provided that its layout does not change after it is read.
+    /// </summary>
+    /// <returns>False if a condition of the commit has failed, so that the caller must try again.</returns>
     private async Task<bool> TryReplaceFirstObjectAsync(
         List<StripeUnit> content,
         IReadOnlyDictionary<string, byte[]> xattrs,
         CancellationToken cancellationToken
     )
     {
-        StripeLayout? found = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-        if (found?.Generation == _layout.Generation)
+        // The object has no layout if it is plain or does not exist.
+        StripeLayout? storedLayout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
+        if (storedLayout?.Generation == _newLayout.Generation)
         {
             // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own
             // layout.
             return true;
         }
 
-        if (found?.Generation != _replaced?.Generation)
+        // The commit leaves the stripe units of the stored generation unreferenced, so this writer needs their intent.
+        if (storedLayout?.Generation != _replacedIntent?.Generation)
         {
-            await ReplaceIntentAsync(found, cancellationToken).NoContext();
+            await ReplaceIntentAsync(storedLayout, cancellationToken).NoContext();
         }
 
-        ObjectOperation operation = CreateCommit(content, xattrs, found);
+        ObjectOperation operation = CreateCommit(content, xattrs, storedLayout);
         if (ReplacesXattrs)
         {
+            // The commit also removes the xattrs that are not specified again, except the layout.
             IEnumerable<string> existingKeys = await ListXattrNamesAsync(cancellationToken).NoContext();
             foreach (string key in existingKeys)
             {
@@ -225,15 +249,18 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>Creates the operation that writes the data, the layout and the xattrs of the first object.</summary>
-    /// <param name="found">The layout that the object must still have, or null if it must have none.</param>
+    /// <param name="content">The buffers with the data of that object, in order.</param>
+    /// <param name="expectedLayout">The layout that the object must still have, or null if it must have none.</param>
     private ObjectOperation CreateCommit(
         List<StripeUnit> content,
         IReadOnlyDictionary<string, byte[]> xattrs,
-        StripeLayout? found
+        StripeLayout? expectedLayout
     )
     {
         ObjectOperation operation = new ObjectOperation().WriteFull(content[0].Data);
-        StripeLayout.AddLayoutAssertion(operation, found);
+        StripeLayout.AddLayoutAssertion(operation, expectedLayout);
+
+        // A plain object can consist of several buffers, whereas a striped object has only its first here.
         for (int i = 1; i < content.Count; i++)
         {
             operation.Write((long)i * StripedObject.ObjectSize, content[i].Data);
@@ -241,7 +268,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
         if (IsStriped)
         {
-            operation.SetXattr(StripeLayout.Xattr, _layout.Encode());
+            operation.SetXattr(StripeLayout.Xattr, _newLayout.Encode());
         }
         else
         {
@@ -262,7 +289,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     /// </summary>
     private async Task ReplaceIntentAsync(StripeLayout? found, CancellationToken cancellationToken)
     {
-        StripeIntent? earlier = Interlocked.Exchange(ref _replaced, null);
+        StripeIntent? earlier = Interlocked.Exchange(ref _replacedIntent, null);
         if (earlier is not null)
         {
             _intents.Remove(earlier);
@@ -271,9 +298,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
         if (found is not null)
         {
-            _replaced = await StripeIntent.BeginAsync(pool, name, found.Generation, cancellationToken).NoContext();
-            _intents.Add(_replaced);
-            _replaced.LastUnit = found.ExtraUnitCount;
+            _replacedIntent = await StripeIntent
+                .BeginAsync(pool, name, found.Generation, cancellationToken)
+                .NoContext();
+            _intents.Add(_replacedIntent);
+            _replacedIntent.LastUnit = found.ExtraUnitCount;
         }
     }
 
@@ -341,7 +370,12 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    /// <summary>Yields all stripe units after the first with their indexes, and accumulates the total size.</summary>
+    /// <summary>
+    /// Yields all stripe units after the first with their indexes. It adds the size of each to the new layout, and
+    /// records its index in the intent before it is written.
+    /// </summary>
+    /// <param name="buffered">The stripe units that have already been read. The rest come from the reader.</param>
+    /// <param name="abort">Cancels the writes in flight if the input cannot be read.</param>
     private async IAsyncEnumerable<NumberedUnit> EnumerateUnitsAsync(
         StripeIntent intent,
         IEnumerable<StripeUnit> buffered,
@@ -350,10 +384,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        Queue<StripeUnit> ready = new(buffered);
-        for (int index = 1; ready.Count > 0 || !reader.HasEnded; index++)
+        Queue<StripeUnit> alreadyRead = new(buffered);
+        for (int index = 1; alreadyRead.Count > 0 || !reader.HasEnded; index++)
         {
-            if (!ready.TryDequeue(out StripeUnit unit))
+            if (!alreadyRead.TryDequeue(out StripeUnit unit))
             {
                 try
                 {
@@ -366,13 +400,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
                 }
             }
 
+            // If the input ends exactly at the end of a stripe unit, the last read returns an empty one.
             if (unit.Length == 0)
             {
                 unit.ReturnBuffer();
                 yield break;
             }
 
-            _layout = _layout with { Size = _layout.Size + unit.Length };
+            _newLayout = _newLayout with { Size = _newLayout.Size + unit.Length };
             intent.LastUnit = index;
             yield return new NumberedUnit(index, unit);
         }
