@@ -28,7 +28,10 @@ public static unsafe class Crc32C
     /// </summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> data)
     {
+        // A finished CRC is the inverse of the running state.
         uint state = ~crc;
+
+        // The fastest available kernel consumes whole groups of bytes, and advances the span past them.
         if (data.Length >= FoldingCrc32C.MinBytes && NativeKernel != null)
         {
             state = UpdateNative(state, ref data);
@@ -46,6 +49,7 @@ public static unsafe class Crc32C
             state = InterleavedCrc32C.Update(state, ref data);
         }
 
+        // The serial code handles the remaining bytes, which are all of them if no kernel applied.
         return ~UpdateSerial(state, data);
     }
 

@@ -47,6 +47,7 @@ public readonly record struct EntityName(EntityType Type, string Id)
         return name;
     }
 
+    /// <summary>Parses a name of the form TYPE.ID. Returns false if the type is unknown or the ID is invalid.</summary>
     public static bool TryParse(string? text, out EntityName name)
     {
         name = default;

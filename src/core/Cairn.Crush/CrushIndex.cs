@@ -111,8 +111,11 @@ internal sealed record CrushIndex
         return this with { Devices = after, NewIds = newIds, EditedBuckets = EditedBuckets.Union(regularParents) };
     }
 
-    /// <summary>Applies the removal of a device.</summary>
-    /// <returns>Null if the change cannot be applied incrementally.</returns>
+    /// <summary>Returns this index without a device that was removed from the map.</summary>
+    /// <returns>
+    /// Null if the index must be rebuilt instead: it does not describe <paramref name="before"/>, or the device is
+    /// unknown or still in a bucket.
+    /// </returns>
     public CrushIndex? WithoutDevice(
         ImmutableSortedDictionary<int, CrushDevice> before,
         ImmutableSortedDictionary<int, CrushDevice> after,
@@ -130,6 +133,7 @@ internal sealed record CrushIndex
             return null;
         }
 
+        // The null id hides the name, which the original table of ids may still contain.
         return this with
         {
             Devices = after,
@@ -154,6 +158,8 @@ internal sealed record CrushIndex
         return next;
     }
 
+    /// <summary>Returns this index with a bucket added, or replaced if <paramref name="old"/> is not null.</summary>
+    /// <returns>Null if the bucket was renamed or another item has its name. The index must then be rebuilt.</returns>
     private CrushIndex? WithBucket(CrushBucket? old, CrushBucket bucket)
     {
         ImmutableDictionary<string, int?>? newIds = WithName(old?.Name, bucket.Name, bucket.Id);
@@ -162,20 +168,10 @@ internal sealed record CrushIndex
             return null;
         }
 
-        // An edit adds or removes one item, so little remains after skipping the common prefix and suffix.
+        // Only the items between the common prefix and suffix of the two lists can have different parents now.
         ReadOnlySpan<CrushItem> removed = old is null ? [] : old.Items.AsSpan();
         ReadOnlySpan<CrushItem> added = bucket.Items.AsSpan();
-        while (!removed.IsEmpty && !added.IsEmpty && removed[0].Id == added[0].Id)
-        {
-            removed = removed[1..];
-            added = added[1..];
-        }
-
-        while (!removed.IsEmpty && !added.IsEmpty && removed[^1].Id == added[^1].Id)
-        {
-            removed = removed[..^1];
-            added = added[..^1];
-        }
+        TrimCommonEnds(ref removed, ref added);
 
         CrushIndex next = this with { NewIds = newIds, EditedBuckets = EditedBuckets.Add(bucket.Id) };
         foreach (CrushItem item in removed)
@@ -192,6 +188,25 @@ internal sealed record CrushIndex
         }
 
         return next;
+    }
+
+    /// <summary>
+    /// Skips the items at the start and at the end that have the same ids in both lists. An edit adds or removes one
+    /// item, so little remains.
+    /// </summary>
+    private static void TrimCommonEnds(ref ReadOnlySpan<CrushItem> left, ref ReadOnlySpan<CrushItem> right)
+    {
+        while (!left.IsEmpty && !right.IsEmpty && left[0].Id == right[0].Id)
+        {
+            left = left[1..];
+            right = right[1..];
+        }
+
+        while (!left.IsEmpty && !right.IsEmpty && left[^1].Id == right[^1].Id)
+        {
+            left = left[..^1];
+            right = right[..^1];
+        }
     }
 
     private CrushIndex WithParents(int item, IEnumerable<int> parents) =>

@@ -127,6 +127,10 @@ public sealed partial record CrushMap
         }
     }
 
+    /// <summary>
+    /// Checks that each shadow bucket (the copy of a bucket for one device class) belongs to exactly one existing
+    /// bucket and class, and that no regular bucket contains one.
+    /// </summary>
     private void ValidateShadowBuckets()
     {
         var shadows = new HashSet<int>();
@@ -184,41 +188,47 @@ public sealed partial record CrushMap
     /// </summary>
     internal void ValidateHierarchy()
     {
-        // This is a depth-first search. It does not recurse, because the depth is not yet known to be safe.
-        var finished = new Dictionary<int, SubtreeSize>();
+        var measured = new Dictionary<int, SubtreeSize>();
         var onCurrentPath = new HashSet<int>();
         var pending = new Stack<BucketVisit>();
 
         foreach (int start in Buckets.Keys)
         {
-            pending.Push(new BucketVisit(start, NextIndex: 0));
+            EnterIfUnmeasured(start);
+
+            // This is a depth-first search. It does not recurse, because the depth is not yet known to be safe.
             while (pending.TryPop(out BucketVisit visit))
             {
-                bool isEntering = visit.NextIndex == 0;
-                if (isEntering && finished.ContainsKey(visit.BucketId))
-                {
-                    continue;
-                }
-
                 CrushBucket bucket = Buckets[visit.BucketId];
-                if (isEntering && onCurrentPath.Contains(visit.BucketId))
-                {
-                    throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket '{bucket.Name}' contains itself");
-                }
-
-                onCurrentPath.Add(visit.BucketId);
-
                 int childIndex = FindChildBucket(bucket, visit.NextIndex);
                 if (childIndex >= 0)
                 {
+                    // The search resumes with this bucket's next item once the child has been measured.
                     pending.Push(new BucketVisit(visit.BucketId, NextIndex: childIndex + 1));
-                    pending.Push(new BucketVisit(bucket.Items[childIndex].Id, NextIndex: 0));
-                    continue;
+                    EnterIfUnmeasured(bucket.Items[childIndex].Id);
                 }
-
-                onCurrentPath.Remove(visit.BucketId);
-                finished.Add(visit.BucketId, MeasureSubtree(bucket, finished));
+                else
+                {
+                    // All children have been measured, so the bucket itself can be checked against the limits.
+                    onCurrentPath.Remove(visit.BucketId);
+                    measured.Add(visit.BucketId, MeasureSubtree(bucket, measured));
+                }
             }
+        }
+
+        void EnterIfUnmeasured(int id)
+        {
+            if (measured.ContainsKey(id))
+            {
+                return;
+            }
+
+            if (!onCurrentPath.Add(id))
+            {
+                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket '{Buckets[id].Name}' contains itself");
+            }
+
+            pending.Push(new BucketVisit(id, NextIndex: 0));
         }
     }
 
@@ -239,11 +249,13 @@ public sealed partial record CrushMap
     /// <summary>Measures a bucket whose child buckets have all been measured, and enforces the limits.</summary>
     private static SubtreeSize MeasureSubtree(CrushBucket bucket, Dictionary<int, SubtreeSize> measured)
     {
+        // The bucket itself counts as one level and one path.
         int levels = 1;
         long paths = 1;
         foreach (CrushItem item in bucket.Items)
         {
-            SubtreeSize child = item.Id < 0 ? measured[item.Id] : new SubtreeSize(Levels: 0, Paths: 1);
+            bool isBucket = item.Id < 0;
+            SubtreeSize child = isBucket ? measured[item.Id] : new SubtreeSize(Levels: 0, Paths: 1);
             levels = Math.Max(levels, child.Levels + 1);
             paths += child.Paths;
             Require(

@@ -65,6 +65,9 @@ public sealed unsafe class CodingMatrix
         }
     }
 
+    /// <summary>
+    /// Computes the outputs from the inputs, with the vector instructions of <typeparamref name="T"/>.
+    /// </summary>
     internal void Apply<T>(ReadOnlySpan<ReadOnlyMemory<byte>> inputs, ReadOnlySpan<Memory<byte>> outputs)
         where T : unmanaged, IMultiplier<T>
     {
@@ -94,6 +97,7 @@ public sealed unsafe class CodingMatrix
                 buffers[i] = (byte*)pins[i].Pointer;
             }
 
+            // Vectors cover most of the length, and the rest is computed one byte at a time.
             int computedBytes = MultiplyWholeVectors<T>(buffers, length);
             Multiply<ByteMultiplier>(buffers, start: computedBytes, end: length);
         }
@@ -150,7 +154,11 @@ public sealed unsafe class CodingMatrix
         }
     }
 
-    /// <summary>Computes a range of two outputs, one register at a time.</summary>
+    /// <summary>
+    /// Computes a range of two outputs, one register at a time. Each output is the sum of all inputs, multiplied by the
+    /// coefficients in the output's row of the matrix.
+    /// </summary>
+    /// <remarks><paramref name="buffers"/> points to the inputs, followed by the outputs.</remarks>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void MultiplyPair<T>(
         byte** buffers,
@@ -162,23 +170,25 @@ public sealed unsafe class CodingMatrix
     )
         where T : unmanaged, IMultiplier<T>
     {
-        nint inputs = Inputs;
-        nint outputs = Outputs;
+        nint inputCount = Inputs;
+        nint outputCount = Outputs;
         for (nint offset = start; offset < end; offset += sizeof(T))
         {
             T firstSum = default;
             T secondSum = default;
+
+            // The matrix is stored by columns. Each input has one column, with a coefficient for each output.
             Coefficient* column = coefficients;
-            for (nint input = 0; input < inputs; input++)
+            for (nint input = 0; input < inputCount; input++)
             {
                 T bytes = Unsafe.ReadUnaligned<T>(buffers[input] + offset);
                 firstSum = T.MultiplyAdd(firstSum, bytes, column + firstRow);
                 secondSum = T.MultiplyAdd(secondSum, bytes, column + secondRow);
-                column += outputs;
+                column += outputCount;
             }
 
-            Unsafe.WriteUnaligned(buffers[inputs + firstRow] + offset, firstSum);
-            Unsafe.WriteUnaligned(buffers[inputs + secondRow] + offset, secondSum);
+            Unsafe.WriteUnaligned(buffers[inputCount + firstRow] + offset, firstSum);
+            Unsafe.WriteUnaligned(buffers[inputCount + secondRow] + offset, secondSum);
         }
     }
 

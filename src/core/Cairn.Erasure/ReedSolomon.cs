@@ -85,6 +85,7 @@ public sealed class ReedSolomon
     /// <exception cref="ArgumentException">The list is empty, or a number is repeated or out of range.</exception>
     public CodingMatrix GetParityUpdater(int[] changed)
     {
+        // The cache also holds decoders. An empty list of outputs identifies a parity updater.
         CodingMatrix? cached = FindCached(changed, outputs: []);
         if (cached is not null)
         {

@@ -43,6 +43,7 @@ public static class ShardSignature
     /// <param name="shards">Buffers of the same length, by the number of their shard, which may be repeated.</param>
     public static bool AreConsistent(ReedSolomon code, IReadOnlyList<(int Shard, ReadOnlyMemory<byte> Bytes)> shards)
     {
+        // The first k different shards are the sources, where k is the number of data shards.
         (int Shard, ReadOnlyMemory<byte> Bytes)[] sources =
         [
             .. shards.DistinctBy(static s => s.Shard).Take(code.DataShards),

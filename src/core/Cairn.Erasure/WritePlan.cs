@@ -49,16 +49,19 @@ public sealed class WritePlan
     private readonly ShardChanges[] _shards;
 
     /// <summary>The shard ranges in which parity is computed.</summary>
-    private readonly List<ByteRange> _encoded;
+    private readonly List<ByteRange> _encodedRanges;
 
     /// <summary>The shard ranges in which parity becomes zero, because no data shard has data there any more.</summary>
-    private readonly List<ByteRange> _zeroed;
+    private readonly List<ByteRange> _zeroedParityRanges;
 
     /// <summary>
     /// Whether the new parity is derived from the old data and the old parity, rather than encoded from whole stripes.
     /// </summary>
     private readonly bool _updatesParity;
 
+    /// <summary>
+    /// Works out which ranges of the shards change, and chooses the cheaper way to compute their parity.
+    /// </summary>
     /// <param name="oldSize">The object's size before the changes. It reads as zeroes beyond that.</param>
     /// <param name="writes">
     /// The changes, in order. They may overlap. A truncation is a write of zeroes up to the old size.
@@ -78,15 +81,18 @@ public sealed class WritePlan
         _writes = writes;
         _shards = [.. Enumerable.Range(0, code.DataShards).Select(FindChanges)];
 
+        // Parity changes at every offset at which any data shard changes.
         List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static shard => shard.Changed));
         List<ShardRange> restOfStripes = FindRestOfStripes(changed);
 
+        // Where any data shard has new or kept data, parity must be computed. Elsewhere it becomes zero.
         IEnumerable<ByteRange> newData = _shards.SelectMany(static shard => shard.Written);
         IEnumerable<ByteRange> keptData = restOfStripes.Select(static kept => kept.Range);
-        _encoded = ByteRange.Merge(newData.Concat(keptData));
-        _zeroed = [.. changed.SelectMany(range => range.Except(_encoded))];
+        _encodedRanges = ByteRange.Merge(newData.Concat(keptData));
+        _zeroedParityRanges = [.. changed.SelectMany(range => range.Except(_encodedRanges))];
 
-        // If the stripes keep no old data, they can be encoded without any reads, and no alternative is cheaper.
+        // There are two ways to compute it: read the rest of the stripes and encode them, or read the old data and
+        // parity and update that. If the stripes keep no old data, encoding needs no reads and always wins.
         List<ShardRange> oldDataAndParity = restOfStripes.Count == 0 ? [] : FindOldDataAndParity();
         _updatesParity = GetCost(oldDataAndParity, isAvailable) < GetCost(restOfStripes, isAvailable);
         Reads = _updatesParity ? oldDataAndParity : restOfStripes;
@@ -103,7 +109,7 @@ public sealed class WritePlan
         get
         {
             long readBytes = Reads.Sum(static read => (long)read.Range.Length);
-            long encodedBytes = _encoded.Sum(static range => (long)range.Length);
+            long encodedBytes = _encodedRanges.Sum(static range => (long)range.Length);
 
             // A parity update holds both the old and the new content.
             int buffersPerShard = _updatesParity ? 2 : 1;
@@ -126,7 +132,7 @@ public sealed class WritePlan
             writesByShard[shard] = [.. GetZeroedRanges(shard).Select(CreateHole)];
         }
 
-        foreach (ByteRange range in _encoded)
+        foreach (ByteRange range in _encodedRanges)
         {
             EncodeRange(range, old, allocate, writesByShard);
         }
@@ -134,7 +140,10 @@ public sealed class WritePlan
         return writesByShard;
     }
 
-    /// <summary>Computes the new data and parity in one range of the shards, and adds the writes for them.</summary>
+    /// <summary>
+    /// Computes the new data and parity in one range of the shards, and adds the writes for them.
+    /// <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
+    /// </summary>
     private void EncodeRange(
         ByteRange range,
         IReadOnlyList<ReadOnlyMemory<byte>> old,
@@ -142,11 +151,12 @@ public sealed class WritePlan
         List<RangeWrite>[] writesByShard
     )
     {
+        // A parity update needs only the data shards that change, whereas encoding needs all of them.
         int[] dataShards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
         var newData = new ReadOnlyMemory<byte>[dataShards.Length];
         for (int i = 0; i < dataShards.Length; i++)
         {
-            Memory<byte> bytes = Load(dataShards[i], range, old, allocate);
+            Memory<byte> bytes = LoadOldContent(dataShards[i], range, old, allocate);
             ApplyWrites(dataShards[i], range, bytes);
             newData[i] = bytes;
         }
@@ -159,9 +169,11 @@ public sealed class WritePlan
 
         if (_updatesParity)
         {
-            ReadOnlyMemory<byte> LoadOld(int shard) => Load(shard, range, old, allocate);
+            ReadOnlyMemory<byte> LoadOld(int shard) => LoadOldContent(shard, range, old, allocate);
 
             CodingMatrix updater = _code.GetParityUpdater(dataShards);
+
+            // The updater's inputs are the old data, the new data and the old parity, in that order.
             ReadOnlyMemory<byte>[] inputs =
             [
                 .. dataShards.Select(LoadOld),
@@ -232,12 +244,16 @@ public sealed class WritePlan
     {
         if (shard >= _code.DataShards)
         {
-            return _zeroed;
+            return _zeroedParityRanges;
         }
 
         return _shards[shard].GetZeroed();
     }
 
+    /// <summary>
+    /// Finds the ranges of a data shard that the writes to the object change, and the parts of those that end up with
+    /// data rather than zeroes.
+    /// </summary>
     private ShardChanges FindChanges(int shard)
     {
         List<ByteRange> written = [];
@@ -249,7 +265,8 @@ public sealed class WritePlan
                 continue;
             }
 
-            if (write.Bytes.IsEmpty)
+            bool writesZeroes = write.Bytes.IsEmpty;
+            if (writesZeroes)
             {
                 // Zeroing a range cancels the earlier writes to it.
                 written = [.. written.SelectMany(earlier => earlier.Except([range]))];
@@ -295,7 +312,7 @@ public sealed class WritePlan
     private List<ShardRange> FindOldDataAndParity()
     {
         List<ShardRange> reads = [];
-        foreach (ByteRange range in _encoded)
+        foreach (ByteRange range in _encodedRanges)
         {
             foreach (int shard in GetChangedShards(range).Concat(GetParityShards()))
             {
@@ -334,9 +351,10 @@ public sealed class WritePlan
     private IEnumerable<int> GetParityShards() => Enumerable.Range(_code.DataShards, _code.ParityShards);
 
     /// <summary>
-    /// Returns a new buffer with what has been read of a range, and zeroes wherever else no write will go.
+    /// Returns a new buffer for a range of a shard. It has the old content that has been read, and zeroes elsewhere.
+    /// <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
     /// </summary>
-    private Memory<byte> Load(
+    private Memory<byte> LoadOldContent(
         int shard,
         ByteRange range,
         IReadOnlyList<ReadOnlyMemory<byte>> old,
@@ -344,12 +362,16 @@ public sealed class WritePlan
     )
     {
         Memory<byte> bytes = allocate(range.Length);
-        bool willBeOverwritten = !_updatesParity && !range.Except(_shards[shard].Written).Any();
-        if (!willBeOverwritten)
+
+        // The buffer may have any content. Clearing it is skipped if writes will cover the entire range, unless this is
+        // a parity update, which also needs the old content.
+        bool needsClearing = _updatesParity || range.Except(_shards[shard].Written).Any();
+        if (needsClearing)
         {
             bytes.Span.Clear();
         }
 
+        // A read that overlaps the range lies entirely within it.
         for (int i = 0; i < Reads.Count; i++)
         {
             ShardRange read = Reads[i];

@@ -47,6 +47,7 @@ public static class PrometheusText
             _ => "gauge",
         };
 
+    /// <summary>Appends one line of the form <c>name{label="value",...} number</c>.</summary>
     private static void AppendSample(
         StringBuilder text,
         string name,
@@ -61,6 +62,7 @@ public static class PrometheusText
             AppendLabel(text, labelsStart, label, value);
         }
 
+        // A sample's own label takes precedence over a common label of the same name.
         foreach ((string label, string value) in commonLabels)
         {
             if (!Array.Exists(sample.Labels, own => own.Name == label))
@@ -69,6 +71,7 @@ public static class PrometheusText
             }
         }
 
+        // The first label has opened the braces, if there was any.
         bool hasLabels = text.Length > labelsStart;
         if (hasLabels)
         {

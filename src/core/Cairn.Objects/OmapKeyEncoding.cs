@@ -15,6 +15,10 @@ public static class OmapKeyEncoding
     private const int MaxBytesPerChar = 3;
     private const int MaxStackChars = 256;
 
+    /// <summary>
+    /// Decodes an omap key. Each byte that is not valid UTF-8 becomes an unpaired surrogate, so that the key can be
+    /// restored exactly.
+    /// </summary>
     public static string GetString(ReadOnlySpan<byte> bytes)
     {
         if (Utf8.IsValid(bytes))
@@ -46,6 +50,9 @@ public static class OmapKeyEncoding
         }
     }
 
+    /// <summary>
+    /// Encodes an omap key as UTF-8, except that each unpaired surrogate becomes the raw byte that it stands for.
+    /// </summary>
     /// <param name="destination">It must have room for three bytes per character.</param>
     /// <returns>The number of bytes written.</returns>
     public static int GetBytes(ReadOnlySpan<char> key, Span<byte> destination)

@@ -12,27 +12,30 @@ public sealed class Utf8Order : IComparer<string>
 {
     public static Utf8Order Instance { get; } = new();
 
+    /// <summary>Compares two strings as their UTF-8 bytes would compare, usually without encoding them.</summary>
     public int Compare(string? x, string? y)
     {
         ReadOnlySpan<char> left = x;
         ReadOnlySpan<char> right = y;
-        int common = left.CommonPrefixLength(right);
-        if (common == left.Length || common == right.Length)
+        int prefixLength = left.CommonPrefixLength(right);
+        if (prefixLength == left.Length || prefixLength == right.Length)
         {
             return left.Length.CompareTo(right.Length);
         }
 
-        bool hasLowSurrogate = char.IsLowSurrogate(left[common]) || char.IsLowSurrogate(right[common]);
-        bool followsHighSurrogate = common > 0 && char.IsHighSurrogate(left[common - 1]);
+        // A binary omap key represents each raw byte as an unpaired low surrogate.
+        bool hasLowSurrogate = char.IsLowSurrogate(left[prefixLength]) || char.IsLowSurrogate(right[prefixLength]);
+        bool followsHighSurrogate = prefixLength > 0 && char.IsHighSurrogate(left[prefixLength - 1]);
         if (hasLowSurrogate && !followsHighSurrogate)
         {
             // The first difference is a raw byte of a binary key, so the rest must be compared as bytes.
-            byte[] leftBytes = OmapKeyEncoding.GetBytes(left[common..]);
-            byte[] rightBytes = OmapKeyEncoding.GetBytes(right[common..]);
+            byte[] leftBytes = OmapKeyEncoding.GetBytes(left[prefixLength..]);
+            byte[] rightBytes = OmapKeyEncoding.GetBytes(right[prefixLength..]);
             return leftBytes.AsSpan().SequenceCompareTo(rightBytes);
         }
 
-        return GetRank(left[common]).CompareTo(GetRank(right[common]));
+        // The first different code unit decides, ranked so that surrogate pairs sort last, as they do in UTF-8.
+        return GetRank(left[prefixLength]).CompareTo(GetRank(right[prefixLength]));
     }
 
     /// <summary>Returns a code unit's rank in UTF-8 order, in which the surrogates come after all others.</summary>

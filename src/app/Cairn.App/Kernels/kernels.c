@@ -200,7 +200,7 @@ INLINE("avx2") void rank_item(
     store(batch->best + lane, _mm256_blendv_epi8(load(batch->best + lane), item, (__m256i)wins));
 }
 
-// Straw2Kernel.ComputeDistances256, for both halves of the batch.
+// Straw2Kernel.PickItems256, for both halves of the batch.
 KERNEL("avx2") void choose_straw2(
     struct straw2_batch *batch, int max_size, const int *ids, const float *reciprocals, const float *distances)
 {

@@ -32,24 +32,32 @@ internal static class FoldingCrc32C
     private static readonly (ulong Low, ulong High) Fold32 = Crc32CPolynomial.GetFoldConstants(32);
     private static readonly (ulong Low, ulong High) Fold128 = Crc32CPolynomial.GetFoldConstants(128);
 
-    /// <summary>Consumes one or more full groups of 256 bytes, using 512-bit registers.</summary>
+    /// <summary>
+    /// Adds one or more full groups of 256 bytes to a CRC state, using 512-bit registers, and advances the span past
+    /// them.
+    /// </summary>
+    /// <returns>The new state.</returns>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
         Vector512<ulong> pastGroup = Broadcast512(Fold256.Low, Fold256.High);
+
+        // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector512<ulong> a = Load512(ref start, 0) ^ Vector512.CreateScalar((ulong)state);
         Vector512<ulong> b = Load512(ref start, 64);
         Vector512<ulong> c = Load512(ref start, 128);
         Vector512<ulong> d = Load512(ref start, 192);
 
-        int done = 256;
-        for (; data.Length - done >= 256; done += 256)
+        // Folding shifts a register past one group, modulo the polynomial, so that the next group can be added to
+        // it.
+        int consumed = 256;
+        for (; data.Length - consumed >= 256; consumed += 256)
         {
-            a = Fold(a, pastGroup) ^ Load512(ref start, done);
-            b = Fold(b, pastGroup) ^ Load512(ref start, done + 64);
-            c = Fold(c, pastGroup) ^ Load512(ref start, done + 128);
-            d = Fold(d, pastGroup) ^ Load512(ref start, done + 192);
+            a = Fold(a, pastGroup) ^ Load512(ref start, consumed);
+            b = Fold(b, pastGroup) ^ Load512(ref start, consumed + 64);
+            c = Fold(c, pastGroup) ^ Load512(ref start, consumed + 128);
+            d = Fold(d, pastGroup) ^ Load512(ref start, consumed + 192);
         }
 
         // The four registers are folded into the last one.
@@ -58,29 +66,39 @@ internal static class FoldingCrc32C
         c ^= Fold(b, pastRegister);
         d ^= Fold(c, pastRegister);
 
-        data = data[done..];
+        data = data[consumed..];
+
+        // That register has the same remainder as all consumed bytes, so its CRC is theirs.
         uint lowerState = Reduce(0, d.GetLower());
         return Reduce(lowerState, d.GetUpper());
     }
 
-    /// <summary>Consumes one or more full groups of 128 bytes, using 256-bit registers.</summary>
+    /// <summary>
+    /// Adds one or more full groups of 128 bytes to a CRC state, using 256-bit registers, and advances the span past
+    /// them.
+    /// </summary>
+    /// <returns>The new state.</returns>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
         Vector256<ulong> pastGroup = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
+
+        // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector256<ulong> a = Load256(ref start, 0) ^ Vector256.CreateScalar((ulong)state);
         Vector256<ulong> b = Load256(ref start, 32);
         Vector256<ulong> c = Load256(ref start, 64);
         Vector256<ulong> d = Load256(ref start, 96);
 
-        int done = 128;
-        for (; data.Length - done >= 128; done += 128)
+        // Folding shifts a register past one group, modulo the polynomial, so that the next group can be added to
+        // it.
+        int consumed = 128;
+        for (; data.Length - consumed >= 128; consumed += 128)
         {
-            a = Fold(a, pastGroup) ^ Load256(ref start, done);
-            b = Fold(b, pastGroup) ^ Load256(ref start, done + 32);
-            c = Fold(c, pastGroup) ^ Load256(ref start, done + 64);
-            d = Fold(d, pastGroup) ^ Load256(ref start, done + 96);
+            a = Fold(a, pastGroup) ^ Load256(ref start, consumed);
+            b = Fold(b, pastGroup) ^ Load256(ref start, consumed + 32);
+            c = Fold(c, pastGroup) ^ Load256(ref start, consumed + 64);
+            d = Fold(d, pastGroup) ^ Load256(ref start, consumed + 96);
         }
 
         // The four registers are folded into the last one.
@@ -89,7 +107,9 @@ internal static class FoldingCrc32C
         c ^= Fold(b, pastRegister);
         d ^= Fold(c, pastRegister);
 
-        data = data[done..];
+        data = data[consumed..];
+
+        // That register has the same remainder as all consumed bytes, so its CRC is theirs.
         return Reduce(0, d);
     }
 

@@ -24,7 +24,7 @@ internal static class InterleavedCrc32C
 
     public static bool IsSupported => Sse42.X64.IsSupported && Pclmulqdq.IsSupported;
 
-    /// <summary>Consumes all full groups of three segments, and advances the span past them.</summary>
+    /// <summary>Adds all full groups of three segments to a CRC state, and advances the span past them.</summary>
     /// <remarks>This method is hot from the start, and tiered compilation would optimize it too late.</remarks>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update(uint state, ref ReadOnlySpan<byte> data)
@@ -35,6 +35,7 @@ internal static class InterleavedCrc32C
             ReadOnlySpan<ulong> second = MemoryMarshal.Cast<byte, ulong>(data[SegmentBytes..(2 * SegmentBytes)]);
             ReadOnlySpan<ulong> third = MemoryMarshal.Cast<byte, ulong>(data[(2 * SegmentBytes)..MinBytes]);
 
+            // Each of the three equally long segments has its own state, so the CPU can overlap the instructions.
             ulong firstState = state;
             ulong secondState = 0;
             ulong thirdState = 0;
@@ -45,6 +46,8 @@ internal static class InterleavedCrc32C
                 thirdState = Sse42.X64.Crc32(thirdState, third[i]);
             }
 
+            // The states are combined by shifting the first two past the segments that follow them. The CRC instruction
+            // reduces that 64-bit product to 32 bits.
             ulong shifted = Multiply(firstState, TwoSegmentShift) ^ Multiply(secondState, OneSegmentShift);
             state = (uint)(Sse42.X64.Crc32(0, shifted) ^ thirdState);
             data = data[MinBytes..];

@@ -16,8 +16,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 
     // The format stores straw lengths although they follow from the weights. They are checked once the tunables are
     // known.
-    private readonly List<StoredStraws> _straws = [];
+    private readonly List<StoredStraws> _strawsToValidate = [];
 
+    /// <summary>Reads all sections in the order of the format, and returns the validated map.</summary>
     public CrushMap Read()
     {
         if (ReadUInt32() != CrushBinary.Magic)
@@ -25,8 +26,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             throw new CrushException(ErrorCode.CrushMapInvalid, "not a compiled CRUSH map: bad magic number");
         }
 
-        int bucketSlots = ReadCount(sizeof(uint), "buckets");
-        int ruleSlots = ReadCount(sizeof(uint), "rules");
+        int bucketSlots = ReadCount(bytesEach: sizeof(uint), "buckets");
+        int ruleSlots = ReadCount(bytesEach: sizeof(uint), "rules");
         ReadInt32(); // The number of devices is skipped, because it can be derived from their ids.
 
         List<CrushBucket> buckets = ReadBuckets(bucketSlots);
@@ -43,6 +44,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         ImmutableSortedDictionary<int, CrushDevice> devices = CreateDevices(itemNames, deviceClasses, classes);
         ImmutableSortedDictionary<long, ChooseArgs> chooseArgs = ReadChooseArgs();
 
+        // Type 0 is the device type. It is named "osd" if the input has no name for it.
         CrushMap map = new()
         {
             Tunables = tunables,
@@ -111,6 +113,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     /// <summary>Reads one slot of the table of buckets. Returns null if the slot is empty.</summary>
     private CrushBucket? ReadBucket(int expectedId)
     {
+        // A slot starts with the algorithm, or with 0 if it is empty. The header repeats the algorithm.
         uint algorithm = ReadUInt32();
         if (algorithm == 0)
         {
@@ -132,7 +135,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             );
         }
 
-        int size = ReadCount(sizeof(int), "items");
+        int size = ReadCount(bytesEach: sizeof(int), "items");
         int[] ids = ReadInt32Array(size);
         uint[] weights = ReadWeights(id, (BucketAlgorithm)algorithm, size);
         return new CrushBucket
@@ -146,6 +149,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         };
     }
 
+    /// <summary>Reads the weight of each item of a bucket, in the layout of the bucket's algorithm.</summary>
     private uint[] ReadWeights(int id, BucketAlgorithm algorithm, int size)
     {
         switch (algorithm)
@@ -158,8 +162,9 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             case BucketAlgorithm.Tree:
                 return ReadTreeWeights(id, size);
             case BucketAlgorithm.Straw:
+                // The straw lengths can only be validated after the tunables have been read.
                 (uint[] weights, uint[] lengths) = ReadPairs(size);
-                _straws.Add(new StoredStraws(id, weights, lengths));
+                _strawsToValidate.Add(new StoredStraws(id, weights, lengths));
                 return weights;
             case BucketAlgorithm.Straw2:
                 return ReadUInt32Array(size);
@@ -187,6 +192,10 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return weights;
     }
 
+    /// <summary>
+    /// Reads the node weights of a tree bucket, checks that they are consistent, and returns the weights of its items,
+    /// which are the leaves.
+    /// </summary>
     private uint[] ReadTreeWeights(int id, int size)
     {
         byte nodeCount = ReadByte();
@@ -205,7 +214,8 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
             weights[i] = nodes[TreeBucketLayout.GetLeaf(i)];
         }
 
-        CrushItem[] items = [.. weights.Select(weight => new CrushItem(0, weight))];
+        // Each inner node must be the sum of the leaves below it. The item ids do not affect that.
+        CrushItem[] items = [.. weights.Select(weight => new CrushItem(Id: 0, weight))];
         uint[] expectedNodes = TreeBucketLayout.ComputeWeights(items);
         if (!nodes.AsSpan().SequenceEqual(expectedNodes))
         {
@@ -225,7 +235,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
     private readonly void ValidateStrawLengths(CrushTunables tunables)
     {
         int version = tunables.StrawCalcVersion;
-        foreach (StoredStraws straws in _straws)
+        foreach (StoredStraws straws in _strawsToValidate)
         {
             uint[] expectedLengths = StrawLengthCalculator.Compute(version, straws.Weights);
             if (!straws.Lengths.AsSpan().SequenceEqual(expectedLengths))
@@ -257,7 +267,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
 
     private CrushRule ReadRule(int id)
     {
-        int stepCount = ReadCount(3 * sizeof(int), "steps");
+        int stepCount = ReadCount(bytesEach: 3 * sizeof(int), "steps");
         ReadByte(); // The ruleset is skipped, because it equals the rule id since Ceph 12.
         byte type = ReadByte();
         byte minSize = ReadByte();

@@ -18,6 +18,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
 
     private readonly ArrayBufferWriter<byte> _bytes = new();
 
+    /// <summary>Returns the map in Ceph's compiled format.</summary>
     public byte[] Write()
     {
         int bucketSlots = CrushBinary.GetBucketSlotCount(map);
@@ -36,6 +37,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteInt32(ruleSlots);
         WriteInt32(map.Mapper.MaxDevices);
 
+        // Both tables have a slot for every id, even an unused one. Bucket ids count down from -1.
         for (int slot = 0; slot < bucketSlots; slot++)
         {
             WriteBucket(map.Buckets.GetValueOrDefault(-1 - slot));
@@ -61,6 +63,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         return _bytes.WrittenSpan.ToArray();
     }
 
+    /// <summary>Writes one slot of the table of buckets. The slot is empty if the bucket is null.</summary>
     private void WriteBucket(CrushBucket? bucket)
     {
         if (bucket is null)
@@ -69,6 +72,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
             return;
         }
 
+        // The format has the algorithm twice: at the start of the slot, and in the header that follows.
         WriteUInt32((uint)bucket.Algorithm);
         WriteInt32(bucket.Id);
         WriteUInt16((ushort)bucket.Type);
@@ -85,6 +89,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteWeights(bucket);
     }
 
+    /// <summary>Writes the weights of a bucket's items, in the layout of the bucket's algorithm.</summary>
     private void WriteWeights(CrushBucket bucket)
     {
         uint[] weights = [.. bucket.Items.Select(item => item.Weight)];
@@ -138,6 +143,7 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         return sums;
     }
 
+    /// <summary>Writes one slot of the table of rules. The slot is empty if the rule is null.</summary>
     private void WriteRule(CrushRule? rule)
     {
         if (rule is null)

@@ -58,7 +58,9 @@ public sealed partial class CrushEditor
         ValidateLocation(id, location);
         Unlink(id);
 
-        if (id < 0)
+        // A device keeps the weight that it had in its old parent, whereas a bucket weighs as much as its items.
+        bool isBucket = id < 0;
+        if (isBucket)
         {
             weight = _draft.Buckets[id].Weight;
         }
@@ -91,12 +93,24 @@ public sealed partial class CrushEditor
             );
         }
 
-        if (item >= 0 && !_draft.Devices.ContainsKey(item))
+        bool isNewDevice = item >= 0 && !_draft.Devices.ContainsKey(item);
+        if (isNewDevice)
         {
             RequireUnusedName(name);
             _draft.AddOrUpdate(new CrushDevice(item, name));
         }
 
+        AttachAtLocation(item, location);
+        SetWeightAtLocation(location, item, weight);
+        _draft.RebuildShadowTrees();
+    }
+
+    /// <summary>
+    /// Connects an item to the hierarchy. Going up the location, each missing bucket is created and receives the one
+    /// below it, until a bucket already exists.
+    /// </summary>
+    private void AttachAtLocation(int item, IReadOnlyList<CrushLocation> location)
+    {
         int child = item;
         foreach (LocationLevel level in SortByLevel(location))
         {
@@ -104,16 +118,13 @@ public sealed partial class CrushEditor
             if (existingParent is not null)
             {
                 AppendToBucket(existingParent.Value, child);
-                break;
+                return;
             }
 
             int newParent = CreateBucket(level.Name, level.Type, BucketAlgorithm.Straw2);
             AppendToBucket(newParent, child);
             child = newParent;
         }
-
-        SetWeightAtLocation(location, item, weight);
-        _draft.RebuildShadowTrees();
     }
 
     /// <summary>Whether the lowest level of the location contains the item.</summary>

@@ -31,6 +31,7 @@ public sealed class DeviceClassEditor
             );
         }
 
+        // A class is created when its first device is assigned to it.
         if (_draft.FindClass(deviceClass) is null)
         {
             int classId = _draft.Classes.IsEmpty ? 0 : _draft.Classes.Keys.Max() + 1;
@@ -66,7 +67,7 @@ public sealed class DeviceClassEditor
     /// <summary>Renames a class and updates its devices and rules, like <c>osd crush class rename</c>.</summary>
     public void Rename(string from, string to)
     {
-        int id = _draft.FindClass(from)
+        int classId = _draft.FindClass(from)
             ?? throw new CrushException(ErrorCode.CrushItemNotFound, $"device class '{from}' does not exist");
         if (!CrushEditor.IsValidName(to) || _draft.FindClass(to) is not null)
         {
@@ -76,15 +77,16 @@ public sealed class DeviceClassEditor
             );
         }
 
-        _draft.Classes = _draft.Classes.SetItem(id, to);
+        _draft.Classes = _draft.Classes.SetItem(classId, to);
         foreach (CrushDevice device in _draft.Devices.Values.Where(d => d.Class == from))
         {
             _draft.Devices = _draft.Devices.SetItem(device.Id, device with { Class = to });
         }
 
-        foreach ((ShadowKey key, int shadow) in _draft.Shadows.Where(s => s.Key.Class == id))
+        // The name of a shadow bucket includes its class, as in default~ssd. Rules use its id and need no change.
+        foreach ((ShadowKey key, int shadow) in _draft.Shadows.Where(s => s.Key.Class == classId))
         {
-            string shadowName = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, id);
+            string shadowName = _draft.GetShadowName(_draft.Buckets[key.Bucket].Name, classId);
             _draft.AddOrUpdate(_draft.Buckets[shadow] with { Name = shadowName });
         }
     }

@@ -198,6 +198,10 @@ internal sealed class MutableCrushMap(CrushMap map)
     private bool IsShadowOfClass(int bucket, int classId) =>
         Shadows.Any(shadow => shadow.Key.Class == classId && shadow.Value == bucket);
 
+    /// <summary>
+    /// Brings the shadow trees (the copies of the hierarchy for each device class) up to date with the edits, after
+    /// removing unused classes.
+    /// </summary>
     public void RebuildShadowTrees()
     {
         if (Classes.IsEmpty)
@@ -220,6 +224,8 @@ internal sealed class MutableCrushMap(CrushMap map)
         Buckets = rebuilt.Buckets;
         Shadows = rebuilt.Shadows;
         ChooseArgs = rebuilt.ChooseArgs;
+
+        // The setters above have discarded the cached map, and the rebuilt one is up to date.
         _current = rebuilt;
     }
 }

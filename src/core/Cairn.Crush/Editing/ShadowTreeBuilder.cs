@@ -27,6 +27,7 @@ internal sealed class ShadowTreeBuilder
     /// <summary>The id at which the search for a free bucket id continues downward.</summary>
     private int _nextId = -1;
 
+    /// <summary>Starts from a copy of the map without the shadow buckets that must be rebuilt.</summary>
     /// <param name="map">The map.</param>
     /// <param name="stale">The buckets whose shadows must be rebuilt. Null means all.</param>
     private ShadowTreeBuilder(CrushMap map, SortedSet<int>? stale = null)
@@ -120,17 +121,22 @@ internal sealed class ShadowTreeBuilder
     private static ShadowTreeBaseline? CreateBaseline(CrushMap map) =>
         map.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(map) : null;
 
-    /// <returns>
-    /// The buckets edited since the trees were last built, and their ancestors, or null if they are not known.
-    /// </returns>
+    /// <summary>
+    /// Finds the buckets whose shadows are out of date: those edited since the trees were last built, and their
+    /// ancestors.
+    /// </summary>
+    /// <returns>Null if all shadow trees must be rebuilt.</returns>
     private static SortedSet<int>? FindStaleBuckets(CrushMap map)
     {
         CrushIndex index = map.Tree.Index;
+
+        // The list of edited buckets is complete only while the baseline of the last build is valid.
         if (index.Baseline is null || !index.Baseline.IsValidFor(map))
         {
             return null;
         }
 
+        // A partial rebuild starts from regular buckets, so it would miss an edit of a shadow bucket itself.
         if (index.EditedBuckets.Any(map.Tree.IsShadow))
         {
             return null;
@@ -215,7 +221,8 @@ internal sealed class ShadowTreeBuilder
         };
 
     /// <summary>
-    /// Returns the shadow of a bucket for one class. If it does not exist yet, it is built after its children.
+    /// Returns the shadow of a bucket, which is its copy with only the devices of one class. If it does not exist yet,
+    /// it is built after its children.
     /// </summary>
     private CrushBucket BuildShadowBucket(CrushBucket original, int classId)
     {
@@ -227,24 +234,7 @@ internal sealed class ShadowTreeBuilder
         }
 
         string className = _map.Classes[classId];
-        var items = ImmutableArray.CreateBuilder<CrushItem>();
-        var origins = new List<int>();
-        for (int i = 0; i < original.Items.Length; i++)
-        {
-            CrushItem item = original.Items[i];
-            if (item.Id < 0)
-            {
-                CrushBucket child = BuildShadowBucket(_map.Buckets[item.Id], classId);
-                items.Add(new CrushItem(child.Id, child.Weight));
-                origins.Add(i);
-            }
-            else if (_map.Devices.TryGetValue(item.Id, out CrushDevice? device) && device.Class == className)
-            {
-                items.Add(item);
-                origins.Add(i);
-            }
-        }
-
+        (ImmutableArray<CrushItem> items, List<int> originalIndexes) = BuildShadowItems(original, classId);
         if (original.Algorithm == BucketAlgorithm.Uniform && items.Any(item => item.Weight != items[0].Weight))
         {
             throw new CrushException(
@@ -254,6 +244,7 @@ internal sealed class ShadowTreeBuilder
             );
         }
 
+        // Ids determine placement, so a shadow bucket that existed before keeps its id.
         int id = _map.Shadows.TryGetValue(key, out int previousId) ? previousId : AllocateId();
         if (_buckets.ContainsKey(id))
         {
@@ -264,13 +255,46 @@ internal sealed class ShadowTreeBuilder
             );
         }
 
-        var shadow = original with { Id = id, Name = $"{original.Name}~{className}", Items = items.ToImmutable() };
+        var shadow = original with { Id = id, Name = $"{original.Name}~{className}", Items = items };
         _buckets[id] = shadow;
         _shadows[key] = id;
         _created.Add(shadow);
 
-        BuildShadowChooseArgs(original, shadow, origins);
+        BuildShadowChooseArgs(original, shadow, originalIndexes);
         return shadow;
+    }
+
+    /// <summary>
+    /// Returns the items of a bucket's shadow: its devices of the class, and the shadows of its child buckets, which
+    /// are built if necessary.
+    /// </summary>
+    /// <returns>The items and, for each of them, the index of its counterpart in the original.</returns>
+    private (ImmutableArray<CrushItem> Items, List<int> OriginalIndexes) BuildShadowItems(
+        CrushBucket original,
+        int classId
+    )
+    {
+        string className = _map.Classes[classId];
+        var items = ImmutableArray.CreateBuilder<CrushItem>();
+        var originalIndexes = new List<int>();
+        for (int i = 0; i < original.Items.Length; i++)
+        {
+            CrushItem item = original.Items[i];
+            bool isBucket = item.Id < 0;
+            if (isBucket)
+            {
+                CrushBucket child = BuildShadowBucket(_map.Buckets[item.Id], classId);
+                items.Add(new CrushItem(child.Id, child.Weight));
+                originalIndexes.Add(i);
+            }
+            else if (_map.Devices.TryGetValue(item.Id, out CrushDevice? device) && device.Class == className)
+            {
+                items.Add(item);
+                originalIndexes.Add(i);
+            }
+        }
+
+        return (items.ToImmutable(), originalIndexes);
     }
 
     private int AllocateId()
@@ -290,8 +314,10 @@ internal sealed class ShadowTreeBuilder
     /// </summary>
     /// <param name="original">The regular bucket.</param>
     /// <param name="shadow">Its new shadow bucket.</param>
-    /// <param name="origins">For each item of the shadow bucket, the index of its counterpart in the original.</param>
-    private void BuildShadowChooseArgs(CrushBucket original, CrushBucket shadow, List<int> origins)
+    /// <param name="originalIndexes">
+    /// For each item of the shadow bucket, the index of its counterpart in the original.
+    /// </param>
+    private void BuildShadowChooseArgs(CrushBucket original, CrushBucket shadow, List<int> originalIndexes)
     {
         foreach (long set in _map.ChooseArgs.Keys)
         {
@@ -309,7 +335,8 @@ internal sealed class ShadowTreeBuilder
                 for (int i = 0; i < shadow.Items.Length; i++)
                 {
                     int item = shadow.Items[i].Id;
-                    uint weight = item >= 0 ? originalWeights[origins[i]] : SumWeights(args, item, position);
+                    bool isDevice = item >= 0;
+                    uint weight = isDevice ? originalWeights[originalIndexes[i]] : SumWeights(args, item, position);
                     weights.Add(weight);
                 }
 

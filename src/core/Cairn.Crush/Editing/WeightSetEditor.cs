@@ -183,8 +183,8 @@ public sealed class WeightSetEditor
             CrushBucket bucket = _draft.Buckets[parent];
             ChooseArg arg = _draft.ChooseArgs[setId].Buckets.GetValueOrDefault(parent) ?? new ChooseArg();
 
-            // A bucket that was created after the set, or whose entry has fewer positions, starts from its effective
-            // weights.
+            // A bucket without weights in the set starts from its own. If it has fewer positions than the item, its
+            // last list of weights is repeated.
             ChooseArg effective = arg.WeightSet.IsEmpty ? CreateFromBucketWeights(bucket, positions: 1) : arg;
             List<ImmutableArray<uint>> weightSet = [];
             for (int position = 0; position < itemWeights.Count; position++)
@@ -195,6 +195,7 @@ public sealed class WeightSetEditor
 
             SetChooseArg(setId, parent, arg with { WeightSet = [.. weightSet] });
 
+            // The parent's new totals are its weights in the buckets above it.
             uint[] totals = [.. weightSet.Select(weights => SumChecked(bucket, weights))];
             SetAndPropagateWeights(setId, parent, totals);
         }

@@ -16,6 +16,9 @@ internal sealed record ChooseArgsTable(int[] Ids, uint[][] Weights)
 
     public uint[] GetWeights(int position) => Weights[Math.Min(position, Weights.Length - 1)];
 
+    /// <summary>
+    /// Builds the flat arrays of a weight set: the hierarchy's ids and weights, with the set's replacements applied.
+    /// </summary>
     public static ChooseArgsTable Build(ChooseArgs args, in FlatBucketTable buckets)
     {
         int positions = 1;
@@ -35,26 +38,30 @@ internal sealed record ChooseArgsTable(int[] Ids, uint[][] Weights)
         foreach ((int bucket, ChooseArg arg) in args.Buckets)
         {
             int nodeIndex = buckets.FindNode(bucket);
-            if (nodeIndex < 0)
+            if (nodeIndex >= 0)
             {
-                continue;
-            }
-
-            CrushNode node = buckets.Nodes[nodeIndex];
-            arg.Ids.AsSpan().CopyTo(ids.AsSpan(node.Offset, node.Size));
-            if (arg.WeightSet.IsEmpty)
-            {
-                continue;
-            }
-
-            int lastPosition = arg.WeightSet.Length - 1;
-            for (int position = 0; position < positions; position++)
-            {
-                ReadOnlySpan<uint> replacements = arg.WeightSet[Math.Min(position, lastPosition)].AsSpan();
-                replacements.CopyTo(weights[position].AsSpan(node.Offset, node.Size));
+                CopyReplacements(arg, buckets.Nodes[nodeIndex], ids, weights);
             }
         }
 
         return new ChooseArgsTable(ids, weights);
+    }
+
+    /// <summary>Overwrites one bucket's slice of the flat arrays with whatever its entry in the set replaces.</summary>
+    private static void CopyReplacements(ChooseArg arg, CrushNode node, int[] ids, uint[][] weights)
+    {
+        arg.Ids.AsSpan().CopyTo(ids.AsSpan(node.Offset, node.Size));
+        if (arg.WeightSet.IsEmpty)
+        {
+            return;
+        }
+
+        // If the entry has fewer positions than the table, its last list of weights is repeated.
+        int lastPosition = arg.WeightSet.Length - 1;
+        for (int position = 0; position < weights.Length; position++)
+        {
+            ReadOnlySpan<uint> replacements = arg.WeightSet[Math.Min(position, lastPosition)].AsSpan();
+            replacements.CopyTo(weights[position].AsSpan(node.Offset, node.Size));
+        }
     }
 }

@@ -43,6 +43,7 @@ public sealed partial class CrushMapper
         counts = counts[..inputs.Length];
         results.Fill(CrushMap.NoItem);
 
+        // A rule has a plan only if the vectorized mapper can run it.
         BatchPlan? plan = (uint)rule < (uint)_plans.Length ? _plans[rule] : null;
         bool isWorthBatching = Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0;
         if (plan is not null && isWorthBatching)
@@ -67,6 +68,7 @@ public sealed partial class CrushMapper
             return;
         }
 
+        // Otherwise the scalar mapper handles one input at a time.
         for (int i = 0; i < inputs.Length; i++)
         {
             counts[i] = Map(rule, inputs[i], results.Slice(i * wanted, wanted), reweights, chooseArgs);

@@ -28,6 +28,7 @@ public sealed partial class CrushMapper
                 break;
             }
 
+            // A replica that cannot be placed leaves its position to the next one.
             if (TryChooseOne(ref context, start, choice, replica, chosen, position: count, leaves))
             {
                 count++;
@@ -39,7 +40,8 @@ public sealed partial class CrushMapper
 
     /// <summary>
     /// Finds an item for one replica that differs from those at the earlier positions, and stores it at
-    /// <paramref name="position"/>.
+    /// <paramref name="position"/>. It descends from the node <paramref name="start"/> again and again, until an item
+    /// is accepted or the tries run out.
     /// </summary>
     /// <returns>False if the replica cannot be placed.</returns>
     private bool TryChooseOne(
@@ -52,7 +54,7 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int from = start;
+        int descentStart = start;
         int failures = 0;
 
         // The local failures are those since the search last began at the top.
@@ -60,13 +62,15 @@ public sealed partial class CrushMapper
 
         while (true)
         {
-            int r = replica + choice.ParentR + failures;
-            Descent descent = DescendFirstN(ref context, from, choice.Type, r, localFailures, position);
+            // The attempt number is an input of the hash, so each failure leads to a different descent.
+            int attempt = replica + choice.ParentR + failures;
+            Descent descent = DescendFirstN(ref context, descentStart, choice.Type, attempt, localFailures, position);
             if (descent.Outcome is DescentOutcome.DeadEnd or DescentOutcome.OutOfWork)
             {
                 return false;
             }
 
+            // The attempt fails if it ended in an empty bucket, or its item is a duplicate or is not accepted.
             bool collides = false;
             if (descent.Outcome == DescentOutcome.Found)
             {
@@ -83,36 +87,39 @@ public sealed partial class CrushMapper
             failures++;
             localFailures++;
 
+            // Legacy tunables first retry in the bucket in which the attempt failed.
             int bucketSize = _buckets.Nodes[descent.LastNode].Size;
             if (ShouldRetryInSameBucket(context, bucketSize, localFailures, collides))
             {
-                from = descent.LastNode;
+                descentStart = descent.LastNode;
                 continue;
             }
 
+            // Otherwise the search begins at the top again, if tries are left.
             if (failures >= choice.Tries)
             {
                 return false;
             }
 
-            from = start;
+            descentStart = start;
             localFailures = 0;
         }
     }
 
     /// <summary>
-    /// Picks one item per level, all with the same attempt number, until it reaches an item of the type.
+    /// Walks down the hierarchy from a node, picking one item per level, until it reaches an item of the type.
     /// </summary>
+    /// <returns>The item that was found, or the reason why there is none.</returns>
     private Descent DescendFirstN(
         scoped ref RuleContext context,
-        int from,
+        int start,
         int type,
-        int r,
+        int attempt,
         int localFailures,
         int position
     )
     {
-        int current = from;
+        int current = start;
         while (true)
         {
             ref readonly CrushNode node = ref _buckets.Nodes[current];
@@ -126,27 +133,30 @@ public sealed partial class CrushMapper
                 return new Descent(DescentOutcome.EmptyBucket, current);
             }
 
-            int index = ShouldSearchExhaustively(context, node.Size, localFailures)
-                ? _buckets.ChooseByPermutation(node, context.X, r)
-                : _buckets.Choose(node, context.X, r, context.Args, position);
-            if (_buckets.Items[index] >= MaxDevices)
+            // The pick is a hash of the input and the attempt number, and normally follows the bucket's algorithm.
+            int itemIndex = ShouldSearchExhaustively(context, node.Size, localFailures)
+                ? _buckets.ChooseByPermutation(node, context.X, attempt)
+                : _buckets.Choose(node, context.X, attempt, context.Args, position);
+            bool isInvalidDevice = _buckets.Items[itemIndex] >= MaxDevices;
+            if (isInvalidDevice)
             {
                 return new Descent(DescentOutcome.DeadEnd, current);
             }
 
-            int child = _buckets.Children[index];
-            if (_buckets.GetNodeType(child) == type)
+            int itemNode = _buckets.Children[itemIndex];
+            if (_buckets.GetNodeType(itemNode) == type)
             {
-                return new Descent(DescentOutcome.Found, current, index, r);
+                return new Descent(DescentOutcome.Found, current, itemIndex, attempt);
             }
 
-            if (child < 0)
+            bool isDevice = itemNode < 0;
+            if (isDevice)
             {
-                // The item is a device above the requested level.
+                // The descent has reached the bottom without passing an item of the requested type.
                 return new Descent(DescentOutcome.DeadEnd, current);
             }
 
-            current = child;
+            current = itemNode;
         }
     }
 
@@ -196,7 +206,11 @@ public sealed partial class CrushMapper
         return !isOutDevice;
     }
 
-    /// <summary>Stores a device below the item that a descent found, or the item itself if it is a device.</summary>
+    /// <summary>
+    /// Stores a device below the item that a descent found, or the item itself if it is a device, at
+    /// <paramref name="position"/> of <paramref name="leaves"/>.
+    /// </summary>
+    /// <returns>False if no usable device was found below the item.</returns>
     private bool TryChooseLeafFirstN(
         scoped ref RuleContext context,
         in ChooseParameters choice,
@@ -205,21 +219,35 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int child = _buckets.Children[descent.ItemIndex];
-        if (child < 0)
+        int itemNode = _buckets.Children[descent.ItemIndex];
+        bool isDevice = itemNode < 0;
+        if (isDevice)
         {
             leaves[position] = _buckets.Items[descent.ItemIndex];
             return true;
         }
 
+        // With the tunable chooseleaf_vary_r, the device depends on the attempt that chose its bucket. With
+        // chooseleaf_stable, it does not depend on the position in the result.
+        int parentAttempt = context.VaryR > 0 ? descent.R >> (context.VaryR - 1) : 0;
+        int replica = context.Stable ? 0 : position;
+
+        // A nested search chooses one device (type 0) below the bucket. Its chosen items are this search's leaves.
         var leafChoice = new ChooseParameters
         {
             Wanted = 1,
             Type = 0,
             Tries = choice.LeafTries,
-            ParentR = context.VaryR > 0 ? descent.R >> (context.VaryR - 1) : 0,
+            ParentR = parentAttempt,
         };
-        int replica = context.Stable ? 0 : position;
-        return TryChooseOne(ref context, child, leafChoice, replica, chosen: leaves, position, leaves: default);
+        return TryChooseOne(
+            ref context,
+            start: itemNode,
+            leafChoice,
+            replica,
+            chosen: leaves,
+            position,
+            leaves: default
+        );
     }
 }

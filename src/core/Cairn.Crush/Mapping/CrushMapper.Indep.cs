@@ -8,8 +8,9 @@ public sealed partial class CrushMapper
     internal const int Undecided = CrushMap.NoItem - 1;
 
     /// <summary>
-    /// Fills positions <paramref name="first"/> to <paramref name="end"/> with distinct items of a type. Items keep
-    /// their positions, and a position that cannot be filled is a hole.
+    /// Fills the positions from <paramref name="first"/> up to <paramref name="end"/> (exclusive) with distinct items
+    /// of a type below the node <paramref name="start"/>. Items keep their positions, and a position that cannot be
+    /// filled is a hole.
     /// </summary>
     /// <remarks>
     /// Each round makes one attempt for every position that is still undecided. <paramref name="leaves"/> receives the
@@ -42,7 +43,7 @@ public sealed partial class CrushMapper
                     continue;
                 }
 
-                if (TryFillPosition(ref context, start, choice, round, chosen, first, end, position, leaves))
+                if (TryDecidePosition(ref context, start, choice, round, chosen, first, end, position, leaves))
                 {
                     undecided--;
                 }
@@ -53,6 +54,7 @@ public sealed partial class CrushMapper
 
         context.RecordTries(round);
 
+        // Positions that are still undecided after the last round become holes.
         chosen[first..end].Replace(Undecided, CrushMap.NoItem);
         if (!leaves.IsEmpty)
         {
@@ -60,9 +62,15 @@ public sealed partial class CrushMapper
         }
     }
 
-    /// <summary>Makes the attempt of one round for one position.</summary>
-    /// <returns>Whether the position is decided: filled, or known to remain a hole.</returns>
-    private bool TryFillPosition(
+    /// <summary>
+    /// Makes the attempt of one round for one position: descends from the node <paramref name="start"/>, and stores the
+    /// item if it is acceptable. The positions from <paramref name="first"/> up to <paramref name="end"/> are chosen
+    /// together.
+    /// </summary>
+    /// <returns>
+    /// True if the position is decided: filled, or known to remain a hole. False if it is left to the next round.
+    /// </returns>
+    private bool TryDecidePosition(
         scoped ref RuleContext context,
         int start,
         in ChooseParameters choice,
@@ -80,6 +88,7 @@ public sealed partial class CrushMapper
             return false;
         }
 
+        // A dead end is never retried.
         if (descent.Outcome == DescentOutcome.DeadEnd)
         {
             MarkAsHole(position, chosen, leaves);
@@ -87,17 +96,20 @@ public sealed partial class CrushMapper
         }
 
         int item = _buckets.Items[descent.ItemIndex];
-        if (chosen[first..end].Contains(item))
+        bool isDuplicate = chosen[first..end].Contains(item);
+        if (isDuplicate)
         {
             return false;
         }
 
+        // A chooseleaf step accepts a bucket only together with a device below it.
         if (choice.ToLeaf && !TryChooseLeafIndep(ref context, choice, descent, position, leaves))
         {
             return false;
         }
 
-        if (choice.Type == 0 && context.IsOut(item))
+        bool isOutDevice = choice.Type == 0 && context.IsOut(item);
+        if (isOutDevice)
         {
             return false;
         }
@@ -106,7 +118,11 @@ public sealed partial class CrushMapper
         return true;
     }
 
-    /// <summary>Picks one item per level until it reaches an item of the requested type.</summary>
+    /// <summary>
+    /// Walks down the hierarchy from a node, picking one item per level, until it reaches an item of the requested
+    /// type.
+    /// </summary>
+    /// <returns>The item that was found, or the reason why there is none.</returns>
     private Descent DescendIndep(
         scoped ref RuleContext context,
         int start,
@@ -130,26 +146,29 @@ public sealed partial class CrushMapper
                 return new Descent(DescentOutcome.EmptyBucket, current);
             }
 
-            int r = position + choice.ParentR + (GetRoundStride(node, choice.Wanted) * round);
-            int index = _buckets.Choose(node, context.X, r, context.Args, weightSetPosition);
-            if (_buckets.Items[index] >= MaxDevices)
+            // The pick is a hash of the input and an attempt number, which varies with the position and the round.
+            int attempt = position + choice.ParentR + (GetRoundStride(node, choice.Wanted) * round);
+            int itemIndex = _buckets.Choose(node, context.X, attempt, context.Args, weightSetPosition);
+            bool isInvalidDevice = _buckets.Items[itemIndex] >= MaxDevices;
+            if (isInvalidDevice)
             {
                 return new Descent(DescentOutcome.DeadEnd, current);
             }
 
-            int child = _buckets.Children[index];
-            if (_buckets.GetNodeType(child) == choice.Type)
+            int itemNode = _buckets.Children[itemIndex];
+            if (_buckets.GetNodeType(itemNode) == choice.Type)
             {
-                return new Descent(DescentOutcome.Found, current, index, r);
+                return new Descent(DescentOutcome.Found, current, itemIndex, attempt);
             }
 
-            if (child < 0)
+            bool isDevice = itemNode < 0;
+            if (isDevice)
             {
-                // The item is a device above the requested level.
+                // The descent has reached the bottom without passing an item of the requested type.
                 return new Descent(DescentOutcome.DeadEnd, current);
             }
 
-            current = child;
+            current = itemNode;
         }
     }
 
@@ -162,7 +181,11 @@ public sealed partial class CrushMapper
         return wouldRepeat ? wanted + 1 : wanted;
     }
 
-    /// <summary>Stores a device below the item that a descent found, or the item itself if it is a device.</summary>
+    /// <summary>
+    /// Stores a device below the item that a descent found, or the item itself if it is a device, at
+    /// <paramref name="position"/> of <paramref name="leaves"/>.
+    /// </summary>
+    /// <returns>False if no usable device was found below the item.</returns>
     private bool TryChooseLeafIndep(
         scoped ref RuleContext context,
         in ChooseParameters choice,
@@ -171,13 +194,16 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int child = _buckets.Children[descent.ItemIndex];
-        if (child < 0)
+        int itemNode = _buckets.Children[descent.ItemIndex];
+        bool isDevice = itemNode < 0;
+        if (isDevice)
         {
             leaves[position] = _buckets.Items[descent.ItemIndex];
             return true;
         }
 
+        // A nested search chooses a device (type 0) below the bucket, for this position only. Its chosen items are this
+        // search's leaves.
         var leafChoice = new ChooseParameters
         {
             Wanted = choice.Wanted,
@@ -187,7 +213,7 @@ public sealed partial class CrushMapper
         };
         ChooseIndep(
             ref context,
-            child,
+            start: itemNode,
             leafChoice,
             chosen: leaves,
             first: position,

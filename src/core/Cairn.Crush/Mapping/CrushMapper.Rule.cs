@@ -14,10 +14,12 @@ public sealed partial class CrushMapper
         scoped Span<int> scratch
     )
     {
+        // The scratch space holds three buffers, each as long as the result.
         int size = result.Length;
         Span<int> working = scratch[..size];
         Span<int> chosen = scratch.Slice(size, size);
         Span<int> leaves = scratch.Slice(2 * size, size);
+
         int workingCount = 0;
         int resultCount = 0;
 
@@ -26,6 +28,7 @@ public sealed partial class CrushMapper
             switch (step.Op)
             {
                 case CrushOp.Take:
+                    // The step's argument is the item to take. If the map does not have it, the step is ignored.
                     if (IsKnownItem(step.Arg1))
                     {
                         working[0] = step.Arg1;
@@ -51,6 +54,7 @@ public sealed partial class CrushMapper
                     break;
 
                 case CrushOp.Emit:
+                    // Items that do not fit in the result are dropped.
                     for (int i = 0; i < workingCount && resultCount < size; i++)
                     {
                         result[resultCount] = working[i];
@@ -86,7 +90,8 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        // A count that is not positive is relative to the size of the result.
+        // The step's arguments are a count and a type. A count that is not positive is relative to the size of the
+        // result.
         int wanted = step.Arg1 > 0 ? step.Arg1 : step.Arg1 + chosen.Length;
         if (wanted <= 0)
         {
@@ -114,10 +119,12 @@ public sealed partial class CrushMapper
 
             if (step.IsFirstN)
             {
+                // A firstn step uses only the positions that it can fill.
                 count += ChooseFirstN(ref context, node, choice, chosen[count..], leaves[count..]);
             }
             else
             {
+                // An indep step uses all its positions, and leaves holes in those that it cannot fill.
                 int positions = Math.Min(wanted, chosen.Length - count);
                 Span<int> chosenPart = chosen.Slice(count, positions);
                 Span<int> leavesPart = leaves.Slice(count, positions);
@@ -126,6 +133,7 @@ public sealed partial class CrushMapper
             }
         }
 
+        // The result of a chooseleaf step is the devices, not the buckets above them.
         if (choice.ToLeaf)
         {
             leaves[..count].CopyTo(chosen);

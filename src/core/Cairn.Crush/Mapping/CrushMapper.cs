@@ -39,6 +39,7 @@ public sealed partial class CrushMapper
     private readonly CrushTunables _tunables;
     private readonly SortedList<long, ChooseArgsTable> _chooseArgs = [];
 
+    /// <summary>Flattens a map into the tables that mapping reads.</summary>
     public CrushMapper(CrushMap map)
     {
         _tunables = map.Tunables;
@@ -61,6 +62,7 @@ public sealed partial class CrushMapper
             _chooseArgs.Add(id, ChooseArgsTable.Build(args, _buckets));
         }
 
+        // The vectorized mapper has its own tables, and a plan for each rule that it can run.
         _batchTables = new BatchTables(_buckets.Items, _buckets.Weights);
         var planner = new BatchPlanner(_buckets, _tunables);
         _plans = [.. _rules.Select(planner.CreatePlan)];
@@ -107,8 +109,8 @@ public sealed partial class CrushMapper
         Span<long> tries
     ) => Map(rule, x, result, reweights, chooseArgs, tries, out _);
 
-    /// <inheritdoc cref="Map(int, uint, Span{int}, ReadOnlySpan{uint}, long)"/>
-    /// <param name="rule">The rule's id.</param>
+    /// <summary>Maps one input with a rule, and reports how much work that took.</summary>
+    /// <param name="rule">The rule's id. An unknown rule yields no devices.</param>
     /// <param name="x">The input.</param>
     /// <param name="result">Receives the devices.</param>
     /// <param name="reweights">The override weight of each device.</param>
@@ -117,6 +119,7 @@ public sealed partial class CrushMapper
     /// <param name="work">
     /// The number of items examined. If it exceeds <see cref="MaxWork"/>, the mapper gave up.
     /// </param>
+    /// <returns>The number of positions of <paramref name="result"/> that were filled, including holes.</returns>
     [SkipLocalsInit]
     public int Map(
         int rule,

@@ -15,6 +15,7 @@ internal readonly struct FlatBucketTable
     /// <summary>The node weights of all tree buckets, concatenated.</summary>
     private readonly uint[] _treeWeights;
 
+    /// <summary>Creates a node for each bucket, and concatenates the items of all buckets in the flat arrays.</summary>
     public FlatBucketTable(CrushMap map)
     {
         int itemCount = map.Buckets.Values.Sum(b => b.Items.Length);
@@ -24,17 +25,19 @@ internal readonly struct FlatBucketTable
         Weights = new uint[itemCount];
         Children = new int[itemCount];
         _sumsOrStraws = new uint[itemCount];
+
+        // The tree weights are known only after the loop, which replaces this placeholder.
         _treeWeights = [];
 
         var treeWeights = new List<uint>();
-        int index = 0;
-        int offset = 0;
+        int nodeIndex = 0;
+        int itemOffset = 0;
         foreach (CrushBucket bucket in map.Buckets.Values)
         {
-            Nodes[index] = CreateNode(bucket, offset, treeWeights);
-            StoreItems(bucket, offset, map.Tunables);
-            index++;
-            offset += bucket.Items.Length;
+            Nodes[nodeIndex] = CreateNode(bucket, itemOffset, treeWeights);
+            StoreItems(bucket, itemOffset, map.Tunables);
+            nodeIndex++;
+            itemOffset += bucket.Items.Length;
         }
 
         _treeWeights = [.. treeWeights];
@@ -92,17 +95,18 @@ internal readonly struct FlatBucketTable
     private uint[] GetStraw2Weights(ChooseArgsTable? args, int position) => args?.GetWeights(position) ?? Weights;
 
     /// <summary>
-    /// Picks the item with the highest draw. A draw is the logarithm of a random fraction, which is negative, divided
-    /// by the item's weight, so heavier items draw closer to zero.
+    /// Picks the item with the highest draw for input x and attempt r, and returns its index in the flat arrays. A draw
+    /// is the logarithm of a random fraction, which is negative, divided by the item's weight, so heavier items draw
+    /// closer to zero.
     /// </summary>
     public int ChooseStraw2(in CrushNode node, uint x, int r, int[] hashIds, uint[] hashWeights)
     {
         ReadOnlySpan<int> ids = hashIds.AsSpan(node.Offset, node.Size);
         ReadOnlySpan<uint> weights = hashWeights.AsSpan(node.Offset, node.Size);
-        ReadOnlySpan<long> ln = CrushLn.NegativeTable;
+        ReadOnlySpan<long> logarithms = CrushLn.NegativeTable;
 
-        int best = 0;
-        long highest = long.MinValue;
+        int bestIndex = 0;
+        long highestDraw = long.MinValue;
         for (int i = 0; i < ids.Length; i++)
         {
             uint weight = weights[i];
@@ -113,15 +117,15 @@ internal readonly struct FlatBucketTable
             }
 
             uint hash = CrushHash.Hash(x, (uint)ids[i], (uint)r) & CrushHash.DrawMask;
-            long draw = ln[(int)hash] / weight;
-            if (draw > highest)
+            long draw = logarithms[(int)hash] / weight;
+            if (draw > highestDraw)
             {
-                highest = draw;
-                best = i;
+                highestDraw = draw;
+                bestIndex = i;
             }
         }
 
-        return node.Offset + best;
+        return node.Offset + bestIndex;
     }
 
     /// <summary>Picks the item with the longest draw, which is a hash multiplied by the item's straw length.</summary>
@@ -247,13 +251,17 @@ internal readonly struct FlatBucketTable
         }
     }
 
-    /// <summary>All hashes are equal, so the heaviest item wins. Among equal draws the first one does.</summary>
+    /// <summary>
+    /// Makes a straw2 choice as if every hash were 0, and returns the item's index in the flat arrays. Each draw is
+    /// then the same negative logarithm divided by the item's weight, so the heaviest item wins. Among equal draws, the
+    /// first one does.
+    /// </summary>
     private static int ChooseStraw2WithZeroHash(in CrushNode node, uint[] allWeights)
     {
         ReadOnlySpan<uint> weights = allWeights.AsSpan(node.Offset, node.Size);
 
-        int best = 0;
-        long highest = long.MinValue;
+        int bestIndex = 0;
+        long highestDraw = long.MinValue;
         for (int i = 0; i < weights.Length; i++)
         {
             if (weights[i] == 0)
@@ -262,14 +270,14 @@ internal readonly struct FlatBucketTable
             }
 
             long draw = CrushLn.NegativeTable[0] / weights[i];
-            if (draw > highest)
+            if (draw > highestDraw)
             {
-                highest = draw;
-                best = i;
+                highestDraw = draw;
+                bestIndex = i;
             }
         }
 
-        return node.Offset + best;
+        return node.Offset + bestIndex;
     }
 
     private int ChooseTreeWithZeroHash(in CrushNode node)
@@ -323,6 +331,7 @@ internal readonly struct FlatBucketTable
             _sumsOrStraws[offset + i] = cumulativeWeight;
         }
 
+        // Only list buckets use the cumulative weights. A straw bucket keeps its straw lengths in their place.
         if (bucket.Algorithm == BucketAlgorithm.Straw)
         {
             ReadOnlySpan<uint> weights = Weights.AsSpan(offset, bucket.Items.Length);

@@ -80,7 +80,8 @@ internal ref struct RuleContext
     public readonly bool IsOut(int device) => IsOut(device, X, Reweights);
 
     /// <summary>
-    /// Whether the device rejects input x. Its override weight is the share of inputs that it accepts.
+    /// Whether the device rejects input x. Its override weight is the share of inputs that it accepts, and a device
+    /// without one rejects all of them.
     /// </summary>
     public static bool IsOut(int device, uint x, ReadOnlySpan<uint> reweights)
     {
@@ -100,6 +101,7 @@ internal ref struct RuleContext
             return true;
         }
 
+        // For a partial weight, a hash decides, so the same input always gets the same answer.
         uint draw = CrushHash.Hash(x, (uint)device) & CrushHash.DrawMask;
         return draw >= weight;
     }

@@ -10,6 +10,11 @@ namespace Cairn.Crush.Mapping;
 /// </remarks>
 public static class StrawLengthCalculator
 {
+    /// <summary>
+    /// Returns the 16.16 straw length of each item. The lightest item has length 1.0, and each heavier one has the
+    /// previous length times a factor that accounts for its additional weight.
+    /// </summary>
+    /// <remarks>The arithmetic must match Ceph's exactly, including the flaws of calculation version 0.</remarks>
     public static uint[] Compute(int calcVersion, ReadOnlySpan<uint> weights)
     {
         var lengths = new uint[weights.Length];
@@ -40,16 +45,25 @@ public static class StrawLengthCalculator
             }
 
             uint nextWeight = weights[order[rank + 1]];
+
+            // Version 0 gives items of equal weight the same length, without updating the totals.
             if (calcVersion == 0 && nextWeight == weight)
             {
                 continue;
             }
 
+            // The total weight is added up in layers. The layer from the previous weight up to this one is shared by
+            // all items that are left.
             weightBelow += (weight - previousWeight) * itemsLeft;
+
+            // Version 1 counts one item per step. Version 0 subtracts all items that have the next weight.
             itemsLeft -= calcVersion == 0 ? CountEqualWeights(weights, order, rank + 1) : 1;
 
-            // This product has 32 bits and may wrap around. Widening it would change the lengths.
+            // The next layer reaches up to the next weight. This product has 32 bits and may wrap around. Widening it
+            // would change the lengths.
             double weightAbove = unchecked((uint)itemsLeft * (nextWeight - weight));
+
+            // The remaining straws grow so that the lighter items win only their share of the two totals.
             double shareBelow = weightBelow / (weightBelow + weightAbove);
             straw *= Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
             previousWeight = weight;

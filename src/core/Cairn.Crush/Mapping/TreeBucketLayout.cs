@@ -26,10 +26,12 @@ internal static class TreeBucketLayout
             return [];
         }
 
+        // The tree is just deep enough to have a leaf for each item.
         int depth = 1 + GetBitLength(items.Length - 1);
         var nodes = new uint[1 << depth];
         for (int i = 0; i < items.Length; i++)
         {
+            // An item's weight counts in its leaf and in each of the leaf's ancestors.
             int node = GetLeaf(i);
             nodes[node] = items[i].Weight;
             for (int level = 1; level < depth; level++)

@@ -56,7 +56,7 @@ internal sealed partial class CrushCompiler
 
     /// <summary>
     /// Returns the buckets in source order, except that a bucket that is used before its definition comes before its
-    /// parent. It avoids recursion, because the nesting may be deep.
+    /// parent. Rejects cycles and undefined items.
     /// </summary>
     private List<BucketSyntax> SortByDependency()
     {
@@ -67,24 +67,28 @@ internal sealed partial class CrushCompiler
 
         foreach (BucketSyntax start in _syntax.Buckets)
         {
-            Enter(start, start.Name);
+            Enter(start, errorPosition: start.Name);
+
+            // This is a depth-first search. It does not recurse, because the nesting may be deep.
             while (path.TryPop(out SyntaxVisit visit))
             {
                 BucketSyntax bucket = visit.Bucket;
                 if (visit.NextIndex == bucket.Items.Count)
                 {
+                    // All children are in the result, so the bucket can follow them.
                     onPath.Remove(bucket);
                     done.Add(bucket);
                     order.Add(bucket);
                     continue;
                 }
 
+                // The search resumes with the next item after this one, which is either a bucket or a device.
                 path.Push(new SyntaxVisit(bucket, visit.NextIndex + 1));
 
                 Token item = bucket.Items[visit.NextIndex].Name;
                 if (_bucketsByName.TryGetValue(item.Text, out BucketSyntax? child))
                 {
-                    Enter(child, item);
+                    Enter(child, errorPosition: item);
                 }
                 else if (!_items.ContainsKey(item.Text))
                 {
@@ -95,12 +99,12 @@ internal sealed partial class CrushCompiler
 
         return order;
 
-        void Enter(BucketSyntax bucket, Token reference)
+        void Enter(BucketSyntax bucket, Token errorPosition)
         {
             if (onPath.Contains(bucket))
             {
                 string ancestors = string.Join(" in ", path.Select(visit => visit.Bucket.Name.Text));
-                throw reference.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
+                throw errorPosition.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
             }
 
             if (!done.Contains(bucket))
@@ -111,6 +115,9 @@ internal sealed partial class CrushCompiler
         }
     }
 
+    /// <summary>
+    /// Compiles a bucket whose children have already been added, and records the ids of its shadow buckets.
+    /// </summary>
     private void AddBucket(BucketSyntax syntax)
     {
         if (!_types.TryGetValue(syntax.Type.Text, out int type))
@@ -150,7 +157,10 @@ internal sealed partial class CrushCompiler
         _buckets.Add(id, bucket);
     }
 
-    /// <summary>Places the items that have a position first. The others fill the free positions in order.</summary>
+    /// <summary>
+    /// Validates a bucket's items and returns them in their final order. An item with an explicit position gets that
+    /// position, and the others fill the free positions in order.
+    /// </summary>
     private ImmutableArray<CrushItem> CompileItems(BucketSyntax bucket, BucketAlgorithm algorithm)
     {
         var slots = new CrushItem?[bucket.Items.Count];
@@ -170,14 +180,9 @@ internal sealed partial class CrushCompiler
             }
 
             firstWeight ??= item.Weight;
-            if (algorithm == BucketAlgorithm.Uniform && item.Weight != firstWeight.Value)
+            if (algorithm == BucketAlgorithm.Uniform)
             {
-                throw syntax.Name.CreateError(
-                    $"item '{syntax.Name.Text}' in uniform bucket '{bucket.Name.Text}' "
-                        + $"has weight {CrushWeightFormat.FormatExact(item.Weight)} "
-                        + $"but previous item(s) have weight {CrushWeightFormat.FormatExact(firstWeight.Value)}; "
-                        + "uniform bucket items must all have identical weights"
-                );
+                RequireUniformWeight(item.Weight, firstWeight.Value, syntax.Name, bucket);
             }
 
             if (syntax.Position is null)
@@ -191,6 +196,7 @@ internal sealed partial class CrushCompiler
             }
         }
 
+        // There are exactly as many free slots as items without a position.
         var items = ImmutableArray.CreateBuilder<CrushItem>(slots.Length);
         foreach (CrushItem? placed in slots)
         {
@@ -199,6 +205,19 @@ internal sealed partial class CrushCompiler
         }
 
         return items.MoveToImmutable();
+    }
+
+    private static void RequireUniformWeight(uint weight, uint firstWeight, Token item, BucketSyntax bucket)
+    {
+        if (weight != firstWeight)
+        {
+            throw item.CreateError(
+                $"item '{item.Text}' in uniform bucket '{bucket.Name.Text}' "
+                    + $"has weight {CrushWeightFormat.FormatExact(weight)} "
+                    + $"but previous item(s) have weight {CrushWeightFormat.FormatExact(firstWeight)}; "
+                    + "uniform bucket items must all have identical weights"
+            );
+        }
     }
 
     private static void RequireFreeSlot(CrushItem?[] slots, int position, Token item, BucketSyntax bucket)

@@ -36,6 +36,9 @@ internal sealed partial class CrushCompiler
         return compiler.BuildMap();
     }
 
+    /// <summary>
+    /// Assembles the map from the devices, types and buckets that have been added, and compiles the rest.
+    /// </summary>
     private CrushMap BuildMap()
     {
         var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
@@ -45,6 +48,7 @@ internal sealed partial class CrushCompiler
             types[id] = name.Text;
         }
 
+        // Type 0 is the device type. It is named "osd" if the text has no name for it.
         types.TryAdd(0, "osd");
 
         var map = new CrushMap
@@ -67,6 +71,7 @@ internal sealed partial class CrushCompiler
             throw _syntax.Buckets[^1].Name.CreateError(e.Message, e.Code);
         }
 
+        // Rules and weight sets can refer to shadow buckets, so those are built first.
         map = ShadowTreeBuilder.PopulateClasses(map);
         map = map with { Rules = CompileRules(map) };
         return map with { ChooseArgs = CompileChooseArgs(map) };
@@ -81,6 +86,7 @@ internal sealed partial class CrushCompiler
         }
     }
 
+    /// <summary>Adds the declared devices, and creates their classes.</summary>
     private void AddDevices()
     {
         foreach ((int id, Token name, Token? deviceClass) in _syntax.Devices)
@@ -169,6 +175,9 @@ internal sealed partial class CrushCompiler
             Steps = [.. rule.Steps.Select(step => CompileStep(map, rule, step))],
         };
 
+    /// <summary>
+    /// Compiles a step of a rule, resolving the item of a take step and the type of a choose step to their ids.
+    /// </summary>
     private CrushStep CompileStep(CrushMap map, RuleSyntax rule, StepSyntax step)
     {
         if (step.Op == CrushOp.Take)
@@ -187,6 +196,7 @@ internal sealed partial class CrushCompiler
             throw step.Name.CreateError($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
         }
 
+        // The second argument of a choose step is its bucket type.
         return compiled with
         {
             Arg2 = type,
@@ -238,6 +248,9 @@ internal sealed partial class CrushCompiler
         return sets.ToImmutable();
     }
 
+    /// <summary>
+    /// Compiles one <c>choose_args</c> block, which has replacement weights and ids for some buckets.
+    /// </summary>
     private static ChooseArgs CompileWeightSet(CrushMap map, ChooseArgsSyntax set)
     {
         var args = ImmutableSortedDictionary.CreateBuilder<int, ChooseArg>();

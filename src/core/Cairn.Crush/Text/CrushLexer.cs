@@ -5,6 +5,9 @@ namespace Cairn.Crush.Text;
 /// </summary>
 internal static class CrushLexer
 {
+    /// <summary>
+    /// Splits text into words and brackets, each with its line and column. Skips white space and comments.
+    /// </summary>
     public static List<Token> Tokenize(string text)
     {
         var tokens = new List<Token>();

@@ -2,6 +2,7 @@ namespace Cairn.Crush.Text;
 
 internal sealed partial class CrushParser
 {
+    /// <summary>Parses <c>rule [NAME] { id ID type TYPE [min_size N max_size N] step ... }</c>.</summary>
     private RuleSyntax ParseRule()
     {
         Expect("rule");
@@ -101,6 +102,9 @@ internal sealed partial class CrushParser
         return new StepSyntax(CrushOp.Take, Name: item, Class: deviceClass);
     }
 
+    /// <summary>
+    /// Parses <c>firstn|indep COUNT type TYPE</c>. The parameters are the operations for the two modes.
+    /// </summary>
     private StepSyntax ParseChoose(CrushOp firstN, CrushOp indep)
     {
         CrushOp op;

@@ -12,6 +12,7 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
 
     private Token Next => tokens[_position];
 
+    /// <summary>Parses the entire text: declarations, then buckets, then rules, then choose_args.</summary>
     public CrushSyntax Parse()
     {
         var map = new CrushSyntax();
@@ -97,6 +98,7 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         return ExpectName("a device class");
     }
 
+    /// <summary>Parses <c>TYPE NAME { id ... alg ALGORITHM hash ... item ... }</c>.</summary>
     private BucketSyntax ParseBucket()
     {
         if (!IsName(Next.Text))

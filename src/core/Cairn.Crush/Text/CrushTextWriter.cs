@@ -14,6 +14,7 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
     /// <summary>The buckets that have been written, or will be as soon as their children are.</summary>
     private readonly HashSet<int> _visited = [];
 
+    /// <summary>Returns the text of the entire map.</summary>
     public string Write()
     {
         WriteLine($"# begin crush map");
@@ -21,6 +22,8 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         WriteDeclarations();
 
         WriteHeading("buckets");
+
+        // Bucket ids are negative, so this goes from -1 downward.
         foreach (int id in map.Buckets.Keys.Reverse())
         {
             WriteSubtree(id);
@@ -129,6 +132,7 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         }
     }
 
+    /// <summary>Writes a bucket's block: its id and those of its shadow buckets, its settings, and its items.</summary>
     private void WriteBucket(CrushBucket bucket)
     {
         WriteLine($"{map.Tree.GetTypeName(bucket.Id)} {bucket.Name} {{");
@@ -175,6 +179,8 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         WriteLine($"rule{name} {{");
         WriteLine($"\tid {rule.Id}");
         WriteLine($"\ttype {type}");
+
+        // Since Ceph 17 (Quincy), rules have no sizes.
         if (dialect != CrushTextDialect.Quincy)
         {
             WriteLine($"\tmin_size {rule.MinSize}");

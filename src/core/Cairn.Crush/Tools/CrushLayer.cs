@@ -27,6 +27,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
             );
         }
 
+        // Type 0 is the device type, and each layer has the next higher type.
         var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
         types.Add(0, "osd");
         for (int i = 0; i < layers.Count; i++)
@@ -34,6 +35,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
             types.Add(i + 1, layers[i].Type);
         }
 
+        // The hierarchy is built from the devices up. Each layer groups the items at the top so far.
         var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
         List<CrushItem> topItems = [.. Enumerable.Range(0, devices).Select(id => new CrushItem(id, CrushWeight.One))];
         for (int level = 0; level < layers.Count; level++)
@@ -86,11 +88,13 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
     )
     {
         var created = new List<CrushItem>();
-        int size = Size == 0 ? items.Count : Size;
+        bool isSingleBucket = Size == 0;
+        int size = isSingleBucket ? items.Count : Size;
         foreach (CrushItem[] part in items.Chunk(size))
         {
+            // Bucket ids count down from -1.
             int id = -1 - buckets.Count;
-            string name = Size == 0 ? Type : string.Create(CultureInfo.InvariantCulture, $"{Type}{created.Count}");
+            string name = isSingleBucket ? Type : string.Create(CultureInfo.InvariantCulture, $"{Type}{created.Count}");
             var bucket = new CrushBucket
             {
                 Id = id,

@@ -25,7 +25,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     private readonly StringBuilder _line = new();
 
     /// <summary>The histogram of tries. It is empty unless it was requested.</summary>
-    private readonly long[] _tries = new long[
+    private readonly long[] _triesHistogram = new long[
         options.ShowChooseTries ? Math.Clamp(map.Tunables.ChooseTotalTries, 0, MaxHistogramLength) : 0
     ];
 
@@ -33,6 +33,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
 
     private bool ShowsStatistics => options.ShowStatistics || ShowsUtilization;
 
+    /// <summary>Tests each rule in the requested range, and prints what the options ask for.</summary>
     /// <exception cref="CrushException">The map has a device id beyond <see cref="DeviceLimit"/>.</exception>
     public void Run()
     {
@@ -56,13 +57,15 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             }
             else if (ShowsStatistics)
             {
+                // This is how crushtool abbreviates "does not exist".
                 Print($"rule {id} dne");
             }
         }
 
-        for (int i = 0; i < _tries.Length; i++)
+        // The histogram of tries is empty unless it was requested.
+        for (int i = 0; i < _triesHistogram.Length; i++)
         {
-            Print($"{i, 2}: {_tries[i], 9}");
+            Print($"{i, 2}: {_triesHistogram[i], 9}");
         }
     }
 
@@ -86,7 +89,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         {
             foreach (CrushItem item in bucket.Items)
             {
-                if (item.Id >= 0)
+                bool isDevice = item.Id >= 0;
+                if (isDevice)
                 {
                     weights[item.Id] = CrushWeight.One;
                 }
@@ -115,6 +119,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         return new InclusiveRange(first.Value, last.Value);
     }
 
+    /// <summary>Tests one rule with each result size in the requested range.</summary>
     private void TestRule(CrushRule rule, uint[] weights)
     {
         InclusiveRange sizes = FindRange(options.MinRep, options.MaxRep)
@@ -137,32 +142,13 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
-    /// <summary>Maps all inputs with one rule and one result size.</summary>
-    private void TestResultSize(CrushRule rule, int numRep, InclusiveRange xs, uint[] weights)
+    /// <summary>
+    /// Maps a range of inputs with one rule and one result size, and prints the requested statistics.
+    /// </summary>
+    private void TestResultSize(CrushRule rule, int numRep, InclusiveRange inputRange, uint[] weights)
     {
-        long total = (long)xs.Last - xs.First + 1;
-        var tally = new Tally(weights.Length);
-        var inputs = new uint[Math.Clamp(total, 0, ChunkSize)];
-        var results = new int[inputs.Length * numRep];
-        var counts = new int[inputs.Length];
-
-        for (long start = xs.First; start <= xs.Last; start += inputs.Length)
-        {
-            int count = (int)Math.Min(inputs.Length, xs.Last - start + 1);
-            for (int i = 0; i < count; i++)
-            {
-                inputs[i] = GetInput((uint)(start + i));
-            }
-
-            Map(rule, inputs.AsSpan(0, count), numRep, results, counts, weights);
-
-            for (int i = 0; i < count; i++)
-            {
-                ReadOnlySpan<int> result = results.AsSpan(i * numRep, counts[i]);
-                PrintMapping(rule, numRep, x: (int)(start + i), result);
-                tally.Add(result);
-            }
-        }
+        Tally tally = MapAndPrintInputs(rule, numRep, inputRange, weights);
+        long total = inputRange.Count;
 
         if (ShowsStatistics)
         {
@@ -179,6 +165,40 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
     }
 
+    /// <summary>
+    /// Maps a range of inputs to <paramref name="numRep"/> devices each, prints the requested mappings, and returns
+    /// their statistics.
+    /// </summary>
+    private Tally MapAndPrintInputs(CrushRule rule, int numRep, InclusiveRange inputRange, uint[] weights)
+    {
+        var tally = new Tally(weights.Length);
+
+        // The inputs are mapped in chunks, which all use the same buffers.
+        var inputs = new uint[Math.Clamp(inputRange.Count, 0, ChunkSize)];
+        var results = new int[inputs.Length * numRep];
+        var resultSizes = new int[inputs.Length];
+
+        for (long chunkStart = inputRange.First; chunkStart <= inputRange.Last; chunkStart += inputs.Length)
+        {
+            int chunkLength = (int)Math.Min(inputs.Length, inputRange.Last - chunkStart + 1);
+            for (int i = 0; i < chunkLength; i++)
+            {
+                inputs[i] = GetInput((uint)(chunkStart + i));
+            }
+
+            Map(rule, inputs.AsSpan(0, chunkLength), numRep, results, resultSizes, weights);
+
+            for (int i = 0; i < chunkLength; i++)
+            {
+                ReadOnlySpan<int> result = results.AsSpan(i * numRep, resultSizes[i]);
+                PrintMapping(rule, numRep, x: (int)(chunkStart + i), result);
+                tally.Add(result);
+            }
+        }
+
+        return tally;
+    }
+
     /// <summary>Returns the CRUSH input for x, which is hashed with the pool id if the options have one.</summary>
     private uint GetInput(uint x)
     {
@@ -191,6 +211,9 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         return CrushHash.Hash(x, (uint)pool.Value);
     }
 
+    /// <summary>
+    /// Maps each input to its own <paramref name="numRep"/> positions of the results, and stores how many were filled.
+    /// </summary>
     private void Map(
         CrushRule rule,
         ReadOnlySpan<uint> inputs,
@@ -200,7 +223,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         uint[] weights
     )
     {
-        if (_tries.Length == 0)
+        bool recordsTries = _triesHistogram.Length > 0;
+        if (!recordsTries)
         {
             map.Mapper.MapMany(rule.Id, inputs, numRep, results, counts, weights, chooseArgs: 0);
             return;
@@ -210,7 +234,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         for (int i = 0; i < inputs.Length; i++)
         {
             Span<int> result = results.Slice(i * numRep, numRep);
-            counts[i] = map.Mapper.Map(rule.Id, inputs[i], result, weights, chooseArgs: 0, _tries);
+            counts[i] = map.Mapper.Map(rule.Id, inputs[i], result, weights, chooseArgs: 0, _triesHistogram);
         }
     }
 
@@ -320,7 +344,10 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         output.Write('\n');
     }
 
-    private readonly record struct InclusiveRange(int First, int Last);
+    private readonly record struct InclusiveRange(int First, int Last)
+    {
+        public long Count => (long)Last - First + 1;
+    }
 
     /// <summary>The statistics of the mappings of one rule and one result size.</summary>
     private sealed class Tally(int deviceCount)

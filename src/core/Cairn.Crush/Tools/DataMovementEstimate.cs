@@ -22,6 +22,7 @@ public sealed record DataMovementEstimate(
 
     public double InputsTouchedShare => Inputs == 0 ? 0 : (double)InputsTouched / Inputs;
 
+    /// <summary>Maps the same PGs with both maps, and counts the differences.</summary>
     /// <param name="before">The current map.</param>
     /// <param name="beforeWeights">The current 16.16 override weights, by device.</param>
     /// <param name="after">The proposed map.</param>
@@ -127,11 +128,14 @@ public sealed record DataMovementEstimate(
         {
             foreach (CrushItem item in bucket.Items)
             {
-                if (item.Id < 0 || item.Id >= reweights.Length)
+                // A device without an override weight is out, so it has no share.
+                bool isBucket = item.Id < 0;
+                if (isBucket || item.Id >= reweights.Length)
                 {
                     continue;
                 }
 
+                // An override weight is a fixed-point factor of at most 1.0.
                 uint reweight = Math.Min(reweights[item.Id], CrushWeight.One);
                 double weight = item.Weight * (reweight / (double)CrushWeight.One);
                 weights[item.Id] = weights.GetValueOrDefault(item.Id) + weight;

@@ -33,7 +33,8 @@ public ref struct ByteReader(ReadOnlySpan<byte> data)
         {
             byte next = ReadByte();
             value |= (ulong)(next & 0x7f) << shift;
-            if (next >= 0x80)
+            bool hasMoreBytes = next >= 0x80;
+            if (hasMoreBytes)
             {
                 continue;
             }

@@ -27,6 +27,7 @@ public static class OpValidator
         return ValidateObject(op, op.Object, limits) ?? ValidateSteps(op.Steps, limits);
     }
 
+    /// <summary>Validates an operation on a PG rather than on an object. Returns null if it is valid.</summary>
     /// <remarks>
     /// Only one step is allowed. Permissions are checked against that step, and a thousand pages would delay the other
     /// PGs and not fit in a reply.
@@ -76,6 +77,7 @@ public static class OpValidator
         return ValidateNames(op, id, limits) ?? ValidateSnapshotAccess(op, id);
     }
 
+    /// <summary>Validates the object's name and namespace. Returns null if both are valid.</summary>
     private static OpError? ValidateNames(OsdOp op, ObjectId id, OpLimits limits)
     {
         if (id.Name.Length == 0)
@@ -154,7 +156,7 @@ public static class OpValidator
         return ValidateCombination(steps) ?? ValidateEachStepAndTotals(steps, limits);
     }
 
-    /// <summary>Checks that the steps can be part of the same operation.</summary>
+    /// <summary>Checks that the steps can be part of the same operation. Returns null if they can.</summary>
     private static OpError? ValidateCombination(IReadOnlyList<ObjectOp> steps)
     {
         if (steps.Count == 1)
@@ -173,6 +175,7 @@ public static class OpValidator
             return CreateInvalidArgument($"a {standalone.Kind} step cannot be combined with other steps");
         }
 
+        // Each step on a range of omap keys reads one page, and other PGs wait meanwhile.
         if (steps.Count > MaxOmapPages)
         {
             int pages = steps.Count(static s => s is OmapGetRangeOp or OmapRemoveRangeOp);

@@ -3,6 +3,7 @@ namespace Cairn.Objects.Operations;
 /// <summary>Validates the names, sizes and ranges of one step on an object.</summary>
 public static class StepValidator
 {
+    /// <summary>Validates one step of an operation on an object.</summary>
     /// <returns>Null if the step is valid.</returns>
     public static OpError? Validate(ObjectOp step, OpLimits limits)
     {
@@ -17,6 +18,7 @@ public static class StepValidator
             return CreateInvalidArgument(error);
         }
 
+        // A step accesses an xattr, omap keys or a range of data, and each has its own limits.
         string? xattr = step.Xattr;
         if (xattr is not null)
         {

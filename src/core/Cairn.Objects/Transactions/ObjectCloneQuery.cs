@@ -36,7 +36,7 @@ public static class ObjectCloneQuery
         ulong snapshot
     )
     {
-        // The candidate is the oldest clone or head whose ID is not below the snapshot.
+        // The head and clones are listed newest first. The candidate is the oldest whose ID is not below the snapshot.
         (ObjectId Id, ObjectStat Stat)? found = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ListHeadAndClones(catalog, pg, head))
         {
@@ -53,6 +53,7 @@ public static class ObjectCloneQuery
             return null;
         }
 
+        // A whiteout marks a removed object, and a head or clone serves only the snapshots after its Since.
         ObjectStat stat = found.Value.Stat;
         bool existedAtSnapshot = !stat.IsWhiteout && stat.Since < snapshot;
         return existedAtSnapshot ? found : null;
@@ -70,7 +71,8 @@ public static class ObjectCloneQuery
         ulong since
     )
     {
-        // The changes between each pair of adjacent clones are collected, back to the one that serves the snapshot.
+        // A head or clone serves only the snapshots after its Since. The changes between each pair of adjacent clones
+        // are collected, back to the one that serves the snapshot.
         List<StoredRange> found = [];
         ObjectStat newer = state.Stat;
         while (since <= newer.Since)
@@ -119,21 +121,22 @@ public static class ObjectCloneQuery
     )
     {
         // Changes beyond the end of the shorter of the two were not recorded.
-        ulong both = Math.Min(older.Stat.Size, newer.Size);
-        List<StoredRange> found = [];
+        ulong commonSize = Math.Min(older.Stat.Size, newer.Size);
+        List<StoredRange> changes = [];
         foreach (StoredRange range in catalog.ListChangedRanges(pg, older.Id))
         {
-            if (range.Offset < both)
+            if (range.Offset < commonSize)
             {
-                StoredRange.Append(found, range.Offset, Math.Min(range.Offset + range.Length, both));
+                StoredRange.Append(changes, range.Offset, Math.Min(range.Offset + range.Length, commonSize));
             }
         }
 
-        if (both < newer.Size)
+        // If the object has grown, all of the new part counts as changed.
+        if (commonSize < newer.Size)
         {
-            StoredRange.Append(found, both, newer.Size);
+            StoredRange.Append(changes, commonSize, newer.Size);
         }
 
-        return found;
+        return changes;
     }
 }

@@ -12,6 +12,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
 {
     private ObjectIdTable _objectIds;
 
+    /// <summary>Reads one operation: its tag, and then its fields in the order of the constructor arguments.</summary>
     public StoreOp Decode(ref ByteReader reader)
     {
         var tag = (StoreOpTag)reader.ReadByte();

@@ -10,6 +10,7 @@ internal struct StoreOpEncoder
 
     private ObjectIdTable _objectIds;
 
+    /// <summary>Writes an operation's tag, followed by its fields.</summary>
     public void Encode(StoreOp op, ByteWriter writer)
     {
         switch (op)
@@ -74,6 +75,7 @@ internal struct StoreOpEncoder
         }
     }
 
+    /// <summary>Writes an operation on one object: its tag, the object ID and its fields.</summary>
     private void EncodeObjectOp(PerObjectStoreOp op, ByteWriter writer)
     {
         switch (op)
@@ -82,6 +84,7 @@ internal struct StoreOpEncoder
                 WriteHeader(StoreOpTag.TouchObject, op, writer);
                 break;
             case WriteData write:
+                // Only the length is written here. The data follows the header of the transaction.
                 WriteHeader(StoreOpTag.WriteData, op, writer);
                 writer.WriteVarUInt(write.Offset);
                 writer.WriteVarUInt((ulong)write.Data.Length);

@@ -38,6 +38,7 @@ internal ref struct BatchMapper
     private int _nextInput;
     private int _activeLanes;
 
+    /// <summary>Prepares to map all inputs, with <paramref name="wanted"/> positions in the results for each.</summary>
     public BatchMapper(
         FlatBucketTable buckets,
         BatchPlan plan,
@@ -55,14 +56,20 @@ internal ref struct BatchMapper
         _tables = tables;
         _inputs = inputs;
         _wanted = wanted;
+
+        // A count that is not positive is relative to the size of the result.
         _replicaCount = plan.Count > 0 ? plan.Count : plan.Count + wanted;
+
+        // A firstn step fills the result without gaps, whereas an indep step has one fixed position per replica.
         _capacity = plan.FirstN ? wanted : Math.Min(_replicaCount, wanted);
+
         _results = results;
         _counts = counts;
         _reweights = reweights;
         _chosenBuckets = chosenBuckets;
     }
 
+    /// <summary>Maps all inputs, and stores their results and counts.</summary>
     [SkipLocalsInit]
     public void Execute()
     {
@@ -78,20 +85,24 @@ internal ref struct BatchMapper
             StartNextInput(ref lane);
         }
 
+        // In each round, the vector kernel picks one item for every lane. A lane that finishes takes the next input,
+        // and becomes inactive when there are no more.
         Straw2Batch block = default;
         while (_activeLanes > 0)
         {
-            int maxSize = LoadStraw2Batch(lanes, ref block);
-            if (maxSize > 0)
+            int largestBucketSize = LoadStraw2Batch(lanes, ref block);
+            if (largestBucketSize > 0)
             {
-                Straw2Kernel.Run(ref block, maxSize, _tables.Ids, _tables.Reciprocals);
+                Straw2Kernel.Run(ref block, largestBucketSize, _tables.Ids, _tables.Reciprocals);
             }
 
             AdvanceLanes(lanes, block);
         }
     }
 
-    /// <summary>Applies the result of one round to each lane that has an input.</summary>
+    /// <summary>
+    /// Moves each lane that has an input on from the item that the kernel picked for it in this round.
+    /// </summary>
     private void AdvanceLanes(scoped Span<Lane> lanes, scoped in Straw2Batch block)
     {
         for (int i = 0; i < lanes.Length; i++)
@@ -102,15 +113,17 @@ internal ref struct BatchMapper
                 continue;
             }
 
-            if (block.Size[i] == 0)
+            bool isBucketEmpty = block.Size[i] == 0;
+            if (isBucketEmpty)
             {
                 HandleRejection(ref lane);
                 continue;
             }
 
+            // The kernel draws in floating point, so a close result is repeated with exact arithmetic.
             bool hasClearWinner = Straw2Kernel.HasClearWinner(block.BestDraw[i], block.SecondDraw[i]);
             int itemIndex = hasClearWinner ? block.IdOffset[i] + block.Best[i] : ChooseExactly(lane);
-            Advance(ref lane, i, itemIndex);
+            Advance(ref lane, laneIndex: i, itemIndex);
         }
     }
 
@@ -137,6 +150,8 @@ internal ref struct BatchMapper
             // For an empty bucket, the kernel reads the item before the offset and the result is ignored. The offset 1
             // keeps that read inside the tables.
             int offset = node.Size > 0 ? node.Offset : 1;
+
+            // The weights of all positions of a weight set are concatenated in one table.
             int weightTableOffset = _tables.ClampPosition(lane.Position) * _tables.Stride;
 
             block.X[i] = lane.X;
@@ -150,6 +165,7 @@ internal ref struct BatchMapper
         return maxSize;
     }
 
+    /// <summary>Resets a lane and gives it the next input, or makes it idle if there are no more.</summary>
     private void StartNextInput(ref Lane lane)
     {
         lane = default;
@@ -166,6 +182,7 @@ internal ref struct BatchMapper
         lane.X = _inputs[_nextInput];
         _nextInput++;
 
+        // An indep step starts with all positions undecided, and the lane counts them down as it decides them.
         if (!_plan.FirstN)
         {
             lane.Count = _capacity;
@@ -194,7 +211,7 @@ internal ref struct BatchMapper
     /// <summary>Starts a new descent from the top, for the lane's replica and number of failures.</summary>
     private readonly void RestartDescent(ref Lane lane)
     {
-        lane.InLeaf = false;
+        lane.IsSearchingForLeaf = false;
         lane.Node = _plan.Start;
         if (_plan.FirstN)
         {
@@ -208,18 +225,24 @@ internal ref struct BatchMapper
         }
     }
 
-    /// <summary>Moves a lane on from the item that it picked in this round.</summary>
+    /// <summary>
+    /// Moves a lane on from the item that it picked in this round: further down the hierarchy, unless the item has the
+    /// type that the lane is looking for.
+    /// </summary>
     private void Advance(ref Lane lane, int laneIndex, int itemIndex)
     {
         int item = _buckets.Items[itemIndex];
-        int child = _buckets.Children[itemIndex];
-        int wantedType = lane.InLeaf ? 0 : _plan.Type;
+        int itemNode = _buckets.Children[itemIndex];
 
-        if (_buckets.GetNodeType(child) != wantedType)
+        // Once a chooseleaf step has a candidate bucket, the lane looks for a device (type 0) below it.
+        int wantedType = lane.IsSearchingForLeaf ? 0 : _plan.Type;
+        if (_buckets.GetNodeType(itemNode) != wantedType)
         {
-            if (child >= 0)
+            bool isBucket = itemNode >= 0;
+            if (isBucket)
             {
-                lane.Node = child;
+                // The next round picks from this bucket.
+                lane.Node = itemNode;
             }
             else
             {
@@ -230,13 +253,13 @@ internal ref struct BatchMapper
             return;
         }
 
-        if (lane.InLeaf)
+        if (lane.IsSearchingForLeaf)
         {
             HandleLeafFound(ref lane, laneIndex, item);
         }
         else
         {
-            HandleItemFound(ref lane, laneIndex, item, child);
+            HandleItemFound(ref lane, laneIndex, item, itemNode);
         }
     }
 
@@ -286,12 +309,16 @@ internal ref struct BatchMapper
     /// <summary>Whether the item has already been chosen for another position of the lane's input.</summary>
     private readonly bool HasCollision(in Lane lane, int laneIndex, int item)
     {
+        // A chooseleaf step compares buckets, which are stored separately because its results are devices.
         ReadOnlySpan<int> chosen = _plan.ToLeaf ? GetChosenBuckets(laneIndex) : GetResults(lane);
+
+        // A firstn step fills its positions in order, so only the first ones are in use.
         if (_plan.FirstN)
         {
             return chosen[..lane.Count].Contains(item);
         }
 
+        // An indep step may have filled any of its positions.
         chosen = chosen[.._capacity];
         if (!_plan.ToLeaf)
         {
@@ -302,7 +329,7 @@ internal ref struct BatchMapper
         ReadOnlySpan<int> results = GetResults(lane);
         for (int i = 0; i < chosen.Length; i++)
         {
-            if (chosen[i] == item && results[i] < Undecided)
+            if (chosen[i] == item && IsFilled(results[i]))
             {
                 return true;
             }
@@ -311,9 +338,12 @@ internal ref struct BatchMapper
         return false;
     }
 
+    /// <summary>Whether a position of a result holds an item. The two highest values mark those that do not.</summary>
+    private static bool IsFilled(int result) => result < Undecided;
+
     private readonly void BeginLeafSearch(ref Lane lane, int item, int child)
     {
-        lane.InLeaf = true;
+        lane.IsSearchingForLeaf = true;
         lane.Candidate = item;
         lane.LeafStart = child;
         lane.LeafFailures = 0;
@@ -341,7 +371,8 @@ internal ref struct BatchMapper
     /// <summary>Handles a failed descent: it is retried if tries are left, and otherwise the lane moves on.</summary>
     private void HandleRejection(ref Lane lane)
     {
-        if (lane.InLeaf)
+        // A search for a device is first retried below the same candidate bucket.
+        if (lane.IsSearchingForLeaf)
         {
             lane.LeafFailures++;
             if (lane.LeafFailures < _plan.LeafTries)
@@ -358,6 +389,7 @@ internal ref struct BatchMapper
             return;
         }
 
+        // A firstn step retries the same replica at once, from the top.
         lane.Failures++;
         if (lane.Failures < _plan.Tries)
         {
@@ -420,6 +452,7 @@ internal ref struct BatchMapper
     /// </summary>
     private void MoveToNextPosition(ref Lane lane)
     {
+        // For an indep step, the lane counts the undecided positions.
         bool allDecided = lane.Count <= 0;
         if (allDecided)
         {
@@ -427,17 +460,18 @@ internal ref struct BatchMapper
             return;
         }
 
+        // The current round continues with the next undecided position after this one.
         ReadOnlySpan<int> positions = GetResults(lane)[.._capacity];
-        int following = lane.Replica + 1;
-        int distance = positions[following..].IndexOf(Undecided);
+        int searchStart = lane.Replica + 1;
+        int distance = positions[searchStart..].IndexOf(Undecided);
         if (distance >= 0)
         {
-            lane.Replica = following + distance;
+            lane.Replica = searchStart + distance;
             RestartDescent(ref lane);
             return;
         }
 
-        // The round is over, so the next one starts at the first undecided position.
+        // The round is over and counts as one try. The next one starts at the first undecided position.
         lane.Failures++;
         if (lane.Failures >= _plan.Tries)
         {

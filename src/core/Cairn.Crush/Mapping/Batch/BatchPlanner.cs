@@ -6,7 +6,10 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
     // This is more positions than any pool has. A rule that asks for more is left to the scalar code.
     private const int MaxCount = 1024;
 
-    /// <summary>Returns null if there is no rule, or only the scalar code can run it.</summary>
+    /// <summary>
+    /// Returns the settings with which the batch mapper runs a rule, or null if there is no rule or only the scalar
+    /// code can run it.
+    /// </summary>
     public BatchPlan? CreatePlan(CrushRule? rule)
     {
         if (rule is null)
@@ -14,6 +17,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             return null;
         }
 
+        // The leading steps only change settings.
         var context = new RuleContext(tunables);
         ReadOnlySpan<CrushStep> steps = rule.Steps.AsSpan();
         while (!steps.IsEmpty && IsSetOrNoop(steps[0]))
@@ -22,21 +26,25 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             steps = steps[1..];
         }
 
+        // The batch mapper supports one take, one choose and an emit, and always retries from the top.
         bool hasLocalRetries = context.LocalTries > 0 || context.FallbackTries > 0;
         if (!IsTakeChooseEmit(steps) || context.Tries <= 0 || hasLocalRetries)
         {
             return null;
         }
 
+        // The rule must take a bucket whose entire subtree uses straw2.
         CrushStep take = steps[0];
-        int start = buckets.FindNode(take.Arg1);
+        int start = buckets.FindNode(item: take.Arg1);
         if (start < 0 || !IsAllStraw2(start))
         {
             return null;
         }
 
         CrushStep choose = steps[1];
-        bool choosesDevices = choose.Arg2 == 0;
+        int count = choose.Arg1;
+        int type = choose.Arg2;
+        bool choosesDevices = type == 0;
         if (choose.Op == CrushOp.ChooseLeafIndep && choosesDevices)
         {
             // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code
@@ -46,7 +54,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
 
         int leafTries = context.GetLeafTries(choose);
         long descentsPerPosition = (long)context.Tries * (choose.IsChooseLeaf ? leafTries : 1);
-        if (choose.Arg1 > MaxCount || descentsPerPosition > CrushMapper.MaxWork / GetLargestBucketSize(start))
+        if (count > MaxCount || descentsPerPosition > CrushMapper.MaxWork / GetLargestBucketSize(start))
         {
             // Only the scalar code enforces the work limit.
             return null;
@@ -54,8 +62,8 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
 
         return new BatchPlan(
             Start: start,
-            Type: choose.Arg2,
-            Count: choose.Arg1,
+            Type: type,
+            Count: count,
             FirstN: choose.IsFirstN,
             ToLeaf: choose.IsChooseLeaf && !choosesDevices,
             Tries: context.Tries,
@@ -92,6 +100,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
     /// <summary>Returns a node and all its descendants, each once.</summary>
     private List<int> GetSubtreeNodes(int start)
     {
+        // This is a breadth-first search, in which the result also serves as the queue.
         var seen = new HashSet<int> { start };
         var nodes = new List<int> { start };
         for (int i = 0; i < nodes.Count; i++)
@@ -99,7 +108,8 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             CrushNode node = buckets.Nodes[nodes[i]];
             foreach (int child in buckets.Children.AsSpan(node.Offset, node.Size))
             {
-                if (child < 0)
+                bool isDevice = child < 0;
+                if (isDevice)
                 {
                     continue;
                 }

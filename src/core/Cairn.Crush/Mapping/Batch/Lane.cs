@@ -22,7 +22,7 @@ internal struct Lane
     public int OuterR;
 
     /// <summary>Whether the search is below an item that will be chosen if a device is found there.</summary>
-    public bool InLeaf;
+    public bool IsSearchingForLeaf;
 
     /// <summary>The node of <see cref="Candidate"/>, at which each search for a device begins.</summary>
     public int LeafStart;

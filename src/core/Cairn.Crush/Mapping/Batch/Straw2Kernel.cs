@@ -30,6 +30,10 @@ internal static unsafe class Straw2Kernel
     public static bool HasClearWinner(float best, float second) =>
         second - best > (best * RelativeError) + AbsoluteError;
 
+    /// <summary>
+    /// Picks an item from the bucket of each lane, with the fastest available code, and stores the results in the
+    /// batch.
+    /// </summary>
     /// <param name="block">The inputs and results.</param>
     /// <param name="maxSize">The largest of the bucket sizes.</param>
     /// <param name="ids">The id that is hashed for each item.</param>
@@ -47,79 +51,73 @@ internal static unsafe class Straw2Kernel
             }
             else if (Vector512.IsHardwareAccelerated)
             {
-                ComputeDistances512(batch, maxSize, idTable, reciprocalTable, distances);
+                PickItems512(batch, maxSize, idTable, reciprocalTable, distances);
             }
             else
             {
-                ComputeDistances256(batch, firstLane: 0, maxSize, idTable, reciprocalTable, distances);
-                ComputeDistances256(
-                    batch,
-                    firstLane: Vector256<int>.Count,
-                    maxSize,
-                    idTable,
-                    reciprocalTable,
-                    distances
-                );
+                // A 256-bit vector holds half of the lanes.
+                PickItems256(batch, firstLane: 0, maxSize, idTable, reciprocalTable, distances);
+                PickItems256(batch, firstLane: Vector256<int>.Count, maxSize, idTable, reciprocalTable, distances);
             }
         }
     }
 
     /// <summary>
-    /// Draws for each item of the buckets of all 16 lanes, and stores the two smallest draws of each lane.
+    /// Makes a straw2 choice in all 16 lanes. Each item of a lane's bucket gets a pseudorandom draw, and the smallest
+    /// wins. Stores the winner's index, its draw and the runner-up's draw.
     /// </summary>
-    private static void ComputeDistances512(
-        Straw2Batch* batch,
-        int maxSize,
-        int* ids,
-        float* reciprocals,
-        float* distances
-    )
+    private static void PickItems512(Straw2Batch* batch, int maxSize, int* ids, float* reciprocals, float* distances)
     {
-        Vector512<uint> x = Vector512.Load((uint*)&batch->X);
-        Vector512<uint> r = Vector512.Load((uint*)&batch->R);
+        Vector512<uint> input = Vector512.Load((uint*)&batch->X);
+        Vector512<uint> attempt = Vector512.Load((uint*)&batch->R);
         Vector512<int> idOffset = Vector512.Load((int*)&batch->IdOffset);
         Vector512<int> weightOffset = Vector512.Load((int*)&batch->WeightOffset);
         Vector512<int> size = Vector512.Load((int*)&batch->Size);
 
-        Vector512<int> last = size - Vector512<int>.One;
-        Vector512<uint> seed = x ^ r ^ Vector512.Create(CrushHash.Seed);
+        Vector512<int> lastIndex = size - Vector512<int>.One;
+        Vector512<uint> seed = input ^ attempt ^ Vector512.Create(CrushHash.Seed);
 
         Vector512<float> noDraw = Vector512.Create(float.PositiveInfinity);
         Vector512<float> bestDraw = noDraw;
         Vector512<float> secondDraw = noDraw;
-        Vector512<int> best = Vector512<int>.Zero;
+        Vector512<int> bestIndex = Vector512<int>.Zero;
 
         for (int i = 0; i < maxSize; i++)
         {
             Vector512<int> index = Vector512.Create(i);
 
-            // A lane whose bucket has fewer items repeats its last item, and that draw is discarded.
-            Vector512<int> clamped = Vector512.Min(index, last);
-            Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
-            Vector512<uint> u = Hash(x, id, r, seed ^ id) & Vector512.Create(CrushHash.DrawMask);
+            // A lane whose bucket has fewer items repeats its last item, and that draw is discarded below.
+            Vector512<int> clamped = Vector512.Min(index, lastIndex);
 
-            Vector512<float> distance = Gather(distances, u.AsInt32());
+            // The draw is the negated logarithm of a hash (from a table), divided by the item's weight.
+            Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
+            Vector512<uint> hash = Hash(input, id, attempt, seed ^ id) & Vector512.Create(CrushHash.DrawMask);
+            Vector512<float> distance = Gather(distances, hash.AsInt32());
             Vector512<float> reciprocal = Gather(reciprocals, weightOffset + clamped);
             Vector512<float> draw = distance * reciprocal;
+
+            // An infinite draw never wins.
             Vector512<float> isInBucket = Vector512.LessThan(index, size).AsSingle();
             draw = Vector512.ConditionalSelect(isInBucket, draw, noDraw);
 
+            // The smaller of this draw and the best so far leads, and the other competes for second place.
             Vector512<float> wins = Vector512.LessThan(draw, bestDraw);
             Vector512<float> loser = Vector512.ConditionalSelect(wins, bestDraw, draw);
             secondDraw = Vector512.MinNative(secondDraw, loser);
             bestDraw = Vector512.ConditionalSelect(wins, draw, bestDraw);
-            best = Vector512.ConditionalSelect(wins.AsInt32(), index, best);
+            bestIndex = Vector512.ConditionalSelect(wins.AsInt32(), index, bestIndex);
         }
 
-        best.Store((int*)&batch->Best);
+        bestIndex.Store((int*)&batch->Best);
         bestDraw.Store((float*)&batch->BestDraw);
         secondDraw.Store((float*)&batch->SecondDraw);
     }
 
     /// <summary>
-    /// Like <see cref="ComputeDistances512"/>, for the 8 lanes that begin at <paramref name="firstLane"/>.
+    /// Makes a straw2 choice in the 8 lanes that begin at <paramref name="firstLane"/>. Each item of a lane's bucket
+    /// gets a pseudorandom draw, and the smallest wins. Stores the winner's index, its draw and the runner-up's draw.
     /// </summary>
-    private static void ComputeDistances256(
+    private static void PickItems256(
         Straw2Batch* batch,
         int firstLane,
         int maxSize,
@@ -128,41 +126,47 @@ internal static unsafe class Straw2Kernel
         float* distances
     )
     {
-        Vector256<uint> x = Vector256.Load((uint*)&batch->X + firstLane);
-        Vector256<uint> r = Vector256.Load((uint*)&batch->R + firstLane);
+        Vector256<uint> input = Vector256.Load((uint*)&batch->X + firstLane);
+        Vector256<uint> attempt = Vector256.Load((uint*)&batch->R + firstLane);
         Vector256<int> idOffset = Vector256.Load((int*)&batch->IdOffset + firstLane);
         Vector256<int> weightOffset = Vector256.Load((int*)&batch->WeightOffset + firstLane);
         Vector256<int> size = Vector256.Load((int*)&batch->Size + firstLane);
 
-        Vector256<int> last = size - Vector256<int>.One;
-        Vector256<uint> seed = x ^ r ^ Vector256.Create(CrushHash.Seed);
+        Vector256<int> lastIndex = size - Vector256<int>.One;
+        Vector256<uint> seed = input ^ attempt ^ Vector256.Create(CrushHash.Seed);
 
         Vector256<float> noDraw = Vector256.Create(float.PositiveInfinity);
         Vector256<float> bestDraw = noDraw;
         Vector256<float> secondDraw = noDraw;
-        Vector256<int> best = Vector256<int>.Zero;
+        Vector256<int> bestIndex = Vector256<int>.Zero;
 
         for (int i = 0; i < maxSize; i++)
         {
             Vector256<int> index = Vector256.Create(i);
-            Vector256<int> clamped = Vector256.Min(index, last);
-            Vector256<uint> id = Avx2.GatherVector256(ids, idOffset + clamped, sizeof(int)).AsUInt32();
-            Vector256<uint> u = Hash(x, id, r, seed ^ id) & Vector256.Create(CrushHash.DrawMask);
 
-            Vector256<float> distance = Avx2.GatherVector256(distances, u.AsInt32(), sizeof(float));
+            // A lane whose bucket has fewer items repeats its last item, and that draw is discarded below.
+            Vector256<int> clamped = Vector256.Min(index, lastIndex);
+
+            // The draw is the negated logarithm of a hash (from a table), divided by the item's weight.
+            Vector256<uint> id = Avx2.GatherVector256(ids, idOffset + clamped, sizeof(int)).AsUInt32();
+            Vector256<uint> hash = Hash(input, id, attempt, seed ^ id) & Vector256.Create(CrushHash.DrawMask);
+            Vector256<float> distance = Avx2.GatherVector256(distances, hash.AsInt32(), sizeof(float));
             Vector256<float> reciprocal = Avx2.GatherVector256(reciprocals, weightOffset + clamped, sizeof(float));
             Vector256<float> draw = distance * reciprocal;
+
+            // An infinite draw never wins.
             Vector256<float> isInBucket = Vector256.LessThan(index, size).AsSingle();
             draw = Vector256.ConditionalSelect(isInBucket, draw, noDraw);
 
+            // The smaller of this draw and the best so far leads, and the other competes for second place.
             Vector256<float> wins = Vector256.LessThan(draw, bestDraw);
             Vector256<float> loser = Vector256.ConditionalSelect(wins, bestDraw, draw);
             secondDraw = Vector256.MinNative(secondDraw, loser);
             bestDraw = Vector256.ConditionalSelect(wins, draw, bestDraw);
-            best = Vector256.ConditionalSelect(wins.AsInt32(), index, best);
+            bestIndex = Vector256.ConditionalSelect(wins.AsInt32(), index, bestIndex);
         }
 
-        best.Store((int*)&batch->Best + firstLane);
+        bestIndex.Store((int*)&batch->Best + firstLane);
         bestDraw.Store((float*)&batch->BestDraw + firstLane);
         secondDraw.Store((float*)&batch->SecondDraw + firstLane);
     }
