@@ -83,6 +83,9 @@ public sealed class CairnConfig
         return Parse(catalog, text, fullPath, entity, environment, overrides ?? [], origin);
     }
 
+    /// <summary>
+    /// Builds an entity's configuration from the text of the file, the environment and the overrides.
+    /// </summary>
     internal static CairnConfig Parse(
         OptionCatalog catalog,
         string text,
@@ -93,12 +96,14 @@ public sealed class CairnConfig
         string origin = "command line"
     )
     {
+        // Each source overrides the ones that were added before it.
         ConfigSources sources = new(catalog, path, entity);
         IReadOnlyList<IniLine> lines = IniParser.Parse(text, path ?? "configuration");
         sources.AddFile(lines);
         sources.Add(environment, "environment");
         sources.Add(overrides, origin);
 
+        // The client library's catalog lacks the monitors' options, so their sections have not been validated.
         bool hasMonitorOptions = catalog.Find("mon_addr") is not null;
         IReadOnlyList<MonitorMember> members = hasMonitorOptions ? sources.ParseMonitorMembers(lines) : [];
         return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)

@@ -144,11 +144,14 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
         {
             string where = $"{path}:{line.LineNumber}";
             ConfigOption? option = Validate(line.Name, line.Value, where);
+
+            // Null means that the option belongs to another program, which will check it.
             if (option is null)
             {
                 continue;
             }
 
+            // A daemon's section is named TYPE.ID, unlike [global] or [osd].
             bool isDaemonSection = line.Section.Contains('.', StringComparison.Ordinal);
             if (option.PerDaemon && !isDaemonSection)
             {

@@ -22,6 +22,7 @@ public readonly record struct HostPort(string Host, int Port)
         return address;
     }
 
+    /// <summary>Parses HOST:PORT, where the host is a name, an IPv4 address, or an IPv6 address in brackets.</summary>
     public static bool TryParse(string? text, out HostPort address)
     {
         address = default;
@@ -39,7 +40,7 @@ public readonly record struct HostPort(string Host, int Port)
         }
         else if (host.Contains(':', StringComparison.Ordinal))
         {
-            return false;
+            return false; // Without brackets, the end of an IPv6 address could be mistaken for the port.
         }
 
         if (Uri.CheckHostName(host) == UriHostNameType.Unknown)

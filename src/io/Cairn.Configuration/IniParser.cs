@@ -8,15 +8,18 @@ namespace Cairn.Configuration;
 /// </summary>
 internal static class IniParser
 {
+    /// <summary>
+    /// Returns the option lines of a file, each with its section. The path is used only in error messages.
+    /// </summary>
     public static IReadOnlyList<IniLine> Parse(string text, string path)
     {
         List<IniLine> lines = [];
-        string? section = null;
-        int number = 0;
-        foreach (string raw in text.Split('\n'))
+        string? currentSection = null;
+        int lineNumber = 0;
+        foreach (string rawLine in text.Split('\n'))
         {
-            number++;
-            string line = StripComment(raw).Trim();
+            lineNumber++;
+            string line = StripComment(rawLine).Trim();
             if (line.Length == 0)
             {
                 continue;
@@ -24,11 +27,11 @@ internal static class IniParser
 
             if (line[0] == '[')
             {
-                section = ParseSectionHeader(line, path, number);
+                currentSection = ParseSectionHeader(line, path, lineNumber);
             }
             else
             {
-                lines.Add(ParseOption(line, section, path, number));
+                lines.Add(ParseOption(line, currentSection, path, lineNumber));
             }
         }
 
@@ -54,28 +57,31 @@ internal static class IniParser
         );
     }
 
-    private static IniLine ParseOption(string line, string? section, string path, int number)
+    /// <summary>
+    /// Parses a <c>name = value</c> line. The section is null if the line precedes the first section header.
+    /// </summary>
+    private static IniLine ParseOption(string line, string? section, string path, int lineNumber)
     {
-        int equals = line.IndexOf('=', StringComparison.Ordinal);
-        if (equals <= 0)
+        int equalsIndex = line.IndexOf('=', StringComparison.Ordinal);
+        if (equalsIndex <= 0)
         {
             throw new ConfigException(
                 ErrorCode.ConfigSyntax,
-                $"{path}:{number}: expected 'option = value', found '{line}'"
+                $"{path}:{lineNumber}: expected 'option = value', found '{line}'"
             );
         }
 
-        string name = line[..equals].Trim();
+        string name = line[..equalsIndex].Trim();
         if (section is null)
         {
             throw new ConfigException(
                 ErrorCode.ConfigSyntax,
-                $"{path}:{number}: option '{name}' must be inside a section, such as [global]"
+                $"{path}:{lineNumber}: option '{name}' must be inside a section, such as [global]"
             );
         }
 
-        string value = line[(equals + 1)..].Trim();
-        return new IniLine(section, OptionCatalog.NormalizeName(name), Unquote(value), number);
+        string value = line[(equalsIndex + 1)..].Trim();
+        return new IniLine(section, OptionCatalog.NormalizeName(name), Unquote(value), lineNumber);
     }
 
     private static bool IsValidSectionName(string name) =>

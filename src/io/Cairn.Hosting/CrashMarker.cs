@@ -33,13 +33,15 @@ public static class CrashMarker
             return null;
         }
 
+        // The marker has two lines. It may be incomplete if the process died while writing it.
         string[] lines = File.ReadAllLines(path);
         if (lines is not [string bootId, string startTime, ..])
         {
             return null;
         }
 
-        if (bootId != ReadBootId())
+        bool hasHostRebooted = bootId != ReadBootId();
+        if (hasHostRebooted)
         {
             return null;
         }

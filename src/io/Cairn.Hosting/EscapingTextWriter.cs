@@ -60,8 +60,10 @@ public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
     /// <inheritdoc/>
     public override void Flush() => inner.Flush();
 
+    /// <summary>Returns the text with every unprintable character escaped, except for newlines and tabs.</summary>
     private static string Escape(ReadOnlySpan<char> text)
     {
+        // Most text needs no escaping, so the builder is created only at the first character that does.
         StringBuilder? escaped = null;
         int copiedChars = 0;
         for (int i = 0; i < text.Length; i++)

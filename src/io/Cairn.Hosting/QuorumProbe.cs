@@ -29,6 +29,8 @@ public static class QuorumProbe
     {
         MonitorProbeResult[] firstRound = await ProbeAllAsync(monitors, identity, timeout, cancellationToken)
             .ConfigureAwait(false);
+
+        // Each monitor that replies lists the cluster's members. Without such a list, the first round is the result.
         KnownMonitor[] members = [.. firstRound.SelectMany(static m => m.KnownMonitors).DistinctBy(static m => m.Name)];
         if (members.Length == 0)
         {
@@ -82,15 +84,19 @@ public static class QuorumProbe
         return Task.WhenAll(probes);
     }
 
+    /// <summary>
+    /// Asks one monitor for its state, and then for the members that it knows. If a call fails, the result has the
+    /// problem, along with what was learned before it.
+    /// </summary>
     private static async Task<MonitorProbeResult> ProbeOneAsync(
         HostPort monitor,
         EntityIdentity identity,
-        TimeSpan timeout,
+        TimeSpan connectTimeout,
         DateTime deadline,
         CancellationToken cancellationToken
     )
     {
-        using GrpcChannel channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor, timeout);
+        using GrpcChannel channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor, connectTimeout);
         var client = new MonitorService.MonitorServiceClient(channel);
         MonitorProbeResult result = new(monitor.ToString());
         try
@@ -110,6 +116,7 @@ public static class QuorumProbe
         }
         catch (RpcException e)
         {
+            // An empty problem is reported as a timeout.
             string problem = e.StatusCode == StatusCode.DeadlineExceeded ? "" : RpcFailureClassifier.GetReason(e);
             return result with { Problem = problem };
         }
@@ -159,6 +166,7 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
             return null;
         }
 
+        // A monitor whose certificate this host rejects is running, so starting it would be the wrong advice.
         MonitorProbeResult? untrusted = unreachable.FirstOrDefault(static m =>
             m.Problem == RpcFailureClassifier.NotTrusted
         );
@@ -169,6 +177,7 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
                 + "If the CA has been rotated, rejoin with a token from 'cairn auth token'";
         }
 
+        // The same applies to a monitor that answered at an address other than the one in the map.
         MonitorProbeResult? moved = unreachable.FirstOrDefault(static m => m.OtherAddress is not null);
         if (moved is not null)
         {

@@ -21,6 +21,7 @@ public static unsafe class BindMount
     private const int EmptySourcePath = 4;
     private const ulong ReadOnlyAttribute = 1;
 
+    /// <summary>Mounts the source at the target. A read-only mount is never visible as a writable one.</summary>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static void Create(string source, string target, bool isReadOnly)
     {
@@ -32,11 +33,12 @@ public static unsafe class BindMount
         fixed (byte* targetPath = Encoding.UTF8.GetBytes(target + '\0'))
         fixed (byte* noPath = "\0"u8)
         {
-            // The cloned mount is detached, so it is not visible until the last call moves it to the target.
+            // open_tree(2) clones the source as a detached mount, which is not visible anywhere yet.
             nint tree = Libc.syscall(OpenTree, CurrentDirectory, (nint)sourcePath, CloneAndCloseOnExec, 0, 0, 0);
             ThrowIfFailed(tree, source, target);
             using SafeFileHandle owner = new(tree, ownsHandle: true);
 
+            // mount_setattr(2) sets the attributes. The empty path refers to the detached mount itself.
             nint result = Libc.syscall(
                 MountSetAttr,
                 tree,
@@ -48,6 +50,7 @@ public static unsafe class BindMount
             );
             ThrowIfFailed(result, source, target);
 
+            // move_mount(2) attaches the finished mount to the target.
             result = Libc.syscall(
                 MoveMount,
                 tree,

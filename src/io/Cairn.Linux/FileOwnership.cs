@@ -40,8 +40,8 @@ public static class FileOwnership
     public static void Inherit(string from, SafeFileHandle to)
     {
         const uint WantMode = 0x2;
-        const uint AllPermissions = 0x1FF;
-        const uint GroupPermissions = 0x38;
+        const uint AllPermissions = 0b111_111_111;
+        const uint GroupPermissions = 0b000_111_000;
         if (Libc.statx(AtCurrentDirectory, from, flags: 0, UserAndGroup | WantMode, out FileStatus stat) != 0)
         {
             return;
@@ -78,6 +78,7 @@ public static class FileOwnership
             return work();
         }
 
+        // The thread drops root's supplementary groups, and uses the owner's IDs for file access only.
         uint[] previousGroups = ReplaceThreadGroups([]);
         uint previousGroup = Libc.setfsgid(stat.Group);
         uint previousUser = Libc.setfsuid(stat.User);
@@ -126,8 +127,10 @@ public static class FileOwnership
     /// <returns>The previous groups.</returns>
     private static unsafe uint[] ReplaceThreadGroups(uint[] groups)
     {
-        nint getGroupsCall = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
-        nint setGroupsCall = getGroupsCall + 1;
+        // These are the system call numbers of getgroups and setgroups on x86-64 and on ARM64.
+        bool isX64 = RuntimeInformation.ProcessArchitecture == Architecture.X64;
+        nint getGroupsCall = isX64 ? 115 : 158;
+        nint setGroupsCall = isX64 ? 116 : 159;
 
         // Without a buffer, getgroups returns only the number of groups.
         nint count = Libc.syscall(getGroupsCall, 0, 0, 0, 0, 0, 0);

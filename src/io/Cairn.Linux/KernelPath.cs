@@ -33,6 +33,7 @@ public static class KernelPath
     {
         for (int links = 0; links <= MaxLinks; links++)
         {
+            // Only the directory is resolved here, because the file itself may not exist.
             string? parent = Path.GetDirectoryName(path);
             string directory = GetRealPath(string.IsNullOrEmpty(parent) ? "." : parent);
             path = Path.Join(directory, Path.GetFileName(path));
@@ -43,6 +44,7 @@ public static class KernelPath
                 return path;
             }
 
+            // A link in /proc, to which /dev/fd leads, refers to an open file rather than to a path.
             if (directory.StartsWith("/proc/", StringComparison.Ordinal))
             {
                 return null;

@@ -21,6 +21,7 @@ public static class Tool
     public static Task<string?> TryRunAsync(string[] command, int notFound, CancellationToken token) =>
         TryRunAsync(command, input: default, (code, errors) => code == notFound && errors.Length == 0, token);
 
+    /// <summary>Runs a tool to completion. Cancellation kills it.</summary>
     /// <param name="input">The standard input. Unlike arguments, it is hidden from other users.</param>
     /// <param name="isExpected">
     /// Whether a failure with this exit code and error output is a result instead of an error.
@@ -40,10 +41,11 @@ public static class Tool
         // A process that waits for a stalled device dies only when the device responds, so nothing waits for its exit
         // after the kill.
         using CancellationTokenRegistration kill = token.Register(process.Kill);
-        Task<string[]> reading = Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(token),
-            process.StandardError.ReadToEndAsync(token)
-        );
+
+        // Both outputs are read while the input is written, so that the tool cannot block on a full pipe.
+        Task<string> readingOutput = process.StandardOutput.ReadToEndAsync(token);
+        Task<string> readingErrors = process.StandardError.ReadToEndAsync(token);
+        Task<string[]> reading = Task.WhenAll(readingOutput, readingErrors);
 
         // The write fails if the tool has already exited, and its own error then explains why.
         Stream standardInput = process.StandardInput.BaseStream;

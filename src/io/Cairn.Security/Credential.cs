@@ -60,6 +60,10 @@ public readonly record struct Credential(EntityName Name, uint Generation = 0, u
     private static TimeSpan GetValidity(X509Certificate2 certificate) =>
         certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime();
 
+    /// <summary>
+    /// Reads the entity name from a subject's common name, and the key generation, which is 0 if it is absent.
+    /// </summary>
+    /// <returns>False if there is no valid entity name, or if the generation is not a number.</returns>
     private static bool TryRead(X500DistinguishedName subject, out Credential credential)
     {
         credential = default;

@@ -155,6 +155,7 @@ public sealed class EntityIdentity : IDisposable
         holder = default;
         if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out error))
         {
+            // A second check ignores the dates, to distinguish a certificate that is out of date from a foreign one.
             bool isFromTrustedCa = trustedCas.IsIssuerOf(
                 certificate,
                 ignoreValidityPeriod: true,
@@ -226,28 +227,18 @@ public sealed class EntityIdentity : IDisposable
     /// <returns>Whether the key changed. Existing connections still use the old one.</returns>
     public bool TryReload()
     {
+        // An identity that was created in memory has no files, and a daemon keeps its key for as long as it runs.
         if (_files is null || Name.Type != EntityType.Client)
         {
             return false;
         }
 
         X509Certificate2? certificate = null;
+        bool hasSwitched = false;
         try
         {
             (certificate, TrustedCas trustedCas) = _files.Read();
-            lock (_gate)
-            {
-                trustedCas = _trustedCas.Merge(trustedCas);
-                Credential credential = Validate(Name, certificate, trustedCas, _files.CertificatePath, Time);
-                if (PemFile.HaveSameKey(certificate, Certificate) || credential.GetRevocationReason(_map) is not null)
-                {
-                    return false;
-                }
-
-                _certificateState = new CertificateState(credential, certificate);
-                _trustedCas = trustedCas;
-                certificate = null; // The identity now owns the certificate, so it must not be disposed below.
-            }
+            hasSwitched = TrySwitchKey(certificate, trustedCas, _files.CertificatePath);
         }
         catch (IdentityException)
         {
@@ -255,11 +246,19 @@ public sealed class EntityIdentity : IDisposable
         }
         finally
         {
-            certificate?.Dispose();
+            // After a switch, the identity owns the certificate.
+            if (!hasSwitched)
+            {
+                certificate?.Dispose();
+            }
         }
 
-        Changed?.Invoke();
-        return true;
+        if (hasSwitched)
+        {
+            Changed?.Invoke();
+        }
+
+        return hasSwitched;
     }
 
     /// <summary>
@@ -315,6 +314,25 @@ public sealed class EntityIdentity : IDisposable
     /// <summary>Describes the certificate's validity period and the current time.</summary>
     internal string FormatValidityError() => FormatValidityError(Certificate, _trustedCas, Time);
 
+    /// <summary>Switches to a certificate and its key, unless that key is already in use or has been revoked.</summary>
+    /// <exception cref="IdentityException">The certificate is invalid.</exception>
+    private bool TrySwitchKey(X509Certificate2 certificate, TrustedCas trustedCas, string certificatePath)
+    {
+        lock (_gate)
+        {
+            TrustedCas mergedCas = _trustedCas.Merge(trustedCas);
+            Credential credential = Validate(Name, certificate, mergedCas, certificatePath, Time);
+            if (PemFile.HaveSameKey(certificate, Certificate) || credential.GetRevocationReason(_map) is not null)
+            {
+                return false;
+            }
+
+            _certificateState = new CertificateState(credential, certificate);
+            _trustedCas = mergedCas;
+            return true;
+        }
+    }
+
     /// <summary>
     /// Checks that the entity can use a certificate as its own. An expired one is accepted if it can still be renewed.
     /// </summary>
@@ -334,6 +352,7 @@ public sealed class EntityIdentity : IDisposable
         bool isUsable = TryVerify(trustedCas, certificate, out Credential holder, out string error, time);
         if (!isUsable && IsExpiredButRenewable(certificate, trustedCas, now))
         {
+            // Verification failed before it read the credential, so that is read here.
             isUsable = Credential.TryRead(certificate, out holder);
         }
 
@@ -390,6 +409,7 @@ public sealed class EntityIdentity : IDisposable
             );
         }
 
+        // The issuer is trusted, so if the check fails now, the validity period is the cause.
         if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out _))
         {
             return new IdentityException(ErrorCode.CertificateExpired, message);
@@ -428,6 +448,9 @@ public sealed class EntityIdentity : IDisposable
     private static IdentityException CreateRenewalException(string reason) =>
         new(ErrorCode.CertificateInvalid, $"cannot use the renewed certificate: {reason}");
 
+    /// <summary>
+    /// Explains that the current time is outside a certificate's validity period, and what to do about it.
+    /// </summary>
     private static string FormatValidityError(X509Certificate2 certificate, TrustedCas trustedCas, TimeProvider time)
     {
         X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer)

@@ -25,6 +25,8 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
     {
         X509Certificate2 issued = ReadWithKey(CertificatePath);
         TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
+
+        // A client has no such path, and a daemon has the file only after it has saved a change.
         if (!File.Exists(RenewedPath))
         {
             return (issued, trustedCas);
@@ -32,7 +34,8 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
 
         // The file contains the daemon's certificate, followed by the CA certificates.
         TrustedCas saved = PemFile.Read(RenewedPath, static path => TrustedCas.Parse(File.ReadAllText(path)));
-        if (saved.All.Count < 2 || !PemFile.HaveSameKey(saved.All[0], issued))
+        bool isForCurrentKey = saved.All.Count >= 2 && PemFile.HaveSameKey(saved.All[0], issued);
+        if (!isForCurrentKey)
         {
             return (issued, trustedCas); // The daemon has since been given a different key.
         }

@@ -208,7 +208,8 @@ public sealed class ClusterCa : IDisposable
     public void Dispose() => Certificate.Dispose();
 
     /// <summary>
-    /// Issues an entity's certificate. It expires after its lifetime or with the CA, whichever is earlier.
+    /// Issues an entity's certificate. It is backdated to allow for clock skew, and further if that is needed to be
+    /// valid at <paramref name="latestStart"/>. It expires after its lifetime or with the CA, whichever is earlier.
     /// </summary>
     private X509Certificate2 Sign(
         X500DistinguishedName subject,
@@ -327,6 +328,10 @@ public sealed class ClusterCa : IDisposable
         return new ClusterCa(CreateSelfSigned(subject, key, predecessor, time));
     }
 
+    /// <summary>
+    /// Creates the certificate of a root CA, which can sign entities' certificates but not those of other CAs. It is
+    /// backdated to the start of the certificate that it replaces, if there is one.
+    /// </summary>
     private static X509Certificate2 CreateSelfSigned(
         X500DistinguishedName name,
         ECDsa key,

@@ -35,7 +35,9 @@ public sealed class ClientSlotPool<T>(
     private readonly Dictionary<Credential, List<T>> _slotsByClient = [];
     private int _count;
 
-    /// <summary>Tries to acquire a slot.</summary>
+    /// <summary>
+    /// Gives a slot to the candidate. If all slots are in use, it tries to take one from the top consumer.
+    /// </summary>
     /// <param name="evict">
     /// Closes a holder that is evicted to free a slot. It must not block, and is not called for a holder that has
     /// released its slot.
@@ -45,6 +47,7 @@ public sealed class ClientSlotPool<T>(
     {
         lock (_gate)
         {
+            // A client without capabilities gets only a few slots, and may not evict another client.
             int ownCount = _slotsByClient.GetValueOrDefault(client)?.Count ?? 0;
             bool needsCapabilities = ownCount >= MaxUnauthorizedSlots || _count >= max;
             if (needsCapabilities && !hasCapabilities(client))

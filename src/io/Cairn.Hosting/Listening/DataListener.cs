@@ -46,6 +46,7 @@ public sealed class DataListener : IAsyncDisposable
     private int _connectionCount;
     private DataPlaneMode _modeAtLastCheck = DataPlaneMode.Crc;
 
+    /// <summary>Binds the TCP and Unix sockets, and starts accepting connections in the background.</summary>
     /// <param name="endPoint">
     /// The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.
     /// </param>
@@ -90,9 +91,9 @@ public sealed class DataListener : IAsyncDisposable
         _handshakeTracker = new(options.Time);
         _stallCheck = options.Time.CreateTimer(
             static listener => ((DataListener)listener!).CloseStalledConnections(),
-            this,
-            StallCheckInterval,
-            StallCheckInterval
+            state: this,
+            dueTime: StallCheckInterval,
+            period: StallCheckInterval
         );
 
         Socket[] listening = options.LocalSockets ? [_tcpSocket, _unixSocket] : [_tcpSocket];
@@ -194,6 +195,7 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
+    /// <summary>Accepts connections on one socket until the listener is disposed.</summary>
     private async Task AcceptLoopAsync(Socket listening)
     {
         while (!_stopping.IsCancellationRequested)
@@ -260,7 +262,9 @@ public sealed class DataListener : IAsyncDisposable
 
             IFrameHandler handler = _accept(connection);
             connection.Start(handler);
-            AcquireSlot(connection);
+            AcquireSlotOrClose(connection);
+
+            // The listener may have closed its connections for shutdown just before this one was added.
             if (_stopping.IsCancellationRequested)
             {
                 connection.Close();
@@ -295,9 +299,10 @@ public sealed class DataListener : IAsyncDisposable
                 or TimeoutException;
 
     /// <summary>
-    /// Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more.
+    /// Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more. If
+    /// that fails, it closes the new connection.
     /// </summary>
-    private void AcquireSlot(DataConnection accepted)
+    private void AcquireSlotOrClose(DataConnection accepted)
     {
         if (accepted.Peer.IsOsd)
         {
@@ -354,28 +359,24 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
+    /// <summary>Performs the handshake on an accepted socket, within the connect timeout.</summary>
+    /// <returns>The authenticated connection, which has not been started yet.</returns>
     private async Task<DataConnection> AuthenticateAsync(Socket socket, HostPort remote)
     {
         using TimeoutSource timeout = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
 
-        // The tracker holds its lock while it closes a handshake, so the cancellation is left to the timer thread.
-        using IDisposable registration = _handshakeTracker.Begin(() => timeout.Restart(TimeSpan.Zero));
+        // When connections run out, the tracker closes the oldest handshake by making its timeout expire. It holds its
+        // lock then, so the cancellation itself is left to the timer thread.
+        using IDisposable registration = _handshakeTracker.Begin(close: () => timeout.Restart(TimeSpan.Zero));
 
-        if (socket.AddressFamily == AddressFamily.Unix)
-        {
-            LocalSocket.Configure(socket);
-        }
-        else
-        {
-            SocketConfigurator.Apply(socket, _options);
-            LocalCongestionControl.DisablePacingIfLocal(socket);
-        }
-
+        ConfigureSocket(socket);
         LoopChannel channel = new(socket, EventLoop.AcceptLoop) { StallTimeout = _options.UserTimeout };
         Handshaker handshaker = new(channel, remote, _options);
         try
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);
+
+            // Now that the peer is known, its requests are subject to its memory budget and its capabilities.
             handshake.Reader.Budget = _getBudget(handshake.Peer.Name)?.GetClientBudget(handshake.Peer);
             handshake.Reader.HasCapabilities = () => _options.HasCapabilities(handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
@@ -391,6 +392,19 @@ public sealed class DataListener : IAsyncDisposable
 
             handshaker.Abort();
             throw;
+        }
+    }
+
+    private void ConfigureSocket(Socket socket)
+    {
+        if (socket.AddressFamily == AddressFamily.Unix)
+        {
+            LocalSocket.Configure(socket);
+        }
+        else
+        {
+            SocketConfigurator.Apply(socket, _options);
+            LocalCongestionControl.DisablePacingIfLocal(socket);
         }
     }
 }

@@ -105,6 +105,7 @@ public static partial class KnownOptions
             return (ErrorCode.OptionMisplaced, $"{option.Name} has no effect in section '{section}'; {advice}");
         }
 
+        // Only a section that names a single daemon can refer to one that does not exist.
         if (!EntityName.TryParse(section, out EntityName daemon))
         {
             return null;
@@ -157,6 +158,7 @@ public static partial class KnownOptions
     /// <summary>Returns where to set an option instead, or null if it has an effect in this section.</summary>
     private static string? GetSectionAdvice(ConfigOption option, string section)
     {
+        // An option that several types of entity read has an effect in any section.
         if (option.UsedBy is null)
         {
             return null;

@@ -92,7 +92,7 @@ public static class CertificateClient
         HostPort[] order = [.. monitors];
         Random.Shared.Shuffle(order);
 
-        RpcException? failure = null;
+        RpcException? errorToReport = null;
         foreach (HostPort monitor in order)
         {
             using GrpcChannel channel = connect(monitor);
@@ -108,16 +108,24 @@ public static class CertificateClient
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.PermissionDenied or StatusCode.InvalidArgument)
             {
+                // The request itself was rejected, so no other monitor is tried.
                 throw new MonitorException(e.StatusCode, e.Status.Detail, e);
             }
             catch (RpcException e)
             {
+                // This monitor may be down or lack the CA key, so the next one is tried.
                 cancellationToken.ThrowIfCancellationRequested();
-                failure = RpcFailureClassifier.SelectErrorToReport(failure, e);
+                errorToReport = RpcFailureClassifier.SelectErrorToReport(errorToReport, e);
             }
         }
 
-        string reason = failure is null ? "no monitor addresses are known" : RpcFailureClassifier.GetReason(failure);
-        throw new MonitorException(StatusCode.Unavailable, $"no monitor could issue a certificate: {reason}", failure);
+        string reason = errorToReport is null
+            ? "no monitor addresses are known"
+            : RpcFailureClassifier.GetReason(errorToReport);
+        throw new MonitorException(
+            StatusCode.Unavailable,
+            $"no monitor could issue a certificate: {reason}",
+            errorToReport
+        );
     }
 }

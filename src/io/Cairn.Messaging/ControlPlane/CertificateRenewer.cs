@@ -37,7 +37,9 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
             bool wasFromCurrentCa = identity.IsIssuedByCurrentCa;
             await renew(cancellationToken).ConfigureAwait(false);
 
-            if (identity.ExpiresUnixMs != previousExpiry || !wasFromCurrentCa)
+            // A certificate cannot outlive its CA, so a renewal may achieve nothing. That is not logged.
+            bool hasChanged = identity.ExpiresUnixMs != previousExpiry || !wasFromCurrentCa;
+            if (hasChanged)
             {
                 ControlPlaneLog.CertificateRenewed(logger, identity.Certificate.NotAfter, identity.Certificate.Issuer);
             }
@@ -58,9 +60,10 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
     /// <summary>Renews the certificate as needed until canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
+        // The channel is a signal that wakes the renewal loop when the trusted CAs have changed.
         BoundedChannelOptions options = new(capacity: 1) { FullMode = BoundedChannelFullMode.DropWrite };
         Channel<bool> caChanges = Channel.CreateBounded<bool>(options);
-        uint caVersion = identity.TrustedCas.Version;
+        uint lastSeenCaVersion = identity.TrustedCas.Version;
 
         identity.Changed += OnIdentityChanged;
         try
@@ -84,9 +87,9 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
                 ControlPlaneLog.CertificateNotSaved(logger, saveError);
             }
 
-            // A renewal also raises this event, but only a new version of the CA list ends the wait. Otherwise, a CA
+            // A renewal also raises this event, but only a new version of the CA list wakes the loop. Otherwise, a CA
             // that is itself about to expire would trigger renewals in a tight loop.
-            uint previousVersion = Interlocked.Exchange(ref caVersion, identity.TrustedCas.Version);
+            uint previousVersion = Interlocked.Exchange(ref lastSeenCaVersion, identity.TrustedCas.Version);
             if (previousVersion != identity.TrustedCas.Version)
             {
                 caChanges.Writer.TryWrite(true);

@@ -141,6 +141,9 @@ public static class GrpcChannelFactory
         }
     }
 
+    /// <summary>
+    /// Opens the TCP connection for the HTTP handler, and gives up after <see cref="TcpConnectTimeout"/>.
+    /// </summary>
     private static async ValueTask<Stream> ConnectAsync(
         SocketsHttpConnectionContext context,
         CancellationToken cancellationToken
@@ -157,8 +160,8 @@ public static class GrpcChannelFactory
         {
             socket.Dispose();
 
-            // The HTTP handler recognizes its connect timeout only by its own token. It would report the linked one as
-            // an internal error.
+            // If the HTTP handler canceled the attempt, the exception must carry its token, or it would report an
+            // internal error. Otherwise, the TCP timeout has expired.
             cancellationToken.ThrowIfCancellationRequested();
             throw new SocketException((int)SocketError.TimedOut);
         }

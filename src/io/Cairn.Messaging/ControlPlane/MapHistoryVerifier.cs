@@ -66,6 +66,7 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
             await ThrowIfLeaderIsBehindAsync(firstUpdate, map, stopping).ConfigureAwait(false);
         }
 
+        // A stream that ends without an update cannot mislead the subscriber.
         bool hasUpdate = await firstUpdate.ConfigureAwait(false);
         if (!hasUpdate)
         {
@@ -131,11 +132,12 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
     private static bool HasLostHistory(ProbeReply leader) => leader.HistoryLoss.Length > 0;
 
     /// <summary>
-    /// Compares the leader's epoch with the map's if the first update is overdue. It returns as soon as the update has
-    /// arrived or a leader has replied.
+    /// Waits for a stream's first update. If that is overdue, it asks the leader instead, and throws if the leader's
+    /// latest map is older than the subscriber's.
     /// </summary>
     private async Task ThrowIfLeaderIsBehindAsync(Task<bool> firstUpdate, OsdMap map, CancellationToken stopping)
     {
+        // A probe returns null while there is no leader, so the wait and the probe are repeated.
         ProbeReply? leader = null;
         while (leader is null)
         {

@@ -28,12 +28,16 @@ internal sealed class MapSubscription(
     /// <inheritdoc cref="MonitorSession.Fault"/>
     public MonitorException? Fault { get; private set; }
 
-    /// <summary>Receives maps until <paramref name="stopping"/> is canceled or <see cref="Fault"/> is set.</summary>
+    /// <summary>
+    /// Receives maps until <paramref name="stopping"/> is canceled or <see cref="Fault"/> is set. Each pass of the loop
+    /// reads one stream until it ends or fails, and then backs off and moves on to the next monitor.
+    /// </summary>
     public async Task RunAsync(OsdMap? knownMap, IMapSink sink, bool isOsd, CancellationToken stopping)
     {
         Subscriber subscriber = new(knownMap, sink, isOsd);
         while (!stopping.IsCancellationRequested)
         {
+            // If a stream is opened, its monitor replaces this one, because the call may have failed over.
             MonitorSelector.Monitor monitor = monitors.Current;
             try
             {
@@ -50,8 +54,7 @@ internal sealed class MapSubscription(
             }
             catch (Exception e) when (e is RpcException or MonitorException)
             {
-                MonitorException failure =
-                    e as MonitorException ?? RpcFailureClassifier.ToMonitorException((RpcException)e);
+                MonitorException failure = ToMonitorException(e);
                 bool shouldRetry = HandleCallFailure(subscriber, failure);
                 if (!shouldRetry)
                 {
@@ -95,6 +98,9 @@ internal sealed class MapSubscription(
         }
     }
 
+    private static MonitorException ToMonitorException(Exception callFailure) =>
+        callFailure as MonitorException ?? RpcFailureClassifier.ToMonitorException((RpcException)callFailure);
+
     private Task<MonitorCaller.OpenedStream<MapUpdate>> OpenAsync(Subscriber subscriber, CancellationToken stopping)
     {
         Epoch haveEpoch = subscriber.WantsFullMap ? Epoch.None : subscriber.Map!.Epoch;
@@ -114,6 +120,7 @@ internal sealed class MapSubscription(
         CancellationToken stopping
     )
     {
+        // A subscriber that has a map must not accept updates from monitors that have lost its history.
         Task<bool> firstUpdate = updates.MoveNext(stopping);
         if (subscriber.Map is not null)
         {
@@ -122,6 +129,7 @@ internal sealed class MapSubscription(
                 .ConfigureAwait(false);
         }
 
+        // A subscriber that has abandoned its map accepts only the history that the OSDs have confirmed.
         bool hasUpdate = await firstUpdate.ConfigureAwait(false);
         if (hasUpdate && subscriber.Map is null && subscriber.ConfirmedMap is not null)
         {
@@ -130,16 +138,24 @@ internal sealed class MapSubscription(
 
         while (hasUpdate)
         {
-            subscriber.Map = MapUpdateApplier.Apply(subscriber.Map, updates.Current, subscriber.Sink);
-            subscriber.WantsFullMap = subscriber.Map is null;
-            UpdateMonitorsAndTrustedCas(subscriber.Map);
-            subscriber.WasAuthorized = true;
-            subscriber.Backoff = MonitorBackoff.Min;
-
+            ApplyUpdate(subscriber, updates.Current);
             hasUpdate = await updates.MoveNext(stopping).ConfigureAwait(false);
         }
     }
 
+    /// <summary>Advances the subscriber's map, and records that the subscription is working.</summary>
+    private void ApplyUpdate(Subscriber subscriber, MapUpdate update)
+    {
+        subscriber.Map = MapUpdateApplier.Apply(subscriber.Map, update, subscriber.Sink);
+        subscriber.WantsFullMap = subscriber.Map is null;
+        UpdateMonitorsAndTrustedCas(subscriber.Map);
+        subscriber.WasAuthorized = true;
+        subscriber.Backoff = MonitorBackoff.Min;
+    }
+
+    /// <summary>
+    /// Logs a failed subscription, switches to a new key if one has been installed, and decides whether to retry.
+    /// </summary>
     /// <returns>
     /// Whether to subscribe again. It is false if the monitors rejected a subscriber that has never had access and has
     /// no new key.

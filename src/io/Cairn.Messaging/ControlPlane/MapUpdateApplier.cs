@@ -54,6 +54,7 @@ public static class MapUpdateApplier
     public static MapVersion? ToMapVersion(this MapId? wire) =>
         wire is null ? null : new MapVersion(new Epoch(wire.Epoch), wire.Digest);
 
+    /// <summary>Replaces the current map, if any, with the update's full map, unless that is older.</summary>
     /// <returns>The map to which the update's incrementals are then applied.</returns>
     private static OsdMap ApplyFullMap(OsdMap? current, MapUpdate update, IMapSink sink)
     {

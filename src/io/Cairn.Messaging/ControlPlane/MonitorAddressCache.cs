@@ -46,10 +46,12 @@ public sealed class MonitorAddressCache(
 
         _savedVersion = monitors.Version;
 
+        // The other directories are only read.
         string directory = directories[0];
         IEnumerable<HostPort> members = monitors.Members.Select(static m => HostPort.Parse(m.Address));
         HostPort[] added = [.. members.Except(configured)];
-        if (added.SequenceEqual(Read(directory)))
+        bool isFileUpToDate = added.SequenceEqual(Read(directory));
+        if (isFileUpToDate)
         {
             return;
         }
@@ -99,6 +101,10 @@ public sealed class MonitorAddressCache(
 
     private string GetPath(string directory) => Path.Combine(directory, $"mon_addrs.{fsid}");
 
+    /// <summary>
+    /// Reads the file in a directory. Its first line is the <c>mon_host</c> that it extends, and its second line lists
+    /// the remembered addresses.
+    /// </summary>
     /// <returns>The addresses, or none if the file is missing or invalid, or extends another <c>mon_host</c>.</returns>
     private IReadOnlyList<HostPort> Read(string directory)
     {

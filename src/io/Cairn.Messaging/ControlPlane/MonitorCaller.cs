@@ -92,26 +92,22 @@ internal sealed class MonitorCaller(
         await identityMaintainer.EnsureCertificateAsync(cancellationToken).ConfigureAwait(false);
 
         TimeSpan backoff = MonitorBackoff.Min;
-        RpcException? failure = null;
+        RpcException? errorToReport = null;
         Dictionary<Monitor, PendingCall<T>> pendingCalls = [];
         try
         {
             for (int attempt = 1; ; attempt++)
             {
                 Monitor current = monitors.Current;
-                if (!pendingCalls.ContainsKey(current))
-                {
-                    CallOptions options = new(deadline: deadline, cancellationToken: cancellationToken);
-                    PendingCall<T> started = startCall(current, options);
-                    pendingCalls.Add(current, started);
-                }
+                CallOptions options = new(deadline: deadline, cancellationToken: cancellationToken);
+                StartUnlessPending(pendingCalls, current, startCall, options);
 
-                Monitor? finished = await WaitForFirstCompletedAsync(pendingCalls).ConfigureAwait(false);
+                Monitor? finished = await WaitForCompletionOrHedgeDelayAsync(pendingCalls).ConfigureAwait(false);
                 if (finished is null)
                 {
-                    // The slow calls stay pending while the next monitor is tried.
+                    // No monitor has replied yet. The slow calls stay pending while the next monitor is also asked.
                     monitors.SwitchToNextMonitor(current);
-                    ThrowIfPastDeadline(deadline, failure);
+                    ThrowIfPastDeadline(deadline, errorToReport);
                     continue;
                 }
 
@@ -127,12 +123,14 @@ internal sealed class MonitorCaller(
                 {
                     completed.Call.Dispose();
                     ThrowIfNotRetryable(e, cancellationToken);
-                    failure = RpcFailureClassifier.SelectErrorToReport(failure, e);
+                    errorToReport = RpcFailureClassifier.SelectErrorToReport(errorToReport, e);
                 }
 
-                ThrowIfPastDeadline(deadline - backoff, failure);
+                // The call failed transiently. The next monitor is tried only if there is time left for a backoff.
+                ThrowIfPastDeadline(deadline - backoff, errorToReport);
                 monitors.SwitchToNextMonitor(finished);
 
+                // Monitors are tried without a pause until each has had its turn.
                 bool isEndOfRound = attempt % monitors.All.Count == 0;
                 if (isEndOfRound)
                 {
@@ -144,15 +142,35 @@ internal sealed class MonitorCaller(
         }
         finally
         {
-            foreach (PendingCall<T> pending in pendingCalls.Values)
-            {
-                pending.Call.Dispose();
-            }
+            CancelAll(pendingCalls);
+        }
+    }
+
+    /// <summary>Starts the call on a monitor, unless that monitor is still working on an earlier attempt.</summary>
+    private static void StartUnlessPending<T>(
+        Dictionary<Monitor, PendingCall<T>> pendingCalls,
+        Monitor monitor,
+        Func<Monitor, CallOptions, PendingCall<T>> startCall,
+        CallOptions options
+    )
+    {
+        if (!pendingCalls.ContainsKey(monitor))
+        {
+            PendingCall<T> started = startCall(monitor, options);
+            pendingCalls.Add(monitor, started);
+        }
+    }
+
+    private static void CancelAll<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
+    {
+        foreach (PendingCall<T> pending in pendingCalls.Values)
+        {
+            pending.Call.Dispose();
         }
     }
 
     /// <returns>A monitor whose call has succeeded or failed, or null if none has within the hedge delay.</returns>
-    private async Task<Monitor?> WaitForFirstCompletedAsync<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
+    private async Task<Monitor?> WaitForCompletionOrHedgeDelayAsync<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
     {
         TimeSpan delay = _lastResponder is null ? InitialHedgeDelay : HedgeDelay;
         Task anyCompleted = Task.WhenAny(pendingCalls.Values.Select(static pending => pending.Result));
@@ -177,6 +195,7 @@ internal sealed class MonitorCaller(
     /// </summary>
     private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
     {
+        // The check is needed only once, and not at all if a monitor has already accepted the certificate.
         if (_hasCheckedTrust || _lastResponder is not null)
         {
             return;
@@ -187,6 +206,7 @@ internal sealed class MonitorCaller(
             return;
         }
 
+        // If the monitors no longer trust the certificate, the renewal throws CertificateUntrusted to the caller.
         try
         {
             await identityMaintainer.RenewCertificateAsync(cancellationToken).ConfigureAwait(false);

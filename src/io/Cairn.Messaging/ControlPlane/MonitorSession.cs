@@ -251,6 +251,7 @@ public sealed class MonitorSession : IMonitorSession
             return;
         }
 
+        // Only a monitor that has already responded is asked, so that closing the session stays fast.
         MonitorSelector.Monitor? monitor = _caller.LastResponder;
         if (monitor is null || _stopping.IsCancellationRequested)
         {

@@ -120,10 +120,12 @@ internal sealed class BufferPool
     public void Return(byte[] array) => Return(array, array.Length);
 
     /// <summary>
-    /// Returns a partly written array. Poisoning the rest of it would commit memory that no budget covers.
+    /// Returns an array, which is kept for reuse if the pool has room. Only its used part is poisoned (a debugging
+    /// aid), because writing to the rest would commit memory that no budget covers.
     /// </summary>
     public void Return(byte[] array, int usedBytes)
     {
+        // Small arrays were rented from the shared .NET pool.
         if (array.Length < MinPinnedArrayBytes)
         {
             BufferRelease.ReturnToSharedPool(array, usedBytes);
@@ -131,20 +133,29 @@ internal sealed class BufferPool
         }
 
         BufferRelease.OnReleased(array.AsSpan(0, usedBytes));
+
+        // An array that was allocated for an oversized request is not reused.
         int usableBytes = array.Length - PageBytes;
         int index = GetSizeClass(usableBytes);
-        if (index >= ClassCount || usableBytes != GetSizeClassBytes(index))
+        bool hasSizeClass = index < ClassCount && usableBytes == GetSizeClassBytes(index);
+        if (!hasSizeClass)
         {
             Untrack(array);
             MemoryAdvisor.Decommit(array); // The garbage collector may not run for a long time.
             return;
         }
 
+        AddToPool(array, index);
+    }
+
+    /// <summary>Adds an idle array to its size class, and evicts arrays if the pool exceeds its limit.</summary>
+    private void AddToPool(byte[] array, int classIndex)
+    {
         List<byte[]>? evicted;
         lock (_lock)
         {
-            _classes[index].Idle.Push(array);
-            evicted = EvictToLimit(index);
+            _classes[classIndex].Idle.Push(array);
+            evicted = EvictToLimit(keptClass: classIndex);
         }
 
         if (evicted is null)
@@ -152,6 +163,7 @@ internal sealed class BufferPool
             return;
         }
 
+        // Decommitting is a system call, so it is done outside the lock.
         foreach (byte[] evictedArray in evicted)
         {
             MemoryAdvisor.Decommit(evictedArray);
@@ -186,12 +198,14 @@ internal sealed class BufferPool
         SizeClass? sizeClass = index < ClassCount ? _classes[index] : null;
         lock (_lock)
         {
+            // An idle array still has its memory, so reusing it does not grow the pool.
             if (sizeClass is not null && sizeClass.TryTakeIdle(out byte[]? idle))
             {
                 hasGrown = false;
                 return idle;
             }
 
+            // A decommitted array gets its memory back when it is written to. Without one, the caller allocates.
             byte[]? decommitted = null;
             if (sizeClass is not null && sizeClass.Decommitted.TryPop(out decommitted))
             {

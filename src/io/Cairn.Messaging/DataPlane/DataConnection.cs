@@ -162,34 +162,22 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         StartSending();
     }
 
+    /// <summary>
+    /// Queues a frame, and starts sending unless the frame is deferred or another thread is already sending.
+    /// </summary>
+    /// <returns>False if the connection is closed, in which case the frame has been released.</returns>
     private bool Send(Frame frame, IDisposable? release, bool isDeferred)
     {
+        // A request includes the age of its connection, which it reads when it is encoded.
         if (frame is OsdOpFrame op)
         {
             op.Connection = this;
         }
 
         int bytes = frame.PayloadLength + FrameOverheadBytes;
-        bool wasClosed;
-        bool becameSender = false;
-        long queuedBytes = 0;
-        lock (_lock)
-        {
-            wasClosed = _isClosed;
-            if (!wasClosed)
-            {
-                if (!_isSending && !isDeferred)
-                {
-                    _isSending = true;
-                    becameSender = true;
-                }
-
-                _queue.Add(new QueuedFrame(frame, release, bytes));
-                queuedBytes = Interlocked.Add(ref _queuedBytes, bytes);
-            }
-        }
-
-        if (wasClosed)
+        QueuedFrame queued = new(frame, release, bytes);
+        bool isQueued = TryAddToQueue(queued, isDeferred, out bool becameSender, out long queuedBytes);
+        if (!isQueued)
         {
             release?.Dispose();
             return false;
@@ -206,6 +194,34 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
 
         return true;
+    }
+
+    /// <summary>Adds a frame to the send queue, or returns false if the connection is closed.</summary>
+    /// <param name="queued">The frame.</param>
+    /// <param name="isDeferred">Whether the frame waits for a later send or flush.</param>
+    /// <param name="becameSender">Whether the caller must start sending, because no other thread is.</param>
+    /// <param name="queuedBytes">The size of the queue, including this frame.</param>
+    private bool TryAddToQueue(QueuedFrame queued, bool isDeferred, out bool becameSender, out long queuedBytes)
+    {
+        becameSender = false;
+        queuedBytes = 0;
+        lock (_lock)
+        {
+            if (_isClosed)
+            {
+                return false;
+            }
+
+            if (!_isSending && !isDeferred)
+            {
+                _isSending = true;
+                becameSender = true;
+            }
+
+            _queue.Add(queued);
+            queuedBytes = Interlocked.Add(ref _queuedBytes, queued.Bytes);
+            return true;
+        }
     }
 
     /// <summary>
@@ -289,6 +305,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
     }
 
+    /// <summary>Handles frames until the stream ends or fails, and then closes the connection.</summary>
     private async Task ReceiveLoopAsync()
     {
         try
@@ -330,7 +347,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             return false;
         }
 
-        if (IsReaderSlow)
+        // A client that does not read its replies gets no more requests handled until it catches up.
+        if (HasReplyBacklog)
         {
             await WaitForDrainAsync().ConfigureAwait(false);
         }
@@ -342,12 +360,15 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// Whether replies to this peer have backed up. If so, its requests are not read until it has consumed some of
     /// them.
     /// </summary>
-    private bool IsReaderSlow => _pausesForSlowReader && QueuedBytes > _options.MaxSendQueueBytes;
+    private bool HasReplyBacklog => _pausesForSlowReader && QueuedBytes > _options.MaxSendQueueBytes;
 
     /// <summary>The size to which the send queue must shrink before a paused receive loop continues.</summary>
     private long ResumeThresholdBytes => _options.MaxSendQueueBytes / 2;
 
-    /// <summary>Handles a frame, and the frames that are already buffered after it, in one loop iteration.</summary>
+    /// <summary>
+    /// Handles a frame, and the frames that are already buffered after it, in one loop iteration. The work and the
+    /// sends that they cause run together when the iteration ends.
+    /// </summary>
     /// <returns>False if the connection has been closed.</returns>
     private bool HandleBatch(Frame frame, PooledBuffer payload)
     {
@@ -358,7 +379,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             while (TryHandleFrame(frame, payload))
             {
                 handled++;
-                if (handled >= FramesPerIteration || IsReaderSlow)
+
+                // The batch is limited so that its deferred work is not delayed, and so that replies cannot pile up.
+                if (handled >= FramesPerIteration || HasReplyBacklog)
                 {
                     return true;
                 }
@@ -396,6 +419,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             throw new FrameFormatException("unexpected handshake frame after the handshake");
         }
 
+        // If a request states the connection's age when it was sent, its time in transit is added to its own age.
         if (frame is OsdOpFrame request && request.ConnectedMs > 0)
         {
             long transitMs = _transitEstimator.EstimateMs(sentMs: request.ConnectedMs, receivedMs: ConnectedMs);
@@ -473,6 +497,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         }
     }
 
+    /// <summary>
+    /// Writes the frames of <see cref="_batch"/> to the channel, and releases them even if that fails.
+    /// </summary>
     private async ValueTask SendBatchAsync()
     {
         _writer.BeginBatch();
@@ -480,7 +507,9 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         {
             foreach (QueuedFrame queued in _batch)
             {
-                if (!_writer.TryAdd(queued.Frame))
+                // The writer keeps a frame that it cannot add synchronously, and the second call finishes adding it.
+                bool isAdded = _writer.TryAdd(queued.Frame);
+                if (!isAdded)
                 {
                     await _writer.AddLargeFrameAsync(_closing.Token).ConfigureAwait(false);
                 }

@@ -57,6 +57,7 @@ public sealed class DataConnector(DataPlaneOptions options)
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
+            // The caller has not canceled, so the connect timeout has expired.
             handshaker?.Abort();
             throw new TimeoutException(
                 $"{DescribePeer(expected, address)} did not respond within {options.ConnectTimeout.TotalSeconds} s"

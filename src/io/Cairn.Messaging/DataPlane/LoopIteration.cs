@@ -35,6 +35,8 @@ public static class LoopIteration
     public static void End()
     {
         State state = ThreadState!;
+
+        // A nested iteration leaves the deferred work to the outermost one.
         if (state.Depth > 1)
         {
             state.Depth--;
@@ -43,15 +45,14 @@ public static class LoopIteration
 
         try
         {
-            // The iteration lasts until the work is done, so a shard's sends are also deferred and go out when the
-            // shard finishes. Both lists may grow while this loop runs.
-            for (int sent = 0; state.Work.Count > 0 || sent < state.Sends.Count; sent++)
+            // The iteration lasts until the work is done, so sends that the work makes are deferred too.
+            RunDeferredWork();
+
+            // A send may in turn defer more work, which runs before the next send. The list may grow meanwhile.
+            for (int i = 0; i < state.Sends.Count; i++)
             {
+                state.Sends[i].RunOnLoop();
                 RunDeferredWork();
-                if (sent < state.Sends.Count)
-                {
-                    state.Sends[sent].RunOnLoop();
-                }
             }
         }
         finally

@@ -47,6 +47,7 @@ public sealed class PgMessageFrame(
         }
     }
 
+    /// <summary>Writes the message's fields to the header, and adds its data and its body to the payload.</summary>
     internal override void Encode(ProtoWriter header, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = header.BeginMessage(HeaderField.PgMessage);

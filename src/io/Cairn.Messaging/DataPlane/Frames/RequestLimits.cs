@@ -21,6 +21,10 @@ public static class RequestLimits
     /// <summary>The highest limits that options can set.</summary>
     private static readonly OpLimits Ceilings = new() { MaxObjectBytes = 1UL << 32 };
 
+    /// <summary>
+    /// Checks a request's steps against the highest limits that an OSD can have, and against the size of a frame
+    /// header.
+    /// </summary>
     /// <returns>The error, or null if the steps can be sent.</returns>
     public static (OpStatus Status, string Message)? Validate(IReadOnlyList<ObjectOp> steps)
     {
@@ -30,6 +34,7 @@ public static class RequestLimits
             return (error.Status, error.Message);
         }
 
+        // Names and keys are carried in the header, whose size is estimated conservatively here.
         long headerBytes = RequestOverhead;
         for (int i = 0; i < steps.Count; i++)
         {

@@ -15,6 +15,7 @@ internal static class Banner
 
     public static byte[] Encode(DataPlaneMode mode) => [.. "CAIRN"u8, ProtocolVersion, (byte)mode, (byte)'\n'];
 
+    /// <summary>Validates the peer's banner.</summary>
     /// <returns>The peer's mode.</returns>
     /// <exception cref="HandshakeException">The peer uses a different protocol or version.</exception>
     public static DataPlaneMode Decode(ReadOnlySpan<byte> banner)

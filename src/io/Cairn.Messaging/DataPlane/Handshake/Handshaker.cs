@@ -59,41 +59,30 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         await NegotiateModeAsInitiatorAsync(cancellationToken).ConfigureAwait(false);
         ApplyHandshakeLimits();
 
+        // The Hello names the expected peer and the user that this process acts for. Either may be empty.
         string user = options.User ?? "";
         ByteString localHello = CreateHello(target?.ToString() ?? "", user);
         await SendAsync(new FrameHeader { Hello = localHello }, cancellationToken).ConfigureAwait(false);
 
+        // The acceptor replies with its own Hello, and with its signature over both.
         FrameHeader replyFrame = await ReceiveAsync(MessageType.HelloReply, cancellationToken).ConfigureAwait(false);
         HelloReply reply = replyFrame.HelloReply;
         Hello peerHello = ParseHello(reply.Hello);
         Credential peer = AuthenticatePeer(
             peerHello,
-            HandshakeTranscript.Acceptor,
-            localHello.Span,
-            reply.Hello.Span,
+            peerRole: HandshakeTranscript.Acceptor,
+            initiatorHello: localHello.Span,
+            acceptorHello: reply.Hello.Span,
             reply.Signature.Span
         );
-        if (target is not null && peer.Name != target.Value)
-        {
-            throw new HandshakeException(
-                HandshakeFailure.WrongPeer,
-                $"the peer at {remote} is {peer.Name}, not {target.Value}"
-            );
-        }
+        ValidateAcceptor(peer, target, confirmedUser: peerHello.User, requestedUser: user);
 
-        if (peerHello.User != user)
-        {
-            throw new HandshakeException(
-                HandshakeFailure.WrongVersion,
-                $"{peer.Name} did not confirm the user to act for"
-            );
-        }
-
+        // This end then proves its own identity by signing both Hellos.
         ByteString signature = Sign(HandshakeTranscript.Initiator, localHello.Span, reply.Hello.Span);
         AuthProof proof = new() { Signature = signature };
         await SendAsync(new FrameHeader { AuthProof = proof }, cancellationToken).ConfigureAwait(false);
 
-        return CompleteHandshake(peer, options.Time.GetTimestamp());
+        return CompleteHandshake(peer, startTimestamp: options.Time.GetTimestamp());
     }
 
     /// <summary>
@@ -200,21 +189,43 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             EnsureAuthorized(claimed with { User = user });
         }
 
+        // The reply confirms the user, and proves this daemon's identity with a signature over both Hellos.
         ByteString localHello = CreateHello(target: "", peerHello.User);
         ByteString signature = Sign(HandshakeTranscript.Acceptor, peerHelloBytes.Span, localHello.Span);
         long startTimestamp = options.Time.GetTimestamp();
         HelloReply reply = new() { Hello = localHello, Signature = signature };
         await SendAsync(new FrameHeader { HelloReply = reply }, cancellationToken).ConfigureAwait(false);
 
+        // The initiator is authenticated only once its own signature has arrived.
         FrameHeader proofFrame = await ReceiveAsync(MessageType.AuthProof, cancellationToken).ConfigureAwait(false);
         Credential peer = AuthenticatePeer(
             peerHello,
-            HandshakeTranscript.Initiator,
-            peerHelloBytes.Span,
-            localHello.Span,
+            peerRole: HandshakeTranscript.Initiator,
+            initiatorHello: peerHelloBytes.Span,
+            acceptorHello: localHello.Span,
             proofFrame.AuthProof.Signature.Span
         );
         return CompleteHandshake(peer with { User = user }, startTimestamp);
+    }
+
+    /// <summary>Checks that the acceptor is the expected peer, if any, and that it has confirmed the user.</summary>
+    private void ValidateAcceptor(Credential peer, EntityName? target, string confirmedUser, string requestedUser)
+    {
+        if (target is not null && peer.Name != target.Value)
+        {
+            throw new HandshakeException(
+                HandshakeFailure.WrongPeer,
+                $"the peer at {remote} is {peer.Name}, not {target.Value}"
+            );
+        }
+
+        if (confirmedUser != requestedUser)
+        {
+            throw new HandshakeException(
+                HandshakeFailure.WrongVersion,
+                $"{peer.Name} did not confirm the user to act for"
+            );
+        }
     }
 
     /// <summary>Checks that the initiator expects this daemon. An empty target matches any daemon.</summary>
@@ -272,6 +283,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         return Banner.Decode(banner);
     }
 
+    /// <summary>Builds and serializes this end's Hello, with a fresh nonce.</summary>
     private ByteString CreateHello(string target, string user)
     {
         Hello hello = new()
@@ -351,7 +363,8 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         Credential peer = VerifyCertificate(certificate, peerHello.Entity);
 
         // In secure mode, TLS has already proved that the peer holds the key.
-        if (_tlsCertificate is null)
+        bool isCrcMode = _tlsCertificate is null;
+        if (isCrcMode)
         {
             byte[] transcript = HandshakeTranscript.Build(peerRole, initiatorHello, acceptorHello);
             if (!EntityIdentity.VerifySignature(certificate, transcript, signature))
@@ -441,6 +454,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     /// <summary>Performs the TLS handshake, and switches the channel and the reader to TLS.</summary>
     private async Task StartTlsAsync(Func<SslStream, Task> authenticate)
     {
+        // The channel is replaced first, so that Abort also disposes the TLS session if its handshake fails.
         TlsChannel channel = new(_channel);
         _channel = channel;
         try
@@ -513,6 +527,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             );
         }
 
+        // The header is null if the peer sent a frame that does not belong to the handshake.
         FrameHeader? header = (received.Value.Frame as HandshakeFrame)?.Header;
         if (header?.MessageCase == MessageType.Refused)
         {

@@ -48,6 +48,10 @@ internal static class ContinuationWatchdog
         }
     }
 
+    /// <summary>
+    /// The watchdog's thread. It checks every loop periodically for a blocked continuation, and sleeps once no loop has
+    /// run any continuations for a while.
+    /// </summary>
     private static void Run()
     {
         long seenRuns = 0;
@@ -59,6 +63,7 @@ internal static class ContinuationWatchdog
                 continuations.CheckForStall();
             }
 
+            // Runs counts the times that any loop has started running continuations, so a change means activity.
             if (InlineContinuationRunner.Runs != seenRuns)
             {
                 seenRuns = InlineContinuationRunner.Runs;

@@ -244,33 +244,46 @@ public sealed class EventLoop
         }
     }
 
+    /// <summary>
+    /// Waits for events, handles them, and then sends the resulting frames and submits the resulting disk I/O.
+    /// </summary>
     private void RunIteration(Span<byte> events)
     {
         int count = WaitForEvents(events);
+
+        // The loop is awake now, so other threads can queue work without signaling it.
         Volatile.Write(ref _mayBeSleeping, 0);
         DataPlaneCounters.RecordLoopIteration();
 
+        // Sends are deferred from here until the iteration ends.
         LoopIteration.Begin();
         ProcessEvents(events, count);
 
         // A send wakes the receiver, which costs more than anything else here. So first handle the requests that
         // arrived in the meantime, and reply to them in the same send.
+        ProcessNewlyArrivedEvents(events);
+        LoopIteration.End();
+
+        // Disk I/O is submitted after the sends, because a write waits longer for its replicas than for this disk.
+        _device?.Submit();
+    }
+
+    /// <summary>
+    /// Polls a few times without waiting, until nothing is ready or continuations are waiting to run.
+    /// </summary>
+    private void ProcessNewlyArrivedEvents(Span<byte> events)
+    {
         for (int polls = 0; polls < MaxPolls && !_continuations.HasPending; polls++)
         {
-            count = Epoll.Wait(_epoll, events, 0);
+            int count = Epoll.Wait(_epoll, events, timeoutMs: 0);
             if (count <= 0)
             {
-                break;
+                return;
             }
 
             _device?.Submit();
             ProcessEvents(events, count);
         }
-
-        LoopIteration.End();
-
-        // Disk I/O is submitted after the sends, because a write waits longer for its replicas than for this disk.
-        _device?.Submit();
     }
 
     /// <summary>Offers to flush deferred sends, and waits until there is something to do.</summary>
@@ -280,11 +293,11 @@ public sealed class EventLoop
         if (_continuations.HasDeferredSends)
         {
             // Sends are expensive, so poll before flushing them. A reply that has already arrived runs another
-            // continuation, which may have more to send.
+            // continuation, which may have more to send. The polls are limited so that the flush is not starved.
             if (_pollsSinceFlush < MaxPolls)
             {
                 _pollsSinceFlush++;
-                int count = Epoll.Wait(_epoll, events, 0);
+                int count = Epoll.Wait(_epoll, events, timeoutMs: 0);
                 if (count > 0)
                 {
                     return count;

@@ -130,32 +130,14 @@ internal sealed class InlineContinuationRunner
             return true;
         }
 
-        if (!_isWatched)
-        {
-            _isWatched = true;
-            ContinuationWatchdog.Add(this);
-        }
-
-        long run = Interlocked.Increment(ref TotalRuns);
-        lock (_lock)
-        {
-            CurrentRun = run;
-            _run = run;
-        }
-
-        ContinuationWatchdog.Wake();
+        long run = BeginRun();
         long start = Timestamp;
         int count = ExecuteContinuations(run);
 
-        CurrentRun = 0;
-        lock (_lock)
+        bool stillOwnsLoop = TryEndRun(run);
+        if (!stillOwnsLoop)
         {
-            if (_run != run)
-            {
-                return false;
-            }
-
-            _run = 0;
+            return false;
         }
 
         RecordRunTime(Timestamp - start, count);
@@ -221,6 +203,45 @@ internal sealed class InlineContinuationRunner
         }
 
         _loop.StartThread();
+    }
+
+    /// <summary>Records that this thread is running continuations, and makes the watchdog watch it.</summary>
+    /// <returns>The number of the run.</returns>
+    private long BeginRun()
+    {
+        // The watchdog learns of a loop only when that loop first runs a continuation.
+        if (!_isWatched)
+        {
+            _isWatched = true;
+            ContinuationWatchdog.Add(this);
+        }
+
+        long run = Interlocked.Increment(ref TotalRuns);
+        lock (_lock)
+        {
+            CurrentRun = run;
+            _run = run;
+        }
+
+        ContinuationWatchdog.Wake();
+        return run;
+    }
+
+    /// <summary>Records that this thread has stopped running continuations.</summary>
+    /// <returns>False if the watchdog has abandoned the run and given the loop to another thread.</returns>
+    private bool TryEndRun(long run)
+    {
+        CurrentRun = 0;
+        lock (_lock)
+        {
+            if (_run != run)
+            {
+                return false;
+            }
+
+            _run = 0;
+            return true;
+        }
     }
 
     /// <summary>

@@ -59,6 +59,7 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
 
     private bool IsEstablished => !_receiver.Waiter.ContinuesOnThreadPool;
 
+    /// <summary>Connects a socket without blocking, and returns a channel for it on the given loop.</summary>
     /// <param name="socket">The socket. This method takes ownership of it, even if it fails.</param>
     /// <exception cref="SocketException">The connection attempt failed.</exception>
     public static async ValueTask<LoopChannel> ConnectAsync(
@@ -78,10 +79,12 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         }
 
         // Register with epoll only now. Before connect is called, a socket is reported as ready for everything.
-        Readiness sendReadiness = error == 0 ? Readiness.Ready : Readiness.Unknown;
+        bool isConnected = error == 0;
+        Readiness sendReadiness = isConnected ? Readiness.Ready : Readiness.Unknown;
         LoopChannel channel = new(socket, loop, sendReadiness);
         try
         {
+            // The socket becomes writable when the attempt has succeeded or failed. Aborting it ends the wait too.
             using (cancellationToken.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
             {
                 await channel._sender.WaitUntilWritableAsync(remainder: 0).ConfigureAwait(false);

@@ -31,7 +31,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
     {
         _wanted = wanted;
         Waiter.Reset();
-        if (TryReceive(buffer, out int received))
+        if (TryReceiveOrMarkWaiting(buffer, out int received))
         {
             return ValueTask.FromResult(received);
         }
@@ -75,6 +75,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
     /// <summary>Retries the waiting receive, and completes it unless it has to wait again.</summary>
     public void RetryPendingReceive()
     {
+        // The loop has served its other sockets in the meantime, so this one gets a new turn.
         _consecutiveReceives = 0;
         Memory<byte> buffer = _pendingBuffer;
         _pendingBuffer = default;
@@ -82,9 +83,9 @@ internal sealed class SocketReceiver(LoopSocket socket)
         int received;
         try
         {
-            if (!TryReceive(buffer, out received))
+            if (!TryReceiveOrMarkWaiting(buffer, out received))
             {
-                return;
+                return; // The receive is pending again, and the loop will retry it.
             }
         }
         catch (IOException e)
@@ -96,10 +97,12 @@ internal sealed class SocketReceiver(LoopSocket socket)
         Waiter.Complete(received);
     }
 
+    /// <summary>Receives what is available without blocking. It receives 0 bytes at the end of the stream.</summary>
     /// <returns>
-    /// False if no data is available, in which case <see cref="Waiter"/> is now waiting with this buffer.
+    /// False if the caller must wait, either for data or until the loop has served its other sockets. <see
+    /// cref="Waiter"/> is then waiting with this buffer.
     /// </returns>
-    private bool TryReceive(Memory<byte> buffer, out int received)
+    private bool TryReceiveOrMarkWaiting(Memory<byte> buffer, out int received)
     {
         while (true)
         {
@@ -108,8 +111,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
                 throw new IOException("the connection was closed locally");
             }
 
-            Readiness before = BeginReceive(buffer);
-            if (before == Readiness.Unknown)
+            bool mayReceive = TryBeginReceiveOrMarkWaiting(buffer, out bool hadHungUp);
+            if (!mayReceive)
             {
                 received = 0;
                 return false;
@@ -119,13 +122,13 @@ internal sealed class SocketReceiver(LoopSocket socket)
             received = Epoll.Receive(socket.Descriptor, buffer.Span, out int error);
             if (received < 0)
             {
-                PrepareRetry(error, before);
+                PrepareRetry(error, hadHungUp);
                 continue;
             }
 
             if (received >= buffer.Length)
             {
-                // The buffer is full, so there may be more data.
+                // The buffer is full, so there may be more data, which epoll will not report again.
                 lock (socket.Lock)
                 {
                     MarkReady();
@@ -137,7 +140,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
     }
 
     /// <summary>Updates the readiness after a receive call has failed, or throws if the error is permanent.</summary>
-    private void PrepareRetry(int error, Readiness readinessBeforeCall)
+    private void PrepareRetry(int error, bool hadHungUpBeforeCall)
     {
         if (error is not (Epoll.WouldBlock or Epoll.Interrupted))
         {
@@ -151,7 +154,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
                 // The call did not drain the socket, so there may be data.
                 MarkReady();
             }
-            else if (readinessBeforeCall == Readiness.Ended)
+            else if (hadHungUpBeforeCall)
             {
                 // The call would block, so the hang-up event did not mean the end of the stream. One more attempt
                 // covers any event raised during the call.
@@ -161,35 +164,40 @@ internal sealed class SocketReceiver(LoopSocket socket)
     }
 
     /// <summary>Decides whether a receive call may be made now. If not, it marks the caller as waiting.</summary>
+    /// <param name="buffer">The buffer to wait with.</param>
+    /// <param name="hadHungUp">Whether epoll had reported the end of the stream.</param>
     /// <returns>
-    /// The previous readiness. <see cref="Readiness.Unknown"/> means that the caller must wait, either for data or
-    /// until the loop has served its other sockets.
+    /// False if the caller must wait, either for data or until the loop has served its other sockets.
     /// </returns>
-    private Readiness BeginReceive(Memory<byte> buffer)
+    private bool TryBeginReceiveOrMarkWaiting(Memory<byte> buffer, out bool hadHungUp)
     {
         lock (socket.Lock)
         {
-            Readiness before = _readiness;
-            if (before == Readiness.Unknown)
+            hadHungUp = _readiness == Readiness.Ended;
+
+            // The socket was drained, and epoll has not reported any data since.
+            if (_readiness == Readiness.Unknown)
             {
                 UpdateLowWatermark();
                 MarkWaiting(buffer);
-                return Readiness.Unknown;
+                return false;
             }
 
             _consecutiveReceives++;
             if (_consecutiveReceives <= MaxConsecutiveReceives)
             {
-                _readiness = before == Readiness.Ended ? Readiness.Ended : Readiness.Unknown;
-                return before;
+                // The readiness is reset before the call, so that an event during the call is not lost.
+                _readiness = hadHungUp ? Readiness.Ended : Readiness.Unknown;
+                return true;
             }
 
+            // This socket has had its turn, and must yield to the loop's other sockets.
             MarkWaiting(buffer);
         }
 
         // The socket may still have data, which epoll will not report again, so the loop must resume the receive.
         socket.Reschedule();
-        return Readiness.Unknown;
+        return false;
     }
 
     /// <summary>Sets how much data must arrive before the kernel wakes the loop. The lock must be held.</summary>

@@ -79,16 +79,19 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             MarkReady();
         }
 
-        if (_readiness == Readiness.Unknown)
+        bool mayBeWritable = _readiness != Readiness.Unknown;
+        if (!mayBeWritable)
         {
             return false;
         }
 
-        if (!Waiter.TryClearWaiting())
+        bool wasSendWaiting = Waiter.TryClearWaiting();
+        if (!wasSendWaiting)
         {
             return false;
         }
 
+        // A Unix socket is watched for writability, and for a stalled peer, only while a send is waiting.
         if (socket.IsLocal && !socket.IsClosed)
         {
             socket.SetWriteInterest(watchWritable: false);
@@ -100,19 +103,25 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
 
     public void MarkReady() => _readiness = Readiness.Ready;
 
-    /// <summary>Completes when a partial send can be retried.</summary>
+    /// <summary>Completes when a partial send can be retried. The task's value has no meaning.</summary>
+    /// <param name="remainder">The number of bytes that are left to send.</param>
     public ValueTask<int> WaitUntilWritableAsync(long remainder)
     {
         lock (socket.Lock)
         {
-            if (_readiness != Readiness.Unknown || !socket.IsOpen)
+            // There is nothing to wait for if the socket is writable again, or if the retry is bound to fail.
+            bool mayBeWritable = _readiness != Readiness.Unknown;
+            if (mayBeWritable || !socket.IsOpen)
             {
                 return ValueTask.FromResult(0);
             }
 
+            // Sending a large remainder on the loop's thread would delay its other sockets.
             Waiter.ContinuesOnThreadPool = remainder > InlineRemainder;
             Waiter.Reset();
             Waiter.MarkWaiting();
+
+            // A Unix socket is watched for writability, and for a stalled peer, only while a send is waiting.
             if (socket.IsLocal)
             {
                 socket.SetWriteInterest(watchWritable: true);
@@ -142,6 +151,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     {
         while (true)
         {
+            // The readiness is reset before the call, so that an epoll event during the call is not lost.
             _readiness = Readiness.Unknown;
             DataPlaneCounters.RecordSendCall();
             int sent = Epoll.Send(socket.Descriptor, bytes, out int error);
@@ -157,11 +167,15 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         }
     }
 
-    /// <summary>Sends as much of a file range as the socket accepts now, and returns the number of bytes.</summary>
+    /// <summary>
+    /// Sends as much of a file range as the socket accepts now, and returns the number of bytes, which may be 0. An
+    /// interrupted call is repeated.
+    /// </summary>
     private int SendNonBlocking(SafeHandle file, long offset, int length)
     {
         while (true)
         {
+            // The readiness is reset before the call, so that an epoll event during the call is not lost.
             _readiness = Readiness.Unknown;
             DataPlaneCounters.RecordSendCall();
             int sent = Epoll.SendFile(socket.Descriptor, file, offset, length, out int error);
@@ -197,42 +211,48 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     {
         IoVector* vectors = stackalloc IoVector[MaxPartsPerCall];
         GCHandle* pins = stackalloc GCHandle[MaxPartsPerCall];
-        int count = 0;
+        int vectorCount = 0;
         long offeredBytes = 0;
         try
         {
-            for (int i = 0; i < parts.Length && count < MaxPartsPerCall; i++)
+            // Each unsent part becomes a vector. Its array stays pinned until the kernel has copied it.
+            for (int i = 0; i < parts.Length && vectorCount < MaxPartsPerCall; i++)
             {
                 ArraySegment<byte> part = parts[i];
                 if (skip >= part.Count)
                 {
-                    skip -= part.Count;
+                    skip -= part.Count; // An earlier call has sent all of this part.
                     continue;
                 }
 
-                pins[count] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
-                byte* partStart = (byte*)pins[count].AddrOfPinnedObject() + part.Offset;
-                vectors[count] = new IoVector { Start = partStart + skip, Length = part.Count - (nint)skip };
-                offeredBytes += vectors[count].Length;
-                count++;
-                skip = 0;
+                pins[vectorCount] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
+                byte* partStart = (byte*)pins[vectorCount].AddrOfPinnedObject() + part.Offset;
+                vectors[vectorCount] = new IoVector { Start = partStart + skip, Length = part.Count - (nint)skip };
+                offeredBytes += vectors[vectorCount].Length;
+                vectorCount++;
+                skip = 0; // Only the first vector can start in the middle of its part.
             }
 
-            return SendVectors(new ReadOnlySpan<IoVector>(vectors, count), offeredBytes);
+            return SendVectors(new ReadOnlySpan<IoVector>(vectors, vectorCount), offeredBytes);
         }
         finally
         {
-            for (int i = 0; i < count; i++)
+            for (int i = 0; i < vectorCount; i++)
             {
                 pins[i].Free();
             }
         }
     }
 
+    /// <summary>
+    /// Makes one vectored send, and returns the number of bytes that the socket accepted, which may be 0. An
+    /// interrupted call is repeated.
+    /// </summary>
     private long SendVectors(ReadOnlySpan<IoVector> vectors, long offeredBytes)
     {
         while (true)
         {
+            // The readiness is reset before the call, so that an epoll event during the call is not lost.
             _readiness = Readiness.Unknown;
             DataPlaneCounters.RecordSendCall();
             long sent = Epoll.Send(socket.Descriptor, vectors, out int error);

@@ -78,6 +78,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         bool hasPreamble = await FillBufferAsync(FramePreamble.Bytes, cancellationToken).ConfigureAwait(false);
         if (!hasPreamble)
         {
+            // The stream may end only between frames.
             if (BufferedBytes > 0)
             {
                 throw CreateTruncatedFrameException();
@@ -86,6 +87,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             return null;
         }
 
+        // The header, and the payload if it is small, are received into the buffer.
         FramePreamble preamble = FramePreamble.Read(_buffer.AsSpan(_start), MaxHeader, MaxPayload);
         bool hasFrame = await FillBufferAsync(GetBytesInBuffer(preamble), cancellationToken).ConfigureAwait(false);
         if (!hasFrame)
@@ -94,6 +96,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         VerifyHeader(preamble);
+
+        // Only clients have a budget. If a client's request is too large or unauthorized, a placeholder is returned in
+        // its place, for the handler to reject.
         if (Budget is not null && MustDiscardPayload(preamble))
         {
             Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
@@ -105,18 +110,14 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         PooledBuffer payload = await ReceivePayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
-        try
-        {
-            return (Decode(preamble, payload), payload);
-        }
-        catch
-        {
-            payload.Dispose();
-            throw;
-        }
+        return (DecodeOrDisposePayload(preamble, payload), payload);
     }
 
-    /// <summary>Reads the next frame without waiting, if it is completely buffered.</summary>
+    /// <summary>Reads the next frame without waiting.</summary>
+    /// <returns>
+    /// False if the frame is not completely buffered, has a large payload, or must wait for memory budget. Nothing is
+    /// consumed in that case.
+    /// </returns>
     public bool TryReadBuffered([NotNullWhen(true)] out Frame? frame, [NotNullWhen(true)] out PooledBuffer? payload)
     {
         frame = null;
@@ -140,16 +141,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget);
         CopyFromBuffer(preamble, payload);
-        try
-        {
-            frame = Decode(preamble, payload);
-            return true;
-        }
-        catch
-        {
-            payload.Dispose();
-            throw;
-        }
+        frame = DecodeOrDisposePayload(preamble, payload);
+        return true;
     }
 
     public void Dispose()
@@ -204,6 +197,20 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         return preamble.PayloadLength > ObjectLimits.MaxOperationBytes || !HasCapabilities();
+    }
+
+    /// <summary>Decodes a frame. If that fails, the payload is disposed, because no handler will receive it.</summary>
+    private Frame DecodeOrDisposePayload(FramePreamble preamble, PooledBuffer payload)
+    {
+        try
+        {
+            return Decode(preamble, payload);
+        }
+        catch
+        {
+            payload.Dispose();
+            throw;
+        }
     }
 
     /// <summary>Verifies the payload, decodes the frame, and removes it from the receive buffer.</summary>
@@ -261,11 +268,15 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         return ReceivePayloadSlowAsync(preamble, cancellationToken);
     }
 
+    /// <summary>
+    /// Waits for the sender's memory budget, if it has one, and then receives the payload into a buffer of its own.
+    /// </summary>
     private async ValueTask<PooledBuffer> ReceivePayloadSlowAsync(
         FramePreamble preamble,
         CancellationToken cancellationToken
     )
     {
+        // A small payload is already in the receive buffer, whereas a large one has yet to arrive.
         int pendingBytes = HasLargePayload(preamble) ? preamble.PayloadLength : 0;
         ClientReceiveBudget? budget = Budget;
         if (budget is not null && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
@@ -283,10 +294,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget, pendingBytes);
         try
         {
-            int filled = CopyFromBuffer(preamble, payload);
+            int filledBytes = CopyFromBuffer(preamble, payload);
             if (HasLargePayload(preamble))
             {
-                await ReceiveRemainderAsync(payload, filled, cancellationToken).ConfigureAwait(false);
+                await ReceiveRemainderAsync(payload, filledBytes, cancellationToken).ConfigureAwait(false);
             }
 
             return payload;
@@ -299,19 +310,25 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     }
 
     /// <summary>
-    /// Receives the rest of a large payload directly into its buffer, and computes its block checksums.
+    /// Receives the rest of a large payload directly into its buffer, and computes its block checksums. The first
+    /// <paramref name="filledBytes"/> bytes are already there.
     /// </summary>
-    private async ValueTask ReceiveRemainderAsync(PooledBuffer payload, int filled, CancellationToken cancellationToken)
+    private async ValueTask ReceiveRemainderAsync(
+        PooledBuffer payload,
+        int filledBytes,
+        CancellationToken cancellationToken
+    )
     {
         BlockChecksummer checksummer = new(payload.Length);
-        checksummer.Update(payload.Writable.Span[..filled]);
-        payload.RecordReceived(filled);
+        checksummer.Update(payload.Writable.Span[..filledBytes]);
+        payload.RecordReceived(filledBytes);
 
-        int previousChunk = -1;
-        while (filled < payload.Length)
+        int? previousChunk = null;
+        while (filledBytes < payload.Length)
         {
-            // Only reaching a new chunk counts as progress, because over TLS a receive may return a single byte.
-            int chunk = filled / ChunkBytes;
+            // The listener detects a stalled client by watching the current chunk. Only reaching a new chunk counts as
+            // progress, because over TLS a receive may return a single byte.
+            int chunk = filledBytes / ChunkBytes;
             if (chunk != previousChunk)
             {
                 previousChunk = chunk;
@@ -319,20 +336,20 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
                 Volatile.Write(ref _currentChunk, _chunkCount);
             }
 
-            int wanted = Math.Min(payload.Length - filled, ChunkBytes);
-            Memory<byte> destination = payload.Writable.Slice(filled, wanted);
+            int wanted = Math.Min(payload.Length - filledBytes, ChunkBytes);
+            Memory<byte> destination = payload.Writable.Slice(filledBytes, wanted);
             int received = await channel.ReceiveBulkAsync(destination, cancellationToken).ConfigureAwait(false);
             if (received <= 0)
             {
                 throw CreateTruncatedFrameException();
             }
 
-            filled += received;
+            filledBytes += received;
             payload.RecordReceived(received);
-            checksummer.Update(payload.Writable.Span[..filled]);
+            checksummer.Update(payload.Writable.Span[..filledBytes]);
         }
 
-        Volatile.Write(ref _currentChunk, 0);
+        Volatile.Write(ref _currentChunk, 0); // No chunk is awaited any longer.
         payload.SetChecksums(checksummer.Checksums);
     }
 
@@ -350,7 +367,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         if (HasLargePayload(preamble))
         {
-            // Close the gap in the receive buffer, so that the next frame follows the header.
+            // A large payload does not count as part of its frame in the receive buffer. Its bytes are therefore
+            // removed, so that the next frame follows the header.
             int nextFrameStart = payloadStart + copiedBytes;
             Span<byte> nextFrames = _buffer.AsSpan(nextFrameStart, _end - nextFrameStart);
             nextFrames.CopyTo(_buffer.AsSpan(payloadStart));
@@ -436,6 +454,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     /// Charges a buffer resize to the client's budget. Otherwise a client could exhaust memory by sending most of a
     /// large header on each of many connections.
     /// </summary>
+    /// <param name="size">The new size of the receive buffer.</param>
+    /// <param name="isNeeded">Whether the current frame would not fit without the resize.</param>
     /// <returns>False if the buffer must keep its size. If the frame would then not fit, this throws instead.</returns>
     private bool TryChargeBufferResize(int size, bool isNeeded)
     {
@@ -444,6 +464,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             return true;
         }
 
+        // Only growth beyond the initial size is charged, and part of that may have been charged already.
         int grownBytes = size - InitialBufferBytes;
         if (Budget.TryResizeBuffer(grownBytes - _grownBytes, isNeeded))
         {

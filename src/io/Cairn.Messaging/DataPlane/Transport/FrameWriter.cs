@@ -61,9 +61,13 @@ internal sealed class FrameWriter(IByteChannel channel)
     public long GetAndResetCopiedBytes() => ReadAndReset(ref _stagedPayloadBytes);
 
     /// <summary>
-    /// Encodes a frame. Nothing more is needed in the common case of a small frame that fits in the staging buffer.
+    /// Encodes a frame, and copies it to the staging buffer if it is small and fits. A request whose owner has
+    /// withdrawn its payload, for example after a cancellation, is dropped.
     /// </summary>
-    /// <returns>False if <see cref="AddLargeFrameAsync"/> must be called to finish adding the frame.</returns>
+    /// <returns>
+    /// True if the frame was added or dropped. False if <see cref="AddLargeFrameAsync"/> must be called to finish
+    /// adding it.
+    /// </returns>
     public bool TryAdd(Frame frame)
     {
         if (IsWithdrawn(frame))
@@ -71,20 +75,10 @@ internal sealed class FrameWriter(IByteChannel channel)
             return true;
         }
 
-        _header.Clear();
-        _payload.Clear();
-        frame.Encode(_header, _payload);
+        int payloadLength = EncodeAndChecksum(frame);
 
-        int payloadLength = 0;
-        _payloadCrc = 0;
-        foreach (ReadOnlyMemory<byte> part in _payload)
-        {
-            payloadLength += part.Length;
-            _payloadCrc = ChecksummedMemory.AppendCrc(_payloadCrc, part);
-        }
-
-        // If the payload is still valid now, the checksum covers the right bytes, and the receiver rejects any that
-        // change later.
+        // The payload may have been withdrawn while it was read. If it is still valid now, the checksum covers the
+        // right bytes, and the receiver rejects any that change later.
         Volatile.ReadBarrier();
         if (IsWithdrawn(frame))
         {
@@ -92,7 +86,8 @@ internal sealed class FrameWriter(IByteChannel channel)
         }
 
         int frameBytes = FramePreamble.Bytes + _header.Length + payloadLength;
-        if (payloadLength >= MinGatherBytes || frameBytes > _stage.Length - _stagedBytes)
+        bool fitsInStagingBuffer = frameBytes <= _stage.Length - _stagedBytes;
+        if (payloadLength >= MinGatherBytes || !fitsInStagingBuffer)
         {
             return false;
         }
@@ -106,10 +101,14 @@ internal sealed class FrameWriter(IByteChannel channel)
         return true;
     }
 
-    /// <summary>Adds the last encoded frame to the batch.</summary>
+    /// <summary>
+    /// Finishes adding the frame that <see cref="TryAdd"/> has encoded. It flushes the batch whenever it needs room.
+    /// </summary>
     public async ValueTask AddLargeFrameAsync(CancellationToken cancellationToken)
     {
         int payloadLength = _payload.Sum(static p => p.Length);
+
+        // The header must be contiguous in the staging buffer, which is emptied or enlarged if necessary.
         int headerBytes = FramePreamble.Bytes + _header.Length;
         if (headerBytes > _stage.Length - _stagedBytes)
         {
@@ -137,12 +136,14 @@ internal sealed class FrameWriter(IByteChannel channel)
                 unread.Read();
             }
 
+            // A part is copied if it is small, or if it is not in an array.
             if (part.Length < MinGatherBytes || !MemoryMarshal.TryGetArray(part, out ArraySegment<byte> segment))
             {
                 await CopyToStagingBufferAsync(part, cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
+            // A large part is sent in place, after the bytes that were staged before it.
             CompleteStagedSegment();
             _parts.Add(segment);
             if (_parts.Count >= MaxParts)
@@ -173,6 +174,25 @@ internal sealed class FrameWriter(IByteChannel channel)
 
     private static bool IsWithdrawn(Frame frame) =>
         frame is OsdOpFrame request && request.PayloadOwner is { HasWithdrawnPayload: true };
+
+    /// <summary>Encodes a frame's header, collects the parts of its payload, and computes their checksum.</summary>
+    /// <returns>The length of the payload.</returns>
+    private int EncodeAndChecksum(Frame frame)
+    {
+        _header.Clear();
+        _payload.Clear();
+        frame.Encode(_header, _payload);
+
+        int payloadLength = 0;
+        _payloadCrc = 0;
+        foreach (ReadOnlyMemory<byte> part in _payload)
+        {
+            payloadLength += part.Length;
+            _payloadCrc = ChecksummedMemory.AppendCrc(_payloadCrc, part);
+        }
+
+        return payloadLength;
+    }
 
     private async ValueTask SendFileAsync(IDeferredData bytes, CancellationToken cancellationToken)
     {

@@ -132,6 +132,7 @@ internal static class FrameDecoder
         return new PingReplyFrame(from, epoch, stamp, replyStamp, reach);
     }
 
+    /// <summary>Decodes a message between OSDs. Its header says where in the payload the body begins.</summary>
     private static PgMessageFrame ReadPgMessage(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
         NumericFields fields = ReadNumericFields(bytes);

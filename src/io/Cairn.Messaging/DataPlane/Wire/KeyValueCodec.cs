@@ -7,6 +7,9 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// </summary>
 internal static class KeyValueCodec
 {
+    /// <summary>
+    /// Writes the total size, the keys and the value lengths to the header, and adds the values to the payload.
+    /// </summary>
     public static void Write(
         ProtoWriter writer,
         FieldNumbers fields,
@@ -28,6 +31,7 @@ internal static class KeyValueCodec
         writer.WriteVarint(fields.DataLength, (ulong)dataLength);
         writer.WriteKeys(fields.Keys, fields.BinaryKeys, entries.Select(static e => e.Key));
 
+        // The lengths are a packed repeated field, which is delimited like a nested message.
         int mark = writer.BeginMessage(fields.ValueLengths);
         for (int i = 0; i < entries.Count; i++)
         {

@@ -22,6 +22,7 @@ internal static class ObjectNameCodec
             writer.WriteVarint(ObjectName.PoolFieldNumber, (ulong)id.Pool);
         }
 
+        // An ID without a name is a listing cursor, whose position is given by its hash.
         if (id.Name.Length == 0)
         {
             writer.WriteVarint(ObjectName.HashFieldNumber, id.Hash);
@@ -30,6 +31,7 @@ internal static class ObjectNameCodec
         writer.EndMessage(mark);
     }
 
+    /// <summary>Decodes an object's name, or a listing cursor.</summary>
     /// <param name="pool">The pool to use if the name does not specify one.</param>
     public static ObjectId Read(ReadOnlySpan<byte> bytes, long pool)
     {

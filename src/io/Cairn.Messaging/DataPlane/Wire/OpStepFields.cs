@@ -93,6 +93,7 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
         writer.EndMessage(mark);
     }
 
+    /// <summary>Writes the fields that only some kinds of step use. Those with default values are omitted.</summary>
     private readonly void WriteOptions(ProtoWriter writer, long pool)
     {
         writer.WriteBool(StepField.Exclusive, Exclusive);
@@ -128,6 +129,8 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
     public static OpStepFields Read(ReadOnlySpan<byte> bytes, long pool, ref PayloadCursor payload)
     {
         OpStepFields fields = default;
+
+        // These fields describe the step's part of the payload, which is taken once all of them are known.
         int dataLength = 0;
         List<string>? keys = null;
         List<int>? valueLengths = null;
@@ -174,6 +177,9 @@ internal record struct OpStepFields(OpStep.Types.Code Code)
         return fields;
     }
 
+    /// <summary>
+    /// Reads the current field if it is one that only some kinds of step use, and skips it if it is unknown.
+    /// </summary>
     private void ReadOption(ref ProtoReader reader, long pool)
     {
         switch (reader.Field)

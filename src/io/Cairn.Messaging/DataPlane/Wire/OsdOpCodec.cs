@@ -9,6 +9,9 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Converts between <see cref="OsdOp"/> and <c>OsdOpRequest</c>.</summary>
 internal static class OsdOpCodec
 {
+    /// <summary>
+    /// Writes a request to the frame's header, and adds the data of its steps to the payload's parts.
+    /// </summary>
     public static void Write(
         ProtoWriter writer,
         OsdOp op,
@@ -52,6 +55,7 @@ internal static class OsdOpCodec
         writer.EndMessage(mark);
     }
 
+    /// <summary>Decodes a request. Its steps reference the payload instead of copying their data.</summary>
     /// <param name="connectedMs">See <see cref="Frames.OsdOpFrame.ConnectedMs"/>.</param>
     public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload, out long connectedMs)
     {
@@ -61,14 +65,14 @@ internal static class OsdOpCodec
         ulong client = 0;
         ulong sequence = 0;
         ulong poolIdentity = 0;
-        uint seed = 0;
-        uint epoch = 0;
+        uint pgSeed = 0;
+        uint mapEpoch = 0;
         uint backoff = 0;
         uint ageMs = 0;
         uint snapshotEpoch = 0;
         uint startEpoch = 0;
         bool hasName = false;
-        ReadOnlySpan<byte> name = default;
+        ReadOnlySpan<byte> encodedName = default;
         TraceParent? trace = null;
 
         ProtoReader reader = new(bytes);
@@ -86,13 +90,13 @@ internal static class OsdOpCodec
                     pool = (long)reader.ReadVarint();
                     break;
                 case OsdOpRequest.PgSeedFieldNumber:
-                    seed = reader.ReadUInt32();
+                    pgSeed = reader.ReadUInt32();
                     break;
                 case OsdOpRequest.MapEpochFieldNumber:
-                    epoch = reader.ReadUInt32();
+                    mapEpoch = reader.ReadUInt32();
                     break;
                 case OsdOpRequest.ObjectFieldNumber:
-                    name = reader.ReadBytes();
+                    encodedName = reader.ReadBytes();
                     hasName = true;
                     break;
                 case OsdOpRequest.StepsFieldNumber:
@@ -127,11 +131,11 @@ internal static class OsdOpCodec
         }
 
         // The name and the steps are decoded last, because they depend on the pool, which may come after them.
-        ObjectId? objectId = hasName ? ObjectNameCodec.Read(name, pool) : null;
+        ObjectId? objectId = hasName ? ObjectNameCodec.Read(encodedName, pool) : null;
         RequestId requestId = new(client, sequence);
-        PgId pg = new(pool, seed);
+        PgId pg = new(pool, pgSeed);
         ObjectOp[] steps = ReadSteps(bytes, stepCount, pool, payload);
-        return new OsdOp(requestId, pg, objectId, new Epoch(epoch), steps)
+        return new OsdOp(requestId, pg, objectId, new Epoch(mapEpoch), steps)
         {
             Backoff = backoff,
             AgeMs = ageMs,
@@ -184,16 +188,16 @@ internal static class OsdOpCodec
         }
 
         ObjectOp[] steps = new ObjectOp[count];
-        PayloadCursor cursor = new(payload);
+        PayloadCursor payloadCursor = new(payload);
         ProtoReader reader = new(bytes);
-        int next = 0;
+        int stepIndex = 0;
         while (reader.MoveNext())
         {
             if (reader.Field == OsdOpRequest.StepsFieldNumber)
             {
-                OpStepFields fields = OpStepFields.Read(reader.ReadBytes(), pool, ref cursor);
-                steps[next] = StepCodec.ToStep(fields);
-                next++;
+                OpStepFields fields = OpStepFields.Read(reader.ReadBytes(), pool, ref payloadCursor);
+                steps[stepIndex] = StepCodec.ToStep(fields);
+                stepIndex++;
             }
             else
             {
@@ -201,7 +205,7 @@ internal static class OsdOpCodec
             }
         }
 
-        cursor.RequireEnd();
+        payloadCursor.RequireEnd();
         return steps;
     }
 }

@@ -51,16 +51,19 @@ internal static class OsdOpReplyCodec
         writer.EndMessage(mark);
     }
 
+    /// <summary>
+    /// Decodes a reply. Its results reference consecutive parts of the payload, and must use all of it.
+    /// </summary>
     public static OsdOpReply Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
         ulong client = 0;
         ulong sequence = 0;
         ulong version = 0;
-        uint epoch = 0;
+        uint versionEpoch = 0;
         uint snapshotEpoch = 0;
         OpStatus status = OpStatus.Ok;
         string message = "";
-        List<StepResult> results = new(1);
+        List<StepResult> results = new(capacity: 1);
         PayloadCursor cursor = new(payload);
 
         ProtoReader reader = new(bytes);
@@ -78,7 +81,7 @@ internal static class OsdOpReplyCodec
                     status = (OpStatus)reader.ReadBoundedInt32();
                     break;
                 case ReplyMessage.VersionEpochFieldNumber:
-                    epoch = reader.ReadUInt32();
+                    versionEpoch = reader.ReadUInt32();
                     break;
                 case ReplyMessage.VersionFieldNumber:
                     version = reader.ReadVarint();
@@ -101,10 +104,11 @@ internal static class OsdOpReplyCodec
         cursor.RequireEnd();
 
         RequestId id = new(client, sequence);
-        Eversion objectVersion = new(new Epoch(epoch), version);
+        Eversion objectVersion = new(new Epoch(versionEpoch), version);
         return new OsdOpReply(id, status, objectVersion, results, message) { SnapshotEpoch = new Epoch(snapshotEpoch) };
     }
 
+    /// <summary>Writes the result of one step, and adds its values or its data to the payload's parts.</summary>
     private static void WriteResult(ProtoWriter writer, StepResult result, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = writer.BeginMessage(ReplyMessage.ResultsFieldNumber);
@@ -124,6 +128,7 @@ internal static class OsdOpReplyCodec
             WriteStat(writer, result.Stat.Value);
         }
 
+        // Passing pool 0 makes each listed object include its own pool.
         for (int i = 0; i < result.Objects.Count; i++)
         {
             ObjectNameCodec.Write(writer, ResultMessage.ObjectsFieldNumber, result.Objects[i], pool: 0);
@@ -148,12 +153,13 @@ internal static class OsdOpReplyCodec
         writer.EndMessage(mark);
     }
 
+    /// <summary>Decodes the result of one step, and takes its values or its data from the payload.</summary>
     private static StepResult ReadResult(ReadOnlySpan<byte> bytes, ref PayloadCursor payload)
     {
         OpStatus status = OpStatus.Ok;
         int dataLength = 0;
         List<string>? keys = null;
-        List<int>? lengths = null;
+        List<int>? valueLengths = null;
         ObjectStat? stat = null;
         List<ObjectId>? objects = null;
         ObjectId? listedTo = null;
@@ -176,8 +182,8 @@ internal static class OsdOpReplyCodec
                     keys.Add(OmapKeyEncoding.GetString(reader.ReadBytes()));
                     break;
                 case ResultMessage.ValueLengthsFieldNumber:
-                    lengths ??= [];
-                    reader.ReadRepeated(lengths);
+                    valueLengths ??= [];
+                    reader.ReadRepeated(valueLengths);
                     break;
                 case ResultMessage.StatFieldNumber:
                     stat = ReadStat(reader.ReadBytes());
@@ -198,16 +204,18 @@ internal static class OsdOpReplyCodec
             }
         }
 
+        // If the result has keys, its part of the payload contains their values.
         if (keys is not null)
         {
             return new StepResult(status)
             {
-                Values = KeyValueCodec.Read(keys, lengths ?? [], dataLength, ref payload),
+                Values = KeyValueCodec.Read(keys, valueLengths ?? [], dataLength, ref payload),
                 Stat = stat,
                 More = more,
             };
         }
 
+        // A plain success is represented by a shared instance, which saves an allocation.
         bool isEmpty = dataLength == 0 && stat is null && objects is null && !more;
         if (isEmpty && status == OpStatus.Ok)
         {
