@@ -97,8 +97,9 @@ internal sealed class CertificateIssuer(
         (ClusterCa ca, TrustedCas trustedCas) = OpenCaForRequest();
         using (ca)
         {
-            Credential unnamedHolder = new(Name: default, KeyId: Credential.GetKeyId(key));
-            CertificateRecord record = Describe(ca, unnamedHolder, context);
+            // Only the key is known so far. The name and the generation come from redeeming the token.
+            Credential keyOnlyHolder = new(Name: default, KeyId: Credential.GetKeyId(key));
+            CertificateRecord record = Describe(ca, keyOnlyHolder, context);
             CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
 
             // A client may have used the command's ID for another command. Only the result of redeeming a token names
@@ -106,9 +107,7 @@ internal sealed class CertificateIssuer(
             bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
             if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
             {
-                ErrorCode code = result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid;
-                string message = result.Status == CommandStatus.Ok ? "unknown token" : result.Message;
-                throw CreateDeniedException(code, message);
+                throw CreateTokenRefusal(result);
             }
 
             Credential holder = new(name, result.Generation);
@@ -154,13 +153,15 @@ internal sealed class CertificateIssuer(
         // replaced.
         Maps.Wire.TrustedCaList requested = command.TrustedCas;
         Maps.Wire.TrustedCaList? existing = map.Revocations.TrustedCas;
-        if (requested.Version != (existing?.Version ?? 0) + 1)
+        bool isNextVersion = requested.Version == (existing?.Version ?? 0) + 1;
+        if (!isNextVersion)
         {
             return (ErrorCode.ConcurrentChange, "the list of trusted CAs was changed concurrently by another client");
         }
 
         try
         {
+            // Until the map has a list, the CAs in effect are those that this monitor trusts.
             TrustedCas before = existing is null ? own.TrustedCas : TrustedCas.From(existing);
             TrustedCas after = TrustedCas.From(requested);
 
@@ -174,7 +175,8 @@ internal sealed class CertificateIssuer(
                 );
             }
 
-            if (!after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _))
+            bool trustsThisMonitor = after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _);
+            if (!trustsThisMonitor)
             {
                 return (
                     ErrorCode.CertificateInvalid,
@@ -235,11 +237,13 @@ internal sealed class CertificateIssuer(
         CancellationToken cancellationToken
     )
     {
-        using TimeoutSource timeout = new(MapTimeout, time, cancellationToken);
+        using TimeoutSource mapWait = new(MapTimeout, time, cancellationToken);
         try
         {
+            // This monitor may be behind, so it waits for the map that contains the token, or at least for the first
+            // map.
             Epoch tokenEpoch = new(Math.Max(request.Epoch, 1));
-            MonitorState state = await feed.WaitForEpochAsync(tokenEpoch, timeout.Token);
+            MonitorState state = await feed.WaitForEpochAsync(tokenEpoch, mapWait.Token);
 
             ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
             ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
@@ -287,6 +291,16 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
+    /// Creates the error for a command that was refused, or that succeeded without redeeming the token.
+    /// </summary>
+    private static RpcException CreateTokenRefusal(CommandResult result)
+    {
+        ErrorCode code = result.Code == ErrorCode.InUse ? ErrorCode.InUse : ErrorCode.TokenInvalid;
+        string message = result.Status == CommandStatus.Ok ? "unknown token" : result.Message;
+        return CreateDeniedException(code, message);
+    }
+
+    /// <summary>
     /// Derives the command ID from the token and the key, so that a caller whose reply was lost gets the same result
     /// again.
     /// </summary>
@@ -303,6 +317,8 @@ internal sealed class CertificateIssuer(
     private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
+
+        // A certificate that is not listed yet is compared with an empty record, and therefore counts as changed.
         CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
         bool hasNewIssuer = renewed.IssuerKeyId != known.IssuerKeyId;
         bool isRecordOld = renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay;

@@ -31,6 +31,7 @@ internal static class DataDirectoryReplacer
             backupPath = Path.Combine(directory, $"{OldPrefix}{backupTime.Value.UtcDateTime:yyyyMMdd-HHmmss}");
         }
 
+        // The old contents are moved aside in either case. Without a backup, they are deleted at the end.
         string oldContentsPath = backupPath ?? GetScratchPath(directory, "left");
         Directory.CreateDirectory(oldContentsPath);
 
@@ -40,6 +41,8 @@ internal static class DataDirectoryReplacer
             DirectorySync.Sync(subdirectory);
         }
 
+        // A monitor does not start without the fsid file. Moving that file out first and in last keeps the monitor from
+        // starting with a mix of old and new contents.
         string[] outgoingFsidFirst = [.. existing.OrderByDescending(MonitorDirectory.IsFsidFile)];
         MoveEntries(outgoingFsidFirst, oldContentsPath);
 

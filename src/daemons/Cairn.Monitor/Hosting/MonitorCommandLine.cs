@@ -115,13 +115,16 @@ internal static class MonitorCommandLine
         }
     }
 
-    private static CairnConfig LoadConfigWithOverrides(string id, string conf, string[] set)
+    /// <summary>
+    /// Loads a monitor's configuration file, and applies the NAME=VALUE arguments of --set on top of it.
+    /// </summary>
+    private static CairnConfig LoadConfigWithOverrides(string id, string configPath, string[] assignments)
     {
         Dictionary<string, string> overrides = [];
-        foreach (string option in set)
+        foreach (string option in assignments)
         {
-            int equals = option.IndexOf('=', StringComparison.Ordinal);
-            if (equals <= 0)
+            int equalsIndex = option.IndexOf('=', StringComparison.Ordinal);
+            if (equalsIndex <= 0)
             {
                 throw new ConfigException(
                     ErrorCode.ConfigSyntax,
@@ -129,12 +132,12 @@ internal static class MonitorCommandLine
                 );
             }
 
-            string name = option[..equals];
-            string value = option[(equals + 1)..];
+            string name = option[..equalsIndex];
+            string value = option[(equalsIndex + 1)..];
             overrides[name] = value;
         }
 
-        return KnownOptions.LoadConfig(conf, EntityName.Monitor(id).ToString(), overrides);
+        return KnownOptions.LoadConfig(configPath, EntityName.Monitor(id).ToString(), overrides);
     }
 
     /// <summary>

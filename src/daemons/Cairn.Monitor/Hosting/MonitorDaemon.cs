@@ -49,9 +49,9 @@ internal sealed class MonitorDaemon(
     private ClusterClock? _clock;
 
     /// <summary>Whether Raft has been started. Until then, applied entries are being replayed from the log.</summary>
-    private volatile bool _started;
+    private volatile bool _isRaftStarted;
 
-    private volatile bool _hasFailed;
+    private volatile bool _hasApplyFailed;
     private Func<CancellationToken, Task>[] _backgroundTasks = [];
     private Task[] _runningTasks = [];
 
@@ -123,6 +123,9 @@ internal sealed class MonitorDaemon(
         LeaderTracker leaders = new(node, events, time, _logger);
         _leaders = leaders;
         MonitorDiskWatchdog disk = new(settings, ReportExitAsync, time);
+
+        // The metrics endpoint and its handler depend on each other through the statistics collector. The endpoint
+        // therefore gets a function that returns the handler, which is assigned below before any request is served.
         MonitorMetricsHandler? metricsHandler = null;
         MetricsEndpoint metrics = CreateMetricsEndpoint(() => metricsHandler!);
         MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
@@ -246,7 +249,7 @@ internal sealed class MonitorDaemon(
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        _started = true;
+        _isRaftStarted = true;
         await _node!.StartAsync(cancellationToken);
         _runningTasks = [.. _backgroundTasks.Select(RunBackgroundTaskAsync)];
         lifetime.ApplicationStarted.Register(LogStarted);
@@ -288,6 +291,9 @@ internal sealed class MonitorDaemon(
         return new CairnClient(options with { LoggerFactory = logs });
     }
 
+    /// <summary>
+    /// Creates the state machine and the Raft node, which restores the last snapshot and replays the log.
+    /// </summary>
     private Task<RaftNode> CreateRaftNodeAsync(CancellationToken cancellationToken)
     {
         string snapshotPath = MonitorStateMachine.GetSnapshotDirectory(settings.DataDirectory);
@@ -311,6 +317,7 @@ internal sealed class MonitorDaemon(
         return RaftNode.CreateAsync(raftSettings, identity, machine, logs, cancellationToken);
     }
 
+    /// <summary>Creates the proposer, which refuses changes while the monitors' map history is incomplete.</summary>
     private Proposer CreateProposer(
         RaftNode node,
         FeatureLevelNegotiator featureLevels,
@@ -336,6 +343,7 @@ internal sealed class MonitorDaemon(
         };
     }
 
+    /// <summary>Creates the HTTP endpoint for Prometheus metrics and service discovery.</summary>
     /// <param name="getHandler">
     /// Returns the handler. It is called on each request, because the handler depends on the endpoint and is created
     /// later.
@@ -387,7 +395,8 @@ internal sealed class MonitorDaemon(
         }
         catch (Exception e)
         {
-            if (!_hasFailed)
+            // After an entry could not be applied, other failures only follow from that one, and are not logged.
+            if (!_hasApplyFailed)
             {
                 MonitorLog.BackgroundTaskFailed(_logger, e);
 
@@ -403,9 +412,12 @@ internal sealed class MonitorDaemon(
         }
     }
 
+    /// <summary>Publishes the state and the events that a committed log entry has produced.</summary>
     private void OnApplied(AppliedEntry applied)
     {
-        if (_started && applied.State.ActiveFeatureLevel > Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Oldest))
+        // The feed still has the state from before this entry.
+        uint previousLevel = Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Oldest);
+        if (_isRaftStarted && applied.State.ActiveFeatureLevel > previousLevel)
         {
             MonitorLog.FeatureLevelRaised(_logger, applied.State.ActiveFeatureLevel);
         }
@@ -416,7 +428,7 @@ internal sealed class MonitorDaemon(
         foreach (StateEvent stateEvent in applied.Events)
         {
             // The events of entries that are replayed at startup are not logged again.
-            if (_started)
+            if (_isRaftStarted)
             {
                 MonitorLog.ClusterEvent(_logger, stateEvent.Message);
             }
@@ -439,13 +451,13 @@ internal sealed class MonitorDaemon(
     /// <summary>Stops the monitor because it cannot apply a committed entry.</summary>
     private void OnApplyFailed(Exception exception)
     {
-        _hasFailed = true; // Further failures follow from this one, and are not logged.
+        _hasApplyFailed = true; // Further failures follow from this one, and are not logged.
         _ = ReportExitAsync(exception.Message); // The report is sent while the monitor stops.
 
         if (exception is UnsupportedFeatureLevelException)
         {
             // During startup, the exception reaches MonitorCommandLine, which reports it and sets the exit code.
-            if (_started)
+            if (_isRaftStarted)
             {
                 ExitWithoutRestart(ErrorCodeMapper.FromException(exception), exception.Message);
             }

@@ -53,7 +53,7 @@ internal static class MonitorDirectory
 
             if (isLateDeclaration)
             {
-                return;
+                return; // The directory already has the remaining files.
             }
 
             WriteDurably(
@@ -61,6 +61,8 @@ internal static class MonitorDirectory
                 "This file prevents the monitor from standing for election until it has caught up with the cluster. "
                     + "It is removed automatically."
             );
+
+            // The identity is written last, because it marks the directory as complete.
             WriteIdentity(path, fsid, name);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

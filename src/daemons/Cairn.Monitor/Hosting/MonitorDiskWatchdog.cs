@@ -16,6 +16,10 @@ internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string,
     /// <summary>The space on the monitor's file system at the last check.</summary>
     public DiskSpace Space { get; private set; } = new(0, 0);
 
+    /// <summary>
+    /// Checks the disk periodically. A disk that hangs ends the process, and one that is full or has failed ends this
+    /// task with an exception.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         while (true)
@@ -23,6 +27,7 @@ internal sealed class MonitorDiskWatchdog(MonitorSettings settings, Func<string,
             await Task.Delay(CheckInterval, time, stop);
             try
             {
+                // The check blocks if the disk hangs, so it runs on another thread and is awaited with a timeout.
                 Task<DiskSpace> check = Task.Run(() => CheckDisk(settings), stop);
                 Space = await check.WaitAsync(settings.DiskTimeout, time, stop);
             }

@@ -27,12 +27,16 @@ internal static class MonitorHost
     // systemd and `cairn dev down` wait 10 s before they kill the process.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(8);
 
+    /// <summary>
+    /// Runs the monitor until it stops. If it fails, the other monitors are notified of the reason, and a crash report
+    /// is written if the failure is a bug.
+    /// </summary>
     public static async Task RunAsync(CairnConfig config, CancellationToken cancellationToken)
     {
         MonitorSettings settings = MonitorSettings.From(config);
         if (MonitorDirectory.CanBootstrap(settings.DataDirectory))
         {
-            // Once the cluster exists, the file's sections may be outdated.
+            // The configuration file's addresses are checked only for a new cluster. Later, they may be outdated.
             MonitorPeer.RequireDistinctAddresses(settings.Members);
         }
 
@@ -61,6 +65,9 @@ internal static class MonitorHost
         }
     }
 
+    /// <summary>
+    /// Locks the data directory, recovers the monitor's state, and serves gRPC calls until the monitor stops.
+    /// </summary>
     private static async Task RunDaemonAsync(
         CairnConfig config,
         MonitorSettings settings,
@@ -75,12 +82,7 @@ internal static class MonitorHost
         using CrashReporter crashes = CrashReporter.Start(settings.DataDirectory, identity.Name, identity.Time);
         IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
 
-        GrpcClientLimiter clientLimiter = new(config, identity.Time)
-        {
-            IsThrottled = true,
-            Streams = [nameof(MonitorRpcService.SubscribeMaps), nameof(MonitorRpcService.Watch)],
-            ExpensiveMethods = [nameof(MonitorRpcService.GetMaps), nameof(MonitorRpcService.Backup)],
-        };
+        GrpcClientLimiter clientLimiter = CreateClientLimiter(config, identity.Time);
         WebApplicationBuilder builder = DaemonHost.CreateBuilder(
             HostPort.From(address),
             identity,
@@ -89,6 +91,8 @@ internal static class MonitorHost
             allowAnonymous: true
         );
         DaemonHost.SetMinimumLevel(config);
+
+        // The log filter depends on the daemon, but must be registered before the daemon can be created.
         MonitorDaemon? daemon = null;
         builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
         AddServices(builder.Services, config, settings, identity, crashes);
@@ -97,6 +101,23 @@ internal static class MonitorHost
         daemon = app.Services.GetRequiredService<MonitorDaemon>();
         await daemon.InitializeAsync(cancellationToken);
 
+        ConfigureRequestPipeline(app, clientLimiter);
+        await app.RunAsync(cancellationToken);
+    }
+
+    private static GrpcClientLimiter CreateClientLimiter(CairnConfig config, TimeProvider time) =>
+        new(config, time)
+        {
+            IsThrottled = true,
+            Streams = [nameof(MonitorRpcService.SubscribeMaps), nameof(MonitorRpcService.Watch)],
+            ExpensiveMethods = [nameof(MonitorRpcService.GetMaps), nameof(MonitorRpcService.Backup)],
+        };
+
+    /// <summary>
+    /// Installs the access restrictions and limits that apply to each call, and maps the gRPC services.
+    /// </summary>
+    private static void ConfigureRequestPipeline(WebApplication app, GrpcClientLimiter clientLimiter)
+    {
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer => CanReadMaps(peer, feed.State.Map);
@@ -105,7 +126,6 @@ internal static class MonitorHost
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();
-        await app.RunAsync(cancellationToken);
     }
 
     private static void AddServices(

@@ -55,7 +55,7 @@ internal sealed class MonitorSettingsProvider(
     /// Computes the settings for a new central configuration. If it is invalid, the previous settings stay in effect.
     /// </summary>
     private CachedSettings ApplyCentralConfig(
-        CachedSettings before,
+        CachedSettings previous,
         ImmutableSortedDictionary<ConfigKey, string> central
     )
     {
@@ -64,7 +64,7 @@ internal sealed class MonitorSettingsProvider(
             IEnumerable<KeyValuePair<string, string>> ownOptions = CentralOptionResolver
                 .GetOptionsForEntity(central, config.Entity.ToString())
                 .Select(static option => KeyValuePair.Create(option.Key.Name, option.Value));
-            EffectiveConfig options = before.Options.WithUpdatedOptions(ownOptions);
+            EffectiveConfig options = previous.Options.WithUpdatedOptions(ownOptions);
 
             DaemonHost.SetMinimumLevel(options.Config);
             foreach (string name in options.UnknownOptions)
@@ -76,9 +76,10 @@ internal sealed class MonitorSettingsProvider(
         }
         catch (ConfigException e)
         {
-            // Options are validated before they are stored, so these were set by another release.
+            // Options are validated previous they are stored, so these were set by another release. They are
+            // cached with the previous settings, so that they are not tried again on every call.
             MonitorLog.CentralOptionsIgnored(logger, e.Message);
-            return before with { Central = central };
+            return previous with { Central = central };
         }
     }
 

@@ -39,6 +39,9 @@ internal sealed class NewMonitorGuard(
     private readonly long _startedAt = time.GetTimestamp();
     private bool _hasWarned;
 
+    /// <summary>
+    /// If this monitor is new, waits until it has caught up with the cluster, and then lets it take part in elections.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         if (!MonitorDirectory.IsNewMonitor(settings.DataDirectory))
@@ -46,10 +49,13 @@ internal sealed class NewMonitorGuard(
             return;
         }
 
-        long? commitIndex = 0;
+        // This is the log index that the monitor must reach, or null while that is unknown.
+        long? commitIndex;
         if (members.Members.Count == 1 && node.IsMember)
         {
-            await clusterBootstrapGuard.WaitForMapAsync(stop); // A single monitor is already the leader.
+            // A single monitor is already the leader, and has no other log to catch up with.
+            await clusterBootstrapGuard.WaitForMapAsync(stop);
+            commitIndex = 0;
         }
         else
         {
@@ -91,9 +97,11 @@ internal sealed class NewMonitorGuard(
         MonitorPeer? leader = node.Leader;
         if (leader is null)
         {
+            // Without a leader, the index is known only if all monitors confirm that the cluster does not exist yet.
             return await ProbePeersAndRestrictVotesAsync(stop);
         }
 
+        // The first answer is kept, so that the target does not move while this monitor catches up.
         if (knownIndex is not null)
         {
             return knownIndex;
@@ -122,6 +130,7 @@ internal sealed class NewMonitorGuard(
 
         RestrictVotes(others, replies);
 
+        // A monitor that did not reply may have the cluster's state.
         if (received.Length < others.Length)
         {
             WarnAboutUnreachablePeers(others, replies);
@@ -135,7 +144,9 @@ internal sealed class NewMonitorGuard(
             return null;
         }
 
-        return clusterBootstrapGuard.IsBootstrapAllowed(received) ? 0 : null;
+        // Empty logs could also mean that all disks were lost, so an administrator must have declared the cluster new.
+        bool isNewCluster = clusterBootstrapGuard.IsBootstrapAllowed(received);
+        return isNewCluster ? 0 : null;
     }
 
     /// <summary>
@@ -148,6 +159,8 @@ internal sealed class NewMonitorGuard(
     private void RestrictVotes(MonitorPeer[] others, ProbeReply?[] replies)
     {
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
+
+        // An established monitor is one that is not new, so its log has every entry that it has acknowledged.
         ProbeReply[] established = [.. received.Where(static reply => !reply.IsNew)];
         int memberCount = members.Members.Count;
         int half = memberCount / 2;
@@ -157,13 +170,13 @@ internal sealed class NewMonitorGuard(
         bool hasEnoughReplies = haveAllReplied || overlapsEveryQuorum;
         if (received.Length == 0 || !hasEnoughReplies)
         {
-            return;
+            return; // The previous restriction stays in effect.
         }
 
         bool othersHaveQuorum = established.Length > half;
         if (othersHaveQuorum)
         {
-            node.RestrictVotesTo([]);
+            Abstain();
             return;
         }
 
@@ -173,7 +186,7 @@ internal sealed class NewMonitorGuard(
         bool isAnyBehind = established.Any(reply => GetLastLogPosition(reply) != newest);
         if (isAnyBehind && Random.Shared.Next(2) != 0)
         {
-            node.RestrictVotesTo([]);
+            Abstain();
             return;
         }
 
@@ -188,6 +201,8 @@ internal sealed class NewMonitorGuard(
 
         node.RestrictVotesTo(candidates);
     }
+
+    private void Abstain() => node.RestrictVotesTo([]);
 
     /// <summary>Logs which monitors did not reply, once, after <see cref="WarningDelay"/>.</summary>
     private void WarnAboutUnreachablePeers(MonitorPeer[] others, ProbeReply?[] replies)

@@ -49,8 +49,10 @@ internal sealed class AutoscalerTask(
             stop
         );
 
+    /// <summary>Proposes the next step for the first pool that is due for scaling, and logs the outcome.</summary>
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
+        // A new leader has valid statistics only after it has begun its term.
         if (!node.IsLeader || leaderState.Term != node.Term)
         {
             return;
@@ -71,12 +73,8 @@ internal sealed class AutoscalerTask(
 
         Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(duePlan) };
         Change change = new() { Command = step };
-        ChangeResult? result = SafetyPolicy.CheckMove(feed.State, change);
-        if (result is null)
-        {
-            result = await proposer.ProposeAsync(change, stop);
-        }
-
+        ChangeResult? refusal = SafetyPolicy.CheckMove(feed.State, change);
+        ChangeResult result = refusal ?? await proposer.ProposeAsync(change, stop);
         MonitorLog.AutoscalerStepProposed(logger, result.Message, step.PoolSet.AutoscalerReason);
     }
 }

@@ -30,10 +30,13 @@ internal sealed class BalancerTask(
     public Task RunAsync(CancellationToken stop) =>
         LeaderTaskLoop.RunAsync(() => settingsProvider.Current.Balancer.Interval, BalanceAsync, time, logger, stop);
 
+    /// <summary>Plans one round of PG moves, and proposes it unless it is empty or unsafe.</summary>
     private async Task BalanceAsync(CancellationToken stop)
     {
         MonitorSettings settings = settingsProvider.Current;
         BalancerOptions options = settings.Balancer.Options;
+
+        // A new leader has valid statistics only after it has begun its term.
         if (!node.IsLeader || leaderState.Term != node.Term || !options.Enabled)
         {
             return;

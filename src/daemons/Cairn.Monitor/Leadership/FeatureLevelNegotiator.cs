@@ -62,6 +62,7 @@ internal sealed class FeatureLevelNegotiator(
                     continue;
                 }
 
+                // A missing reply yields an empty list, which counts as a difference.
                 ProbeReply? reply = replies.GetValueOrDefault(member.Name);
                 MonitorMap reported = MonitorMap.FromWire(reply?.Monitors);
                 if (!reported.Members.AsSpan().SequenceEqual(own.Members.AsSpan()))
@@ -113,11 +114,12 @@ internal sealed class FeatureLevelNegotiator(
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         foreach (ProbeReply reply in replies.OfType<ProbeReply>())
         {
-            // A monitor that was promoted in the meantime is the leader of a cluster that this monitor no longer
-            // belongs to.
+            // A reply may reveal that another monitor was promoted in a recovery, so that this one is no longer a
+            // member.
             members.UpdateFromProbe(reply);
         }
 
+        // A monitor that did not respond this time keeps its previous reply from this term.
         ImmutableDictionary<string, ProbeReply> latestReplies = GetReplies(term);
         foreach ((MonitorPeer peer, ProbeReply? reply) in others.Zip(replies))
         {

@@ -10,6 +10,7 @@ internal static class LeaderTaskLoop
 {
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>Runs the step each time the interval has passed, until the monitor stops.</summary>
     /// <param name="interval">
     /// Returns the interval. It is called repeatedly, because the central configuration may shorten the interval during
     /// a wait.

@@ -112,11 +112,16 @@ internal sealed class LeaderTaskRunner(
         return node.LeaderTerm != 0 && leaderState.Term != node.LeaderTerm;
     }
 
+    /// <summary>
+    /// Runs one iteration. It begins or ends this monitor's term as the leader if that has changed, and then proposes
+    /// the changes that are due.
+    /// </summary>
     private async Task RunOnceAsync(CancellationToken stop)
     {
         if (!node.IsLeader)
         {
-            if (leaderState.Term != 0)
+            bool wasLeader = leaderState.Term != 0;
+            if (wasLeader)
             {
                 leaderState.EndTerm();
             }
@@ -124,7 +129,8 @@ internal sealed class LeaderTaskRunner(
             return;
         }
 
-        if (leaderState.Term != node.Term)
+        bool isNewlyElected = leaderState.Term != node.Term;
+        if (isNewlyElected)
         {
             await BeginTermAsync(stop);
         }
@@ -218,7 +224,9 @@ internal sealed class LeaderTaskRunner(
             changes.Add(new Change { Expire = new Expire() });
         }
 
-        if (map.Monitors.Version != 0)
+        // The monitors are recorded in the map once, as soon as all configuration files list the same ones.
+        bool mapHasMonitors = map.Monitors.Version != 0;
+        if (mapHasMonitors)
         {
             return;
         }
@@ -345,15 +353,17 @@ internal sealed class LeaderTaskRunner(
             }
         }
 
-        // Released snapshots have no expiry time, but they need the periodic entry: any entry removes those that are no
-        // longer needed.
+        // Released snapshots have no expiry time, but any log entry removes those that are no longer needed. An expiry
+        // that is never reached makes the leader write an entry periodically.
         if (!state.Volumes.Released.IsEmpty)
         {
             expiries.Add(long.MaxValue);
         }
 
+        // A mute without an end time does not expire.
         expiries.AddRange(state.Mutes.Values.Select(static mute => mute.UntilUnixMs).Where(static until => until > 0));
 
+        // A removed namespace waits for its purge time, unless its deletion has already begun.
         foreach (NamespaceState namespaceState in map.Namespaces.Values)
         {
             if (namespaceState.Removal is { IsBeingDeleted: false } removal)

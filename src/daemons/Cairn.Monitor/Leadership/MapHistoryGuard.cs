@@ -116,17 +116,21 @@ internal sealed class MapHistoryGuard(
         }
     }
 
-    /// <summary>Returns the reason why the leader must not make changes, or null if it can.</summary>
+    /// <summary>
+    /// Returns the reason why the leader must not make changes, or null if it can. Changes are refused if the OSDs
+    /// confirm that they have maps which the monitors have lost.
+    /// </summary>
     public async ValueTask<string?> GetRefusalReasonAsync(CancellationToken cancellationToken)
     {
-        Task query;
+        // The first call after startup queries the OSDs for their maps. Every call waits for that one query.
+        Task initialQuery;
         lock (_gate)
         {
             _initialQuery ??= QueryOsdsAsync();
-            query = _initialQuery;
+            initialQuery = _initialQuery;
         }
 
-        await query.WaitAsync(cancellationToken);
+        await initialQuery.WaitAsync(cancellationToken);
 
         LostHistory? lost = LostHistory;
         if (lost is null || !lost.IsConfirmed)
@@ -164,6 +168,7 @@ internal sealed class MapHistoryGuard(
             await WaitBeforeRetryAsync(deadline.Token);
         }
 
+        // The remaining queries are canceled, because they would otherwise retry until the deadline.
         await deadline.CancelAsync();
         await Task.WhenAll(queries);
     }

@@ -31,8 +31,10 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     /// <summary>An operation that has made no progress for this long probably needs an administrator.</summary>
     private static readonly TimeSpan StallTime = TimeSpan.FromMinutes(10);
 
-    /// <summary>The OSDs that are being asked to stop, each with the reason if that has failed.</summary>
-    private readonly ConcurrentDictionary<OsdId, string?> _stopping = [];
+    /// <summary>
+    /// The OSDs that are being asked to stop, each with the reason for the failure, or null if there is none.
+    /// </summary>
+    private readonly ConcurrentDictionary<OsdId, string?> _stopFailures = [];
 
     /// <summary>
     /// The last evaluation of each active operation, by ID. The dictionary is replaced, never modified.
@@ -92,16 +94,11 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     private Evaluation EvaluateOperation(MonitorState state, OperationRecord operation, ClusterObservation cluster)
     {
         OperationPlan plan = OperationPolicy.Plan(state, operation, cluster, IsShuttingDown);
-        foreach (OsdId osd in plan.OsdsToStop)
-        {
-            if (_stopping.TryAdd(osd, null))
-            {
-                _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
-            }
-        }
+        StartStopping(plan.OsdsToStop, state);
 
+        // If an OSD cannot be stopped, that is what the operation is waiting for.
         string? stopFailure = plan
-            .OsdsToStop.Select(_stopping.GetValueOrDefault)
+            .OsdsToStop.Select(_stopFailures.GetValueOrDefault)
             .FirstOrDefault(static failure => failure is not null);
         if (stopFailure is not null)
         {
@@ -111,12 +108,26 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
         ProgressMark mark = new(plan.Progress, operation.Phase, recoveredBytes);
         long lastProgressAt = GetLastProgressTimestamp(operation.Id, mark);
+
+        // A CA rotation waits for the administrator between its steps, so it never counts as stalled.
         bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(lastProgressAt) > StallTime;
         return new Evaluation(plan, mark, lastProgressAt, isStalled);
     }
 
+    /// <summary>Asks OSDs in the background to stop, except those that are already being asked.</summary>
+    private void StartStopping(IReadOnlyList<OsdId> osds, MonitorState state)
+    {
+        foreach (OsdId osd in osds)
+        {
+            if (_stopFailures.TryAdd(osd, null))
+            {
+                _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
+            }
+        }
+    }
+
     /// <summary>Whether the OSD is being asked to stop, and that request has not failed.</summary>
-    private bool IsShuttingDown(OsdId osd) => _stopping.TryGetValue(osd, out string? failure) && failure is null;
+    private bool IsShuttingDown(OsdId osd) => _stopFailures.TryGetValue(osd, out string? failure) && failure is null;
 
     /// <summary>Returns the timestamp since which the operation has had this mark.</summary>
     private long GetLastProgressTimestamp(ulong operationId, ProgressMark mark)
@@ -157,7 +168,7 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     /// </summary>
     private async Task StopAsync(OsdId osd, string address)
     {
-        bool isAccepted = false;
+        bool wasEverAccepted = false;
         try
         {
             using GrpcChannel channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
@@ -167,25 +178,26 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
             {
                 StopOsdRequest request = new() { Osd = osd.Value };
                 await admin.StopOsdAsync(request, deadline: time.GetDeadline(CallTimeout));
-                isAccepted = true;
+                wasEverAccepted = true;
                 await Task.Delay(PollInterval, time);
             }
         }
-        catch (RpcException) when (isAccepted)
+        catch (RpcException) when (wasEverAccepted)
         {
-            // The OSD accepted the request and no longer responds, so it has stopped.
-            _stopping[osd] = null;
+            // The OSD accepted the request and no longer responds, so it has stopped without a failure.
+            _stopFailures[osd] = null;
         }
         catch (RpcException e)
         {
             // The failure is shown as the operation's blocker during the delay. After it, an evaluation tries again.
-            _stopping[osd] =
+            _stopFailures[osd] =
                 $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
             await Task.Delay(RetryInterval, time);
         }
         finally
         {
-            _stopping.TryRemove(osd, out _);
+            // The entry exists only while a request is in progress, so that a later evaluation can start another.
+            _stopFailures.TryRemove(osd, out _);
         }
     }
 

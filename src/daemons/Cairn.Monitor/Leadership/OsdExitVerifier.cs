@@ -11,7 +11,7 @@ namespace Cairn.Monitor.Leadership;
 /// so this confirmation barely delays failover. If the leader cannot reach the host, reports from two hosts are
 /// required instead.
 /// </summary>
-internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, TimeProvider time)
+internal sealed class OsdExitVerifier(LeaderState leaderState, Action wakeLeaderTasks, TimeProvider time)
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
@@ -28,6 +28,7 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, Time
             return;
         }
 
+        // The report is outdated if the OSD has since been marked down or has restarted.
         OsdState? osd = map.GetOsd(report.Osd);
         if (osd is null || !osd.Up || osd.UpFrom != report.UpFrom)
         {
@@ -39,6 +40,7 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, Time
             return;
         }
 
+        // Several peers report the same exit, but one connection attempt at a time is enough.
         if (!_inProgress.TryAdd(report.Osd, true))
         {
             return;
@@ -53,7 +55,7 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wake, Time
         catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionRefused)
         {
             leaderState.AddFailureReport(map, report with { Kind = FailureKind.ExitConfirmed });
-            wake();
+            wakeLeaderTasks();
         }
         catch (Exception e) when (e is SocketException or OperationCanceledException)
         {

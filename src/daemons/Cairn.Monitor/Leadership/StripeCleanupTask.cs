@@ -41,6 +41,9 @@ internal sealed class StripeCleanupTask(
         }
     }
 
+    /// <summary>
+    /// Cleans all pools concurrently. A failure in one pool is logged, and does not affect the others.
+    /// </summary>
     private async Task CleanAllPoolsAsync(CancellationToken cancellationToken)
     {
         // The client connects to every OSD, so it is not kept between passes.

@@ -31,6 +31,10 @@ internal sealed class DivergentLogHandler(
 
     private readonly LogThrottle _logThrottle = new();
 
+    /// <summary>
+    /// Watches for a leader whose log conflicts with this monitor's. This monitor resets itself if the OSDs have the
+    /// leader's history, and otherwise logs advice for the administrator.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         using PeriodicTimer timer = new(PollInterval, time);
@@ -47,6 +51,8 @@ internal sealed class DivergentLogHandler(
                 continue;
             }
 
+            // While the histories differ, this monitor must not help reelect that leader, and its own maps may be the
+            // wrong ones.
             node.DenyVotesTo(leader);
             leaders.DisconnectSubscribers();
 

@@ -47,7 +47,8 @@ internal sealed class MembershipProber(
     }
 
     /// <summary>
-    /// Queries the other monitors, and acts if the newest monitor map does not list this one as a member.
+    /// Queries the other monitors, and acts if the newest monitor map does not list this one as a member: a joining
+    /// monitor fetches the state, one that was removed or replaced exits, and any other logs a warning.
     /// </summary>
     private async Task CheckMembershipAsync(CancellationToken stop)
     {
@@ -60,20 +61,18 @@ internal sealed class MembershipProber(
 
         MonitorMap newest = members.Newest;
         MonitorEntry self = members.Self.ToEntry();
-        if (newest.Version == 0 || newest.FindMember(settings.Name) == self)
+        bool isMembershipKnown = newest.Version != 0;
+        bool isListedAsMember = newest.FindMember(settings.Name) == self;
+        if (!isMembershipKnown || isListedAsMember)
         {
             return;
         }
 
-        // This is the entry with this monitor's name and another address, if any. While a monitor moves, it is briefly
-        // listed only as joining.
-        MonitorEntry? elsewhere = newest.FindMember(settings.Name);
-        if (elsewhere is null && !node.IsNew)
-        {
-            elsewhere = newest.FindJoining(settings.Name);
-        }
-
+        MonitorEntry? sameNameEntry = FindEntryWithOwnName(newest);
         MonitorEntry? stored = members.Local.FindMember(settings.Name);
+
+        // A new monitor that was once listed as joining must exit if its entry disappears, instead of waiting to be
+        // added.
         if (node.IsNew && members.Local.FindJoining(settings.Name) == self)
         {
             _wasJoining = true;
@@ -84,19 +83,33 @@ internal sealed class MembershipProber(
             _wasJoining = true;
             await FetchStateIfBehindAsync(peers, replies, stop);
         }
-        else if (elsewhere is null)
+        else if (sameNameEntry is null)
         {
             HandleNotListed(newest, self);
         }
         else if (WasReplaced(stored, self))
         {
-            ExitAsReplaced(elsewhere, self);
+            ExitAsReplaced(sameNameEntry, self);
         }
         else
         {
+            // This monitor's address has changed, and the map still has the old one.
             bool hasQuorum = replies.Any(static reply => reply is { HasLeader: true });
-            WarnAboutAddressMismatch(elsewhere, self, hasQuorum);
+            WarnAboutAddressMismatch(sameNameEntry, self, hasQuorum);
         }
+    }
+
+    /// <summary>Returns the entry that has this monitor's name, at any address, or null if there is none.</summary>
+    private MonitorEntry? FindEntryWithOwnName(MonitorMap monitors)
+    {
+        MonitorEntry? member = monitors.FindMember(settings.Name);
+        if (member is null && !node.IsNew)
+        {
+            // While a monitor moves to another address, it is briefly listed only as joining.
+            return monitors.FindJoining(settings.Name);
+        }
+
+        return member;
     }
 
     /// <summary>
@@ -197,17 +210,19 @@ internal sealed class MembershipProber(
                 .GetClient(leader)
                 .GetState(new GetStateRequest(), cancellationToken: stop);
             using MemoryStream snapshot = new();
-            StatePart? first = null;
+
+            // Only the first part carries the snapshot's log index and term.
+            StatePart? firstPart = null;
             await foreach (StatePart part in call.ResponseStream.ReadAllAsync(stop))
             {
-                first ??= part;
+                firstPart ??= part;
                 part.Data.WriteTo(snapshot);
             }
 
-            if (first is not null)
+            if (firstPart is not null)
             {
-                await node.InstallSnapshotAsync(snapshot.ToArray(), (long)first.Index, (long)first.Term, stop);
-                MonitorLog.StateFetched(logger, leader.Name, (long)first.Index);
+                await node.InstallSnapshotAsync(snapshot.ToArray(), (long)firstPart.Index, (long)firstPart.Term, stop);
+                MonitorLog.StateFetched(logger, leader.Name, (long)firstPart.Index);
             }
         }
         catch (RpcException e)

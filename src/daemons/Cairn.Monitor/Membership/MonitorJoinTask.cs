@@ -44,13 +44,17 @@ internal sealed class MonitorJoinTask(
     public IReadOnlyDictionary<string, string> PendingReasons { get; private set; } =
         ImmutableSortedDictionary<string, string>.Empty;
 
+    /// <summary>
+    /// While this monitor is the leader, periodically commits the addresses from 'cairn-mon set-addresses' or, if there
+    /// are none, admits a joining monitor.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         using PeriodicTimer timer = new(PollInterval, time);
         while (await timer.WaitForNextTickAsync(stop))
         {
             MonitorMap monitors = members.Local;
-            bool isRelocated = HasUncommittedAddresses();
+            bool hasUncommittedAddresses = HasUncommittedAddresses();
             if (!node.IsLeader)
             {
                 continue;
@@ -58,7 +62,7 @@ internal sealed class MonitorJoinTask(
 
             try
             {
-                if (isRelocated)
+                if (hasUncommittedAddresses)
                 {
                     await CommitAddressesAsync(monitors, stop);
                 }
@@ -140,6 +144,7 @@ internal sealed class MonitorJoinTask(
         PendingReasons = pendingReasons;
     }
 
+    /// <summary>Probes a joining monitor to determine whether it can become a member.</summary>
     /// <returns>The reason why the monitor cannot join yet, or null if it is running and has caught up.</returns>
     private async Task<string?> GetNotReadyReasonAsync(MonitorPeer joiner, CancellationToken stop)
     {
@@ -165,7 +170,9 @@ internal sealed class MonitorJoinTask(
             return "its release does not support the cluster's feature level; upgrade it";
         }
 
-        if (reply.LastEntry == 0 || reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex)
+        bool hasEmptyLog = reply.LastEntry == 0;
+        bool isFarBehind = reply.LastEntry + MembershipProber.MaxLag < (ulong)node.CommitIndex;
+        if (hasEmptyLog || isFarBehind)
         {
             return "it is still synchronizing";
         }

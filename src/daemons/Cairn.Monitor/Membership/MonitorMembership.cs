@@ -109,12 +109,13 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
         OsdMap? map = feed.State.Map;
         if (peer.Name.Type == EntityType.Osd && map is not null)
         {
-            // If a revoked OSD is also missing from the map or destroyed, that is the reason that is reported.
-            string? osdReason = CertificateValidator.GetRefusalReason(peer.Name, map);
-            if (osdReason is not null)
+            // An OSD that is missing from the map or destroyed is rejected only if it has been revoked too. The reason
+            // then names the OSD's state instead of the revocation.
+            string? missingOrDestroyedReason = CertificateValidator.GetRefusalReason(peer.Name, map);
+            if (missingOrDestroyedReason is not null)
             {
                 bool isRevoked = peer.GetRevocationReason(map) is not null;
-                return isRevoked ? osdReason : null;
+                return isRevoked ? missingOrDestroyedReason : null;
             }
         }
 

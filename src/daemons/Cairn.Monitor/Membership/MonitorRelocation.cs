@@ -102,6 +102,10 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         };
     }
 
+    /// <summary>
+    /// Moves the monitors that are named in a comma-separated list of NAME=HOST to their new hosts. They keep their
+    /// ports, and the other monitors keep their addresses.
+    /// </summary>
     private static MonitorRelocation Create(MonitorMap current, string hosts, MonitorPeer self)
     {
         if (current.Version == 0)
@@ -130,6 +134,8 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         }
 
         MonitorPeer.RequireDistinctAddresses(peers.Values);
+
+        // This monitor listens on the addresses in its configuration file, so the list must agree with that file.
         if (peers.TryGetValue(self.Name, out MonitorPeer? listed) && listed != self)
         {
             throw new MonitorStartupException(

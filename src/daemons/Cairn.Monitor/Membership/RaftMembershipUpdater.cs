@@ -23,11 +23,15 @@ internal sealed class RaftMembershipUpdater(
 
     private readonly LogThrottle _unresolvedLogThrottle = new();
 
+    /// <summary>Updates Raft's member list whenever the monitor map changes, until the monitor stops.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         while (true)
         {
+            // The epoch is read before the membership, so that the wait below cannot miss a change in between.
             Maps.Epoch epoch = feed.State.Epoch;
+
+            // A new monitor may have no state of its own, so it uses the membership that the others have reported.
             MonitorMap wanted = node.IsNew ? members.Newest : members.Local;
             if (wanted.Version != node.MembersVersion)
             {
@@ -39,6 +43,7 @@ internal sealed class RaftMembershipUpdater(
             }
             else if (node.IsNew)
             {
+                // A report from another monitor does not advance the local epoch, so a new monitor has to poll.
                 await Task.Delay(NewMonitorPollInterval, time, stop);
             }
             else

@@ -157,6 +157,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                 return NormalVersion;
             }
 
+            // A monitor that was not eligible when it became a candidate stays unelectable for that entire term.
             IPersistentState raft = this;
             bool hasForfeitedTerm = raft.Term == Volatile.Read(ref _forfeitedTerm);
             if (hasForfeitedTerm || !CanBecomeLeader())
@@ -227,6 +228,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     public async ValueTask CommitUpToLastMembershipChangeAsync(CancellationToken token)
     {
         long firstUncommitted = LastCommittedEntryIndex + 1;
+
+        // This becomes the index just before the last uncommitted membership change. It stays 0 if there is none.
         long impliedCommitIndex = 0;
         if (firstUncommitted <= LastEntryIndex)
         {
@@ -284,12 +287,14 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         CancellationToken token
     )
     {
+        // A heartbeat carries no entries, so there is nothing to flush.
         if (entries.RemainingCount == 0)
         {
             await base.AppendAsync(entries, startIndex, skipCommitted, token);
             return;
         }
 
+        // All entries are received completely before any is written, because DotNext would accept a truncated one.
         List<BufferedLogEntry> buffered = [];
         while (await entries.MoveNextAsync())
         {
@@ -300,13 +305,13 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         await WriteAndFlushAsync(() => AppendMissingEntriesAsync(buffered, startIndex, skipCommitted, token), token);
 
         // A membership change implies that all earlier entries are committed. See CommitUpToLastMembershipChangeAsync.
-        int lastChange = buffered.FindLastIndex(static entry => entry.CommandId == MembershipChangeCommandId);
-        if (lastChange < 0)
+        int lastMembershipChange = buffered.FindLastIndex(static entry => entry.CommandId == MembershipChangeCommandId);
+        if (lastMembershipChange < 0)
         {
             return;
         }
 
-        long impliedCommitIndex = startIndex + lastChange - 1;
+        long impliedCommitIndex = startIndex + lastMembershipChange - 1;
         if (impliedCommitIndex > LastCommittedEntryIndex)
         {
             await CommitAsync(impliedCommitIndex, token);
@@ -405,7 +410,10 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         await base.AppendAsync(entry, index, token);
     }
 
-    /// <summary>Rejects entries from a leader that lacks entries which were acknowledged here.</summary>
+    /// <summary>
+    /// Rejects entries from a leader that lacks entries which were acknowledged here. The outcome is also recorded in
+    /// <see cref="HasDiverged"/>.
+    /// </summary>
     /// <exception cref="IOException">The leader lacks such entries.</exception>
     private async Task ValidateAgainstCommittedAsync(
         List<BufferedLogEntry> entries,
@@ -413,10 +421,11 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         CancellationToken token
     )
     {
-        long last = Math.Min(LastCommittedEntryIndex, startIndex + entries.Count - 1);
-        if (startIndex <= last)
+        // Only those of the leader's entries that are already committed here can be compared.
+        long lastToCompare = Math.Min(LastCommittedEntryIndex, startIndex + entries.Count - 1);
+        if (startIndex <= lastToCompare)
         {
-            using LogEntryReader committed = await ReadAsync(startIndex, last, token);
+            using LogEntryReader committed = await ReadAsync(startIndex, lastToCompare, token);
             foreach (WalEntry entry in committed)
             {
                 if (entry.IsSnapshot)
@@ -424,6 +433,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                     continue;
                 }
 
+                // In Raft, two entries at the same index are the same exactly if their terms are.
                 BufferedLogEntry leaderEntry = entries[(int)(entry.Index - startIndex)];
                 if (entry.Term != leaderEntry.Term)
                 {
@@ -457,6 +467,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     {
         // The committed entries were already compared by ValidateAgainstCommittedAsync.
         int matching = (int)Math.Clamp(LastCommittedEntryIndex + 1 - startIndex, 0, entries.Count);
+
+        // The rest are compared by term, as far as both logs have them.
         long firstToCompare = startIndex + matching;
         long lastToCompare = Math.Min(LastEntryIndex, startIndex + entries.Count - 1);
         if (firstToCompare > lastToCompare)
@@ -503,6 +515,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
             await write();
             long last = LastEntryIndex;
             await FlushAsync(token);
+
+            // Any entries that were being overwritten are on disk now, so a restart must no longer truncate them.
             if (_overwriteMarker.First > 0)
             {
                 _overwriteMarker.Clear();
@@ -526,6 +540,10 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     {
         public bool LogEntryMetadataOnly => follower.LogEntryMetadataOnly;
 
+        /// <summary>
+        /// Sends the entries to the follower and returns its reply. If they include a snapshot, the reply is changed so
+        /// that it does not count toward a commit.
+        /// </summary>
         public async ValueTask<TResult> ReadAsync<TEntry, TList>(
             TList entries,
             long? snapshotIndex,
@@ -540,6 +558,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
                 return result;
             }
 
+            // This is the only result that DotNext counts toward a commit.
             if (reply.Value.Result != HeartbeatResult.ReplicatedWithLeaderTerm)
             {
                 return result;

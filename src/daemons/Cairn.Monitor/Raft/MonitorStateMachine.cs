@@ -19,7 +19,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     private readonly Action<Exception> _onFailure;
 
     private volatile MonitorState _state = MonitorState.Empty;
-    private long _sinceSnapshot;
+    private long _entriesSinceSnapshot;
 
     /// <param name="applied">Called in log order, after <see cref="State"/> reflects the entry. Must not block.</param>
     /// <param name="onFailure">
@@ -45,9 +45,11 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
     /// <summary>The index of the last applied entry.</summary>
     public long AppliedIndex { get; private set; }
 
+    /// <summary>Applies a committed log entry to the state.</summary>
     /// <returns>Whether DotNext should take a snapshot now.</returns>
     protected override async ValueTask<bool> ApplyAsync(LogEntry entry, CancellationToken token)
     {
+        // The payload is copied only if it is not already available in memory.
         if (!entry.TryGetPayload(out ReadOnlySequence<byte> payload))
         {
             byte[] content = await entry.ToByteArrayAsync(token: token);
@@ -71,13 +73,13 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         }
 
         LastApplied = new AppliedState(_state, entry.Index, entry.Term);
-        _sinceSnapshot++;
-        if (_sinceSnapshot < SnapshotIntervalEntries)
+        _entriesSinceSnapshot++;
+        if (_entriesSinceSnapshot < SnapshotIntervalEntries)
         {
             return false;
         }
 
-        _sinceSnapshot = 0;
+        _entriesSinceSnapshot = 0;
         return true;
     }
 
@@ -140,7 +142,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         UnsupportedFeatureLevelException.ThrowIfNewer(restored.ActiveFeatureLevel, SupportedFeatureLevel);
 
         _state = restored;
-        _sinceSnapshot = 0;
+        _entriesSinceSnapshot = 0;
         _applied(new AppliedEntry(restored, [], []));
     }
 }

@@ -92,6 +92,7 @@ internal sealed class Proposer(
     /// </exception>
     public async Task<ChangeResult> ProposeAsync(Change change, CancellationToken cancellationToken)
     {
+        // The cluster log shows who sent each command. One without a sender comes from this monitor itself.
         if (change.Command is { } command)
         {
             change.Sender ??= new Sender { Entity = Name };
@@ -101,6 +102,8 @@ internal sealed class Proposer(
         Proposal proposal = new(change);
         if (change.Command is not null && IsLarge(change.Command))
         {
+            // A sender may have only one large command pending, so that it cannot delay the others. EnqueueLargeAsync
+            // releases the gate in the background, even if this call is canceled.
             SemaphoreSlim gate = _largeCommandGates.GetOrAdd(change.Sender.Entity, static _ => new SemaphoreSlim(1, 1));
             await gate.WaitAsync(cancellationToken);
             _ = EnqueueLargeAsync(proposal, gate);
@@ -122,11 +125,13 @@ internal sealed class Proposer(
             batch.Clear();
             TakePendingProposals(batch);
 
+            // The leader refuses changes while its map history is incomplete. On any other monitor, the batch fails
+            // when it is replicated.
             bool isLeader = leadTerm() != 0;
             string? refusalReason = isLeader ? await GetRefusalReasonAsync(stop) : null;
             if (refusalReason is not null)
             {
-                RefuseProposals(batch, refusalReason);
+                RefuseAndRemoveProposals(batch, refusalReason);
                 if (batch.Count == 0)
                 {
                     continue;
@@ -154,7 +159,7 @@ internal sealed class Proposer(
     }
 
     /// <summary>Refuses the proposals and removes them from the batch, except those that resolve the refusal.</summary>
-    private void RefuseProposals(List<Proposal> batch, string reason)
+    private void RefuseAndRemoveProposals(List<Proposal> batch, string reason)
     {
         // ResolvesRefusal is called only once for each proposal, because its result may change between calls.
         Proposal[] refused = [.. batch.Where(proposal => !ResolvesRefusal(proposal.Change))];
@@ -198,12 +203,13 @@ internal sealed class Proposer(
     /// </summary>
     private async Task ProposeBatchAsync(List<Proposal> batch, CancellationToken stop)
     {
+        // A membership change can begin only after the previous one has taken effect.
         if (batch.Exists(static proposal => MembershipChangeClassifier.IsMembershipChange(proposal.Change)))
         {
             bool isStable = await TryWaitForStableMembershipAsync(batch, stop);
             if (!isStable)
             {
-                return;
+                return; // The wait has already failed the proposals.
             }
         }
 
@@ -212,13 +218,11 @@ internal sealed class Proposer(
         AppliedEntry trial;
         try
         {
-            trial = RunTrial(before, entry);
+            trial = ApplyAsTrial(before, entry);
         }
         catch (Exception exception) when (batch.Count == 1)
         {
-            MonitorLog.ChangeApplyFailed(logger, entry.Changes[0].KindCase, exception);
-            string message = $"internal error: the monitors cannot apply this change: {exception.Message}";
-            batch[0].Complete(ChangeResult.Refused(ErrorCode.Internal, message));
+            RefuseAsInternalError(batch[0], entry.Changes[0].KindCase, exception);
             return;
         }
         catch (Exception)
@@ -234,6 +238,14 @@ internal sealed class Proposer(
 
         ProposalBatch proposals = new([.. batch], before, trial, leadTerm());
         await ReplicateAsync(entry, proposals, stop);
+    }
+
+    /// <summary>Logs and refuses a change whose trial run has thrown an exception.</summary>
+    private void RefuseAsInternalError(Proposal proposal, Change.KindOneofCase kind, Exception exception)
+    {
+        MonitorLog.ChangeApplyFailed(logger, kind, exception);
+        string message = $"internal error: the monitors cannot apply this change: {exception.Message}";
+        proposal.Complete(ChangeResult.Refused(ErrorCode.Internal, message));
     }
 
     private LogEntry CreateEntry(List<Proposal> batch)
@@ -253,13 +265,17 @@ internal sealed class Proposer(
     /// Applies the entry without publishing the result. If <see cref="ExpensiveCommandFilter"/> replaces commands in
     /// the entry, the result is that of the modified entry.
     /// </summary>
-    private static AppliedEntry RunTrial(MonitorState before, LogEntry entry)
+    private static AppliedEntry ApplyAsTrial(MonitorState before, LogEntry entry)
     {
         AppliedEntry trial = before.Apply(entry);
         bool wasModified = ExpensiveCommandFilter.ReplaceRefusedCommands(entry, trial.Results);
         return wasModified ? before.Apply(entry) : trial;
     }
 
+    /// <summary>
+    /// Waits until the previous membership change has taken effect. If this monitor loses its leadership or the wait
+    /// times out, the batch's proposals fail.
+    /// </summary>
     /// <returns>True if a membership change can begin. If false, all proposals of the batch have been failed.</returns>
     private async Task<bool> TryWaitForStableMembershipAsync(List<Proposal> batch, CancellationToken stop)
     {
@@ -309,10 +325,14 @@ internal sealed class Proposer(
         }
     }
 
-    /// <summary>Replicates the entry, and fails its proposals unless applying it has completed them.</summary>
+    /// <summary>
+    /// Commits the entry through Raft. Applying it completes its proposals; if that does not happen, this method fails
+    /// them.
+    /// </summary>
     private async Task ReplicateAsync(LogEntry entry, ProposalBatch proposals, CancellationToken stop)
     {
-        if (proposals.Term == 0)
+        bool isLeader = proposals.Term != 0;
+        if (!isLeader)
         {
             proposals.Fail(new NotRaftLeaderException("this monitor is not the leader"));
             return;
@@ -331,10 +351,11 @@ internal sealed class Proposer(
             };
             await cluster.ReplicateAsync(raftEntry, limit.Token);
 
-            // The entry is applied by now, so its proposals are complete. If they are not, another leader's entry has
-            // replaced it.
+            // Normally the entry has been applied and its proposals are complete, so failing them has no effect. They
+            // are still pending only if another leader's entry has replaced this one.
             proposals.Fail(new NotRaftLeaderException("the entry was discarded by a new leader"));
 
+            // If another entry follows, replicating it notifies the followers of this commit.
             bool hasMoreProposals = _pending.Reader.TryPeek(out _);
             if (!hasMoreProposals)
             {

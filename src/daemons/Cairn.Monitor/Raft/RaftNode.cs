@@ -119,6 +119,9 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         _log.LastAppliedIndex >= _log.LastCommittedEntryIndex
         && _membersVersion == GetMembershipVersion(StateMachine.State);
 
+    /// <summary>
+    /// Recovers the state from the snapshot and the log, and creates a node that has not been started yet.
+    /// </summary>
     public static async Task<RaftNode> CreateAsync(
         RaftSettings settings,
         EntityIdentity identity,
@@ -129,6 +132,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     {
         await machine.RestoreAsync(cancellationToken);
         DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
+
+        // A new monitor starts with no candidates to vote for. Null allows any candidate.
         log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
         await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
 
@@ -139,7 +144,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             identity.Time,
             cancellationToken
         );
-        if (peers.Count == 1 && peers.ContainsKey(self))
+        bool isOnlyMonitor = peers.Count == 1 && peers.ContainsKey(self);
+        if (isOnlyMonitor)
         {
             // A single monitor becomes the leader without an election. It needs a new term, or its entries could be
             // mistaken for an earlier leader's.
@@ -154,6 +160,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
         {
             ColdStart = false,
+            // A new monitor does not stand for election until it has caught up with the others.
             Standby = settings.IsNew && peers.Count > 1,
             LowerElectionTimeout = lowerTimeoutMs,
             UpperElectionTimeout = upperTimeoutMs,
@@ -264,6 +271,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         {
             // The old members stay known until the change takes effect, because Raft still communicates with them.
             _peers = _peers.SetItems(peers);
+
+            // Raft applies the new list in the background, so this method polls until it has done so.
             await _members.SetAsync(peers.Keys, cancellationToken);
             while (!MatchesRaftMembership(peers))
             {
@@ -307,6 +316,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     public async Task TransferLeadershipAsync(CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(HandoverTimeout, _time, cancellationToken);
+
+        // This flag keeps this monitor from winning the election that follows.
         _isHandingOver = true;
         try
         {
@@ -354,6 +365,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         );
         try
         {
+            // The read barrier contacts a quorum, and waits until all committed entries have been applied.
             await Cluster.ApplyReadBarrierAsync(token: leadership.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
@@ -441,6 +453,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         Dictionary<EndPoint, MonitorPeer> peers = [];
         foreach (MonitorPeer peer in members)
         {
+            // The number of peers so far makes each placeholder address unique.
             EndPoint endPoint;
             try
             {

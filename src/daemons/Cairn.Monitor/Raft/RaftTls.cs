@@ -61,7 +61,7 @@ internal sealed class RaftTls
     /// </remarks>
     public List<EntityName> CloseRevokedConnections(OsdMap map)
     {
-        List<EntityName> outgoing = [];
+        List<EntityName> outgoingPeers = [];
         lock (_gate)
         {
             foreach (OpenConnection connection in _open)
@@ -77,14 +77,14 @@ internal sealed class RaftTls
                 }
                 else
                 {
-                    outgoing.Add(connection.Peer.Name);
+                    outgoingPeers.Add(connection.Peer.Name);
                 }
             }
 
             _open.RemoveAll(connection => connection.IsRevoked(map));
         }
 
-        return outgoing;
+        return outgoingPeers;
     }
 
     /// <summary>
@@ -110,6 +110,8 @@ internal sealed class RaftTls
                 return false;
             }
 
+            // Raft does not report when it closes a connection, so those whose streams have been collected are dropped
+            // here.
             _open.RemoveAll(static connection => !connection.Stream.TryGetTarget(out _));
 
             WeakReference<SslStream> weakStream = new((SslStream)stream);

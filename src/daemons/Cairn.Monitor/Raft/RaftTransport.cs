@@ -69,6 +69,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         return ValueTask.FromResult<IConnectionListener>(new Listener(socket, endpoint, authenticated));
     }
 
+    /// <summary>Accepts connections until the listener is disposed, and authenticates each in the background.</summary>
     private async Task AcceptAllAsync(Socket listener, ChannelWriter<ConnectionContext> authenticated)
     {
         while (true)
@@ -102,6 +103,8 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
         try
         {
             connection = new RaftConnection(socket);
+
+            // The pool limits the handshakes in progress. It closes this socket if it needs room for another.
             using (_handshakes.Add(connection.RemoteEndPoint, socket.Dispose))
             {
                 await Task.Yield(); // The handshake must not occupy the accept loop.
@@ -111,7 +114,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
 
             if (authenticated.TryWrite(connection))
             {
-                return;
+                return; // The listener now owns the connection.
             }
         }
         catch (Exception e)
@@ -119,6 +122,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
             log.Write(connection?.RemoteEndPoint, DescribeHandshakeFailure(e, socket));
         }
 
+        // The handshake has failed, or the listener has been closed.
         connection?.Dispose();
         socket.Dispose();
     }

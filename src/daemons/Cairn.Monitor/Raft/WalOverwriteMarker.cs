@@ -30,30 +30,33 @@ internal sealed class WalOverwriteMarker(string directory)
     public static void TruncateIfInterrupted(string directory)
     {
         WalOverwriteMarker marker = new(directory);
-        long first = marker.ReadFirstFromDisk();
-        if (first == 0)
+        long firstOverwritten = marker.ReadFirstFromDisk();
+        if (firstOverwritten == 0)
         {
-            return;
+            return; // No overwrite was in progress.
         }
 
-        string path = Path.Combine(directory, "checkpoint");
-        byte[] checkpoint = File.ReadAllBytes(path);
+        string checkpointPath = Path.Combine(directory, "checkpoint");
+        byte[] checkpoint = File.ReadAllBytes(checkpointPath);
         bool isSupported =
             checkpoint.Length == CheckpointBytes
             && BinaryPrimitives.ReadInt32LittleEndian(checkpoint) == CheckpointVersion;
         if (!isSupported)
         {
             throw new IOException(
-                $"cannot recover from an interrupted overwrite of the log at entry {first}: "
-                    + $"{path} is corrupt or has an unsupported format version (expected {CheckpointVersion})"
+                $"cannot recover from an interrupted overwrite of the log at entry {firstOverwritten}: "
+                    + $"{checkpointPath} is corrupt or has an unsupported format version (expected {CheckpointVersion})"
             );
         }
 
-        long committed = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(CommitIndexOffset));
-        long last = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
-        if (committed < first && first <= last)
+        long commitIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(CommitIndexOffset));
+        long lastIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
+
+        // Lowering the checkpoint's last index truncates the log. That is skipped if the entry has since been
+        // committed, or if the log already ends before it.
+        if (commitIndex < firstOverwritten && firstOverwritten <= lastIndex)
         {
-            WriteDurably(path, LastIndexOffset, first - 1);
+            WriteDurably(checkpointPath, LastIndexOffset, firstOverwritten - 1);
         }
 
         marker.Clear();

@@ -26,10 +26,15 @@ internal static class BackupFile
     private const string Version = "1";
     private const int MaxHeaderLength = 200;
 
+    /// <summary>
+    /// Encodes a backup without past maps and command results, and with its secrets sealed for the recovery key.
+    /// </summary>
     /// <param name="state">The state, which must have a map.</param>
     public static byte[] Encode(MonitorState state, DateTimeOffset createdAt)
     {
         OsdMap map = state.Map!;
+
+        // The monitors' own secrets are recovery keys, and are left out.
         using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
         IEnumerable<Secret> sealedSecrets = state
             .Secrets.Without(SecretStore.Monitors)
@@ -50,11 +55,14 @@ internal static class BackupFile
         return [.. Encoding.ASCII.GetBytes(header), .. snapshot];
     }
 
+    /// <summary>Verifies a backup's header and checksum, and decodes the state.</summary>
     /// <param name="name">The file's name, for messages.</param>
     /// <returns>The state, whose secrets are still sealed.</returns>
     /// <exception cref="MonitorStartupException">The file is not a backup, or is incomplete.</exception>
     public static MonitorState Decode(ReadOnlySpan<byte> file, string name)
     {
+        // The first line starts with the kind of file, the format version and the checksum. The snapshot follows that
+        // line.
         ReadOnlySpan<byte> start = file[..Math.Min(file.Length, MaxHeaderLength)];
         int headerLength = start.IndexOf((byte)'\n');
         string[] words = headerLength < 0 ? [] : Encoding.ASCII.GetString(file[..headerLength]).Split(' ');

@@ -71,6 +71,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             targets.Select(osd => TryGetNewestMapIdAsync(osd.Address, cancellationToken))
         );
 
+        // The newest OSD comes first, so that the maps are normally fetched only once.
         var newestFirst = targets.Zip(replies).OrderByDescending(static pair => pair.Second?.Epoch);
         foreach ((OsdAdminEndpoint osd, GetNewestMapReply? reply) in newestFirst)
         {
@@ -79,9 +80,10 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
                 continue;
             }
 
-            uint newestEpoch = Newest?.Newest.Epoch.Value ?? 0;
-            if (reply.Epoch <= newestEpoch)
+            uint newestFetchedEpoch = Newest?.Newest.Epoch.Value ?? 0;
+            if (reply.Epoch <= newestFetchedEpoch)
             {
+                // This OSD has nothing newer, so only the version of its map is recorded.
                 _found[osd.Name] = new MapVersion(new Epoch(reply.Epoch), reply.Digest);
                 continue;
             }
@@ -103,6 +105,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             .Where(name => !skipped.Contains(name))
             .ToDictionary(static name => name, name => GetOsdOption(name, "osd_data"));
 
+        // A running OSD is queried at the address that it has stored in its data directory.
         List<OsdAdminEndpoint> endpoints = [];
         foreach ((string name, string directory) in directories)
         {
@@ -115,6 +118,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
 
         await QueryOsdsAsync(endpoints, cancellationToken);
 
+        // An OSD that did not respond is presumably stopped, so its store is read directly.
         foreach ((string name, string directory) in directories)
         {
             if (!_found.ContainsKey(name))

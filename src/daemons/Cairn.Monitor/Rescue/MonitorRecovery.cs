@@ -38,7 +38,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     {
         RequireSameCluster(saved);
 
-        using DataDirectoryLock? directoryLock = LockDirectory();
+        // A data directory may exist, but it must not contain a map.
+        using DataDirectoryLock? directoryLock = LockDirectoryIfExists();
         OfflineMonitorStore existing = OfflineMonitorStore.Empty;
         if (directoryLock is not null)
         {
@@ -60,14 +61,18 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         RequireRecoveryKey(plan.Map);
         RequireClientSecrets(plan);
 
+        // A missing directory is created only after all checks, so that a refused command leaves nothing behind.
         using DataDirectoryLock? newLock = directoryLock is null ? CreateAndLockDirectory() : null;
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 
     /// <summary>Makes a monitor that still has its data directory the only monitor.</summary>
+    /// <param name="isConfirmed">
+    /// Whether the administrator has accepted that changes may be lost. If not, the checks run and nothing is changed.
+    /// </param>
     public async Task PromoteAsync(bool isConfirmed, CancellationToken cancellationToken)
     {
-        using DataDirectoryLock? directoryLock = LockDirectory();
+        using DataDirectoryLock? directoryLock = LockDirectoryIfExists();
         if (directoryLock is null)
         {
             throw new MonitorStartupException(
@@ -191,7 +196,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     }
 
     /// <returns>The lock, or null if the data directory does not exist.</returns>
-    private DataDirectoryLock? LockDirectory()
+    private DataDirectoryLock? LockDirectoryIfExists()
     {
         if (!Directory.Exists(_dataDirectory))
         {
@@ -235,6 +240,10 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
     }
 
+    /// <summary>
+    /// Searches the OSDs for the newest map, plans the recovery from that map and the saved state, and prints what was
+    /// found. It fails if there is no map to continue from, or if another monitor is running.
+    /// </summary>
     private async Task<MonitorRecoveryPlan> CreatePlanAsync(MonitorState saved, CancellationToken cancellationToken)
     {
         using EntityIdentity identity = EntityIdentity.Load(
@@ -285,6 +294,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         await mapFinder.QueryOsdsAsync(sources.Osds.Select(ParseOsdOption), cancellationToken);
         await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
 
+        // The remaining OSDs are looked up in the newer of two maps: the newest one found so far, and the saved one.
         OsdMap? newest = mapFinder.Newest?.Newest;
         if (newest is null || newest.Epoch < saved.Epoch)
         {
@@ -361,6 +371,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
     }
 
+    /// <summary>
+    /// Prints which map each OSD has, and warns of what the recovery could not determine or preserve.
+    /// </summary>
     private void PrintSearchResults(MonitorRecoveryPlan plan, LatestMapFinder mapFinder)
     {
         foreach ((string where, MapVersion map) in mapFinder.Found)
@@ -401,6 +414,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         }
     }
 
+    /// <summary>
+    /// Replaces the data directory's contents with the planned state, and prints the administrator's next steps.
+    /// </summary>
     private async Task WriteStateAsync(
         OfflineMonitorStore existing,
         MonitorRecoveryPlan plan,

@@ -62,11 +62,14 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     )
     {
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
+
+        // The new log starts beyond the end of any lost log, whose length is estimated from the map epoch.
         long index = Math.Max(Index + 1, state.Epoch.Value * MaxEntriesPerEpoch);
 
         // The term is derived from the clock, so that it is higher than that of any old monitor.
         long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * MaxTermsPerMillisecond);
 
+        // The new directory consists of a snapshot of the state and an empty log that records the term.
         await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
         await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))
         await using (DurableRaftLog log = await DurableRaftLog.OpenAsync(staged, machine, cancellationToken))

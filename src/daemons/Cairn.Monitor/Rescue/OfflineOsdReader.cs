@@ -47,6 +47,7 @@ internal static class OfflineOsdReader
         return File.Exists(sibling) ? sibling : "cairn-osd";
     }
 
+    /// <summary>Runs a process to completion, and passes it the input on its standard input.</summary>
     /// <returns>The standard output, and the standard error if the process failed.</returns>
     private static async Task<(byte[] Output, string Errors)> RunAsync(
         ProcessStartInfo start,
@@ -63,6 +64,7 @@ internal static class OfflineOsdReader
             await process.StandardInput.WriteAsync(input);
             process.StandardInput.Close();
 
+            // Both outputs are read concurrently, so that the process cannot block on a full pipe.
             Task<string> errors = process.StandardError.ReadToEndAsync(cancellationToken);
             using MemoryStream output = new();
             await process.StandardOutput.BaseStream.CopyToAsync(output, cancellationToken);

@@ -49,6 +49,9 @@ internal sealed class StoppedMonitorCheck(EntityIdentity identity, TimeProvider 
         return error is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
     }
 
+    /// <summary>
+    /// Probes a monitor. It throws if a process is listening but cannot be queried, because that may be a monitor.
+    /// </summary>
     /// <returns>The reply, or null if the monitor did not respond.</returns>
     private async Task<ProbeReply?> TryProbeAsync(MonitorPeer monitor, CancellationToken cancellationToken)
     {

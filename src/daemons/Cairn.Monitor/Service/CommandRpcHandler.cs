@@ -45,6 +45,9 @@ internal sealed class CommandRpcHandler(
     /// <summary>The commands that have passed their safety check and may still be in flight.</summary>
     private readonly List<ApprovedCommand> _approved = [];
 
+    /// <summary>
+    /// Validates and checks a command, commits it, and returns its result or the reason for its refusal.
+    /// </summary>
     /// <param name="caller">The sender, for the daemon log and the cluster log.</param>
     /// <param name="address">The sender's address, or empty if it is unknown.</param>
     public async Task<CommandResult> SubmitAsync(
@@ -63,6 +66,7 @@ internal sealed class CommandRpcHandler(
             return invalid.ToWire();
         }
 
+        // The command is rewritten into the form in which it is logged.
         NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
         command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
@@ -75,6 +79,7 @@ internal sealed class CommandRpcHandler(
         };
         if (command.Volume is not null)
         {
+            // The random salt keeps the client from influencing the ID of a new volume.
             sender.Salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
             return await volumes.SubmitAsync(command, sender, cancellationToken);
         }
@@ -91,6 +96,9 @@ internal sealed class CommandRpcHandler(
         }
 
         Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
+
+        // If the state changes between the safety check and the commit, the command is not applied and is checked
+        // again.
         ChangeResult result;
         do
         {
@@ -109,6 +117,9 @@ internal sealed class CommandRpcHandler(
 
     private bool HasCachedResult(Command command) => feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
 
+    /// <summary>
+    /// Validates the arguments that the state machine cannot: a configuration option, or a recovery key.
+    /// </summary>
     /// <returns>The error, or null if the command's option or recovery key is valid or it has neither.</returns>
     private ChangeResult? ValidateArguments(Command command)
     {
@@ -125,7 +136,8 @@ internal sealed class CommandRpcHandler(
         {
             ByteString publicKey = command.EncryptionSet.RecoveryKey;
             using RecoveryKey? key = RecoveryKey.FromPublicKey(publicKey);
-            if (key?.PublicKey != publicKey)
+            bool isCanonicalKey = key?.PublicKey == publicKey;
+            if (!isCanonicalKey)
             {
                 return ChangeResult.Invalid("the recovery key must be a public RSA-4096 key in DER");
             }
@@ -203,13 +215,17 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
+        // IsForced returns null for a command that is not destructive, which needs no check either.
         bool needsSafetyCheck = SafetyPolicy.IsForced(command) == false;
+
+        // A client may send copies of a command through several monitors. They must all get the same result, although
+        // each is checked at a different moment.
         bool copiesShareResult = needsSafetyCheck && HasValidId(command);
 
         ChangeResult? refusal = await safety.CheckAsync(change, cancellationToken);
         if (copiesShareResult)
         {
-            return await ProposeOrJoin(change, refusal).WaitAsync(cancellationToken);
+            return await ProposeOrJoinApprovedCopy(change, refusal).WaitAsync(cancellationToken);
         }
 
         if (refusal is not null)
@@ -227,7 +243,7 @@ internal sealed class CommandRpcHandler(
     /// </summary>
     /// <param name="change">The change that contains the command.</param>
     /// <param name="refusal">The outcome of this copy's safety check, or null if it has passed.</param>
-    private Task<ChangeResult> ProposeOrJoin(Change change, ChangeResult? refusal)
+    private Task<ChangeResult> ProposeOrJoinApprovedCopy(Change change, ChangeResult? refusal)
     {
         lock (_approved)
         {
@@ -244,6 +260,7 @@ internal sealed class CommandRpcHandler(
                 return Task.FromResult(refusal);
             }
 
+            // Other copies may wait for this proposal, so it is not canceled with this caller's request.
             ByteString id = change.Command.Id;
             Task<ChangeResult> result = proposer.ProposeAsync(change, CancellationToken.None);
             _approved.Add(new ApprovedCommand(id, result));

@@ -32,6 +32,7 @@ internal sealed class HealthReportBuilder(
     TimeProvider time
 )
 {
+    /// <summary>Evaluates all health checks, and adds the time since which each has been active.</summary>
     /// <param name="isProvisional">Whether this monitor has not received all reports yet.</param>
     /// <param name="caller">The caller and the expiry of its certificate, or 0 if it did not send one.</param>
     public HealthReport Build(
@@ -50,9 +51,10 @@ internal sealed class HealthReportBuilder(
 
         HealthReport Evaluate(ClusterStats stats)
         {
+            bool hasCertificateExpiry = caller.EndsUnixMs > 0;
             HealthInput input = BuildHealthInput(state, map, pgs, stats, now) with
             {
-                Caller = caller.EndsUnixMs > 0 ? caller : null,
+                Caller = hasCertificateExpiry ? caller : null,
             };
             return HealthEvaluator.Evaluate(input);
         }
@@ -78,6 +80,9 @@ internal sealed class HealthReportBuilder(
         return ClusterMetrics.Collect(inputWithLoads, report, settings.Current.Name, statsNowMs);
     }
 
+    /// <summary>
+    /// Gathers everything that the health checks depend on. The caller holds the lock of the statistics.
+    /// </summary>
     private HealthInput BuildHealthInput(
         MonitorState state,
         OsdMap map,

@@ -28,17 +28,21 @@ internal sealed class HealthWatcher(
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     // Health is checked less often without watchers, because the leader must iterate over all PGs.
-    private const int UnwatchedPollDivisor = 5;
+    private const int TicksPerUnwatchedPoll = 5;
 
     private bool _hasPolled;
 
+    /// <summary>
+    /// Polls the cluster's health on every tick while a client is watching events, and otherwise only on every few
+    /// ticks.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         using PeriodicTimer timer = new(PollInterval, time);
         int tick = 0;
         while (await timer.WaitForNextTickAsync(stop))
         {
-            bool isUnwatchedPollDue = tick % UnwatchedPollDivisor == 0;
+            bool isUnwatchedPollDue = tick % TicksPerUnwatchedPoll == 0;
             tick++;
 
             bool isWatched = events.IsWatched;
@@ -58,10 +62,16 @@ internal sealed class HealthWatcher(
         }
     }
 
+    /// <summary>
+    /// Fetches the cluster's health, publishes what has changed since the last poll, and has the leader record it in
+    /// the cluster log.
+    /// </summary>
     private async Task PollAsync(bool isWatched, CancellationToken stop)
     {
         bool isLeader = node.IsLeader;
         HealthReport report = await GetHealthAsync(isLeader, stop);
+
+        // A monitor's exit reason is of interest only while a monitor is down.
         bool isMonitorDown = report.Checks.Any(static check => check.Code == "MON_DOWN");
         if (!isMonitorDown)
         {
@@ -75,9 +85,10 @@ internal sealed class HealthWatcher(
             PublishChange(change, isWatched, isLeader);
         }
 
+        // The first poll has no earlier one to compare with, so it does not announce a recovery.
         if (_hasPolled && !wasHealthy && history.IsHealthy)
         {
-            Publish("", HealthSeverity.HealthOk, "Cluster is now healthy");
+            Publish(code: "", HealthSeverity.HealthOk, "Cluster is now healthy");
         }
 
         _hasPolled = true;

@@ -15,7 +15,7 @@ internal sealed class LargeReplyLimiter
     private const long MaxBytesPerEntity = 16 << 20;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<EntityName, long> _bytes = [];
+    private readonly Dictionary<EntityName, long> _reservedBytes = [];
 
     /// <summary>
     /// The middleware that keeps a call's reservation until its reply has been sent. gRPC only buffers a unary reply.
@@ -36,7 +36,10 @@ internal sealed class LargeReplyLimiter
         }
     }
 
-    /// <summary>Reserves memory for a reply. Call it before the reply is serialized.</summary>
+    /// <summary>
+    /// Counts a large reply toward its receiver's limit, until <see cref="ServeAsync"/> has sent it. Call this before
+    /// the reply is serialized.
+    /// </summary>
     /// <exception cref="RpcException">Unavailable, so that the client retries.</exception>
     public void Reserve(HttpContext call, EntityName entity, int bytes)
     {
@@ -47,7 +50,7 @@ internal sealed class LargeReplyLimiter
 
         lock (_lock)
         {
-            long reserved = _bytes.GetValueOrDefault(entity);
+            long reserved = _reservedBytes.GetValueOrDefault(entity);
             if (reserved >= MaxBytesPerEntity)
             {
                 throw new RpcException(
@@ -55,7 +58,7 @@ internal sealed class LargeReplyLimiter
                 );
             }
 
-            _bytes[entity] = reserved + bytes;
+            _reservedBytes[entity] = reserved + bytes;
         }
 
         Reservation reservation = new(() => Release(entity, bytes));
@@ -66,10 +69,10 @@ internal sealed class LargeReplyLimiter
     {
         lock (_lock)
         {
-            _bytes[entity] -= bytes;
-            if (_bytes[entity] == 0)
+            _reservedBytes[entity] -= bytes;
+            if (_reservedBytes[entity] == 0)
             {
-                _bytes.Remove(entity);
+                _reservedBytes.Remove(entity);
             }
         }
     }

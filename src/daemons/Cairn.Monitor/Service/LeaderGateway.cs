@@ -109,7 +109,9 @@ internal sealed class LeaderGateway(
         bool isForwarded = IsForwarded(context);
         DateTime deadline = Min(context.Deadline, time.GetUtcNow().UtcDateTime + settings.ClientTimeout);
         using TimeoutSource limit = new(GetTimeUntil(deadline), time, context.CancellationToken);
-        string problem = "no leader";
+
+        // If the time runs out, the error quotes the reason why the last attempt failed.
+        string lastProblem = "no leader";
         try
         {
             while (true)
@@ -130,7 +132,7 @@ internal sealed class LeaderGateway(
                 }
                 catch (NotRaftLeaderException e)
                 {
-                    problem = e.Message;
+                    lastProblem = e.Message;
                 }
                 catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
                 {
@@ -140,12 +142,12 @@ internal sealed class LeaderGateway(
                 }
                 catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
                 {
-                    problem = e.Status.Detail;
+                    lastProblem = e.Status.Detail;
                 }
 
                 if (isForwarded)
                 {
-                    // The forwarding monitor will look for the leader again.
+                    // A request is never forwarded twice. The monitor that sent it will look for the leader again.
                     throw CreateUnavailableException($"mon.{settings.Name} is not the leader");
                 }
 
@@ -154,11 +156,13 @@ internal sealed class LeaderGateway(
         }
         catch (TimeoutException e)
         {
+            // This monitor is the leader, but no quorum has confirmed the change in time.
             throw CreateUnavailableException(e.Message);
         }
         catch (Exception e) when (!context.CancellationToken.IsCancellationRequested && IsCanceledOrTimedOut(e))
         {
-            throw CreateUnavailableException(Advice() ?? FormatNoQuorumError(problem));
+            // The time limit has expired, and the caller is still waiting.
+            throw CreateUnavailableException(Advice() ?? FormatNoQuorumError(lastProblem));
         }
     }
 
@@ -191,6 +195,7 @@ internal sealed class LeaderGateway(
             }
             catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e) || !IsTransient(e.StatusCode))
             {
+                // A retry would fail in the same way, so the caller answers from this monitor's own state.
                 return null;
             }
             catch (RpcException)
@@ -276,6 +281,7 @@ internal sealed class LeaderGateway(
         CancellationToken cancellationToken
     )
     {
+        // The token is read before the leader, so that a change in between cancels the call.
         CancellationToken leaderChange = node.LeaderChangeToken;
         MonitorPeer? leader = GetRemoteLeader();
         if (leader is null)
@@ -283,13 +289,13 @@ internal sealed class LeaderGateway(
             return (IsAnswered: false, default!);
         }
 
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(
+        using CancellationTokenSource callCancellation = CancellationTokenSource.CreateLinkedTokenSource(
             cancellationToken,
             leaderChange
         );
         try
         {
-            CallOptions options = CreateForwardingOptions(context, deadline, end.Token);
+            CallOptions options = CreateForwardingOptions(context, deadline, callCancellation.Token);
             TReply reply = await remote(GetClient(leader), options);
             return (IsAnswered: true, reply);
         }

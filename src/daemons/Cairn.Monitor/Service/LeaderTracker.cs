@@ -67,6 +67,10 @@ internal sealed class LeaderTracker : IDisposable
         previous.Cancel();
     }
 
+    /// <summary>
+    /// Logs and publishes a change of leader. While there is no leader, a timer periodically disconnects the map
+    /// subscribers, so that they try another monitor.
+    /// </summary>
     private void OnLeaderChanged()
     {
         long now = _time.GetUtcNow().ToUnixTimeMilliseconds();

@@ -35,18 +35,19 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     )
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
-        Epoch have = new(request.HaveEpoch);
+        Epoch subscriberEpoch = new(request.HaveEpoch);
         while (true)
         {
             // A subscriber may be ahead of this monitor while it catches up, so wait for an epoch that is new to both.
-            MonitorState state = await feed.WaitForEpochAsync(have.Next, cancellationToken);
-            MapUpdate update = BuildNextUpdate(state, have, request.Newest);
+            MonitorState state = await feed.WaitForEpochAsync(subscriberEpoch.Next, cancellationToken);
+            MapUpdate update = BuildNextUpdate(state, subscriberEpoch, request.Newest);
             await stream.WriteAsync(update, cancellationToken);
 
-            have = new Epoch(update.LastEpoch);
-            if (have == state.Epoch)
+            subscriberEpoch = new Epoch(update.LastEpoch);
+            if (subscriberEpoch == state.Epoch)
             {
-                // The stream ends only after the caller has the map with the revocation, which makes an OSD stop.
+                // Access is checked only once the subscriber is up to date. A revoked OSD must first receive the map
+                // with its revocation, which makes it stop.
                 RpcAuthorizer.Reauthorize(caller, state.Map, isMapStream: true);
             }
         }
@@ -62,12 +63,15 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         CancellationToken cancellationToken
     )
     {
+        // Only a request for a full map of a specific epoch can need a rebuild. A first epoch of 0 means the newest
+        // map.
         bool mayRebuildMap = request.FirstEpoch != 0 && !request.IncrementalsOnly;
         if (!mayRebuildMap)
         {
             return GetMaps(request);
         }
 
+        // Clients have their own queue, so that they cannot delay the start of an OSD.
         SemaphoreSlim gate = isClient ? _clientRebuilds : _daemonRebuilds;
         await gate.WaitAsync(cancellationToken);
         try
@@ -85,7 +89,10 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
         }
     }
 
-    /// <summary>Returns a range of maps. A first epoch of 0 means the newest map.</summary>
+    /// <summary>
+    /// Returns a range of maps: the first in full, unless only incrementals are requested, and the rest as
+    /// incrementals. A first epoch of 0 means the newest map.
+    /// </summary>
     public MapUpdate GetMaps(GetMapsRequest request)
     {
         MonitorState state = feed.State;
@@ -115,9 +122,9 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
             AddFullMap(update, state, first, request.Newest);
         }
 
-        Epoch from = request.IncrementalsOnly ? first : first.Next;
+        Epoch firstIncremental = request.IncrementalsOnly ? first : first.Next;
         Epoch last = new(Math.Min(request.LastEpoch, state.Epoch.Value));
-        AddIncrementals(update, state, from, last);
+        AddIncrementals(update, state, firstIncremental, last);
         return update;
     }
 

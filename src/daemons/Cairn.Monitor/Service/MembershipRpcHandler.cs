@@ -31,7 +31,10 @@ internal sealed class MembershipRpcHandler(
 
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Validates and prepares a command before it is proposed.</summary>
+    /// <summary>
+    /// Validates a command that changes the monitors, and stores the leader's observations in it. Other commands pass
+    /// unchanged.
+    /// </summary>
     /// <returns>The reason why the command is refused, or null if it can be proposed.</returns>
     /// <exception cref="NotRaftLeaderException">
     /// This monitor is the one being removed, and has transferred leadership.
@@ -87,7 +90,7 @@ internal sealed class MembershipRpcHandler(
         revoke.ReachableMonitors.Clear();
 
         string monitorOnHost = revoke.Host.Replace('.', '-');
-        string[] reachable = await WaitForOthersAsync(monitorOnHost, cancellationToken);
+        string[] reachable = await WaitForReachableMonitorsAsync(monitorOnHost, cancellationToken);
         revoke.ReachableMonitors.Add(reachable);
     }
 
@@ -95,11 +98,13 @@ internal sealed class MembershipRpcHandler(
     /// Checks that the quorum survives a member's removal, and stamps the command with the version of the member list
     /// that was checked.
     /// </summary>
+    /// <returns>The reason why the removal is refused, or null if it can be proposed.</returns>
     private async Task<(ErrorCode Code, string Message)?> PrepareRemovalAsync(
         MonRemove remove,
         CancellationToken cancellationToken
     )
     {
+        // Only the removal of a voting member can put the quorum at risk.
         if (members.Local.FindMember(remove.Name) is null)
         {
             return null;
@@ -107,13 +112,14 @@ internal sealed class MembershipRpcHandler(
 
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorMap monitors = members.Local;
-        string[] reachable = await WaitForOthersAsync(remove.Name, cancellationToken);
+        string[] reachable = await WaitForReachableMonitorsAsync(remove.Name, cancellationToken);
         string? reason = MembershipPolicy.ValidateRemoval(monitors, remove.Name, reachable);
         if (reason is not null)
         {
             return (ErrorCode.QuorumAtRisk, reason);
         }
 
+        // A leader cannot remove itself. The exception makes the request go to its successor.
         if (remove.Name == settings.Name)
         {
             await node.TransferLeadershipAsync(cancellationToken);
@@ -127,7 +133,7 @@ internal sealed class MembershipRpcHandler(
     /// <summary>
     /// Returns the reachable monitors as soon as they can keep the quorum without one monitor, or else after a timeout.
     /// </summary>
-    private async Task<string[]> WaitForOthersAsync(string leaving, CancellationToken cancellationToken)
+    private async Task<string[]> WaitForReachableMonitorsAsync(string leaving, CancellationToken cancellationToken)
     {
         long start = time.GetTimestamp();
         while (true)
@@ -145,6 +151,7 @@ internal sealed class MembershipRpcHandler(
                 return reachable;
             }
 
+            // The wait ends with an exception if this monitor is no longer the leader.
             await node.ConfirmLeadershipAsync(cancellationToken);
             await Task.Delay(ProbeInterval, time, cancellationToken);
         }
@@ -195,6 +202,8 @@ internal sealed class MembershipRpcHandler(
         {
             int length = Math.Min(PartBytes, snapshot.Length - offset);
             StatePart part = new() { Data = UnsafeByteOperations.UnsafeWrap(snapshot.Slice(offset, length)) };
+
+            // Only the first part carries the snapshot's position in the log.
             if (offset == 0)
             {
                 part.Index = (ulong)applied.Index;

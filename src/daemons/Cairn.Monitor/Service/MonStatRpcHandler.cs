@@ -25,6 +25,7 @@ internal sealed class MonStatRpcHandler(
     EntityIdentity identity
 )
 {
+    /// <summary>Describes the leader, the members and the joining monitors, as this monitor sees them.</summary>
     public MonStatReply GetMonStat()
     {
         MonitorState state = feed.State;

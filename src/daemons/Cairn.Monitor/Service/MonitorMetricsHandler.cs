@@ -65,6 +65,8 @@ internal sealed class MonitorMetricsHandler(
                 members.Others.Select(other => GetMetricsAddressAsync(other, limit.Token))
             );
             DfReply usage = await GetUsageAsync(limit.Token);
+
+            // An OSD's metrics address is part of its statistics, so the list would be incomplete without them.
             if (usage.Osds.Any(static osd => osd.Up && osd.Stat is null))
             {
                 return MetricsReply.FromError(
@@ -87,6 +89,7 @@ internal sealed class MonitorMetricsHandler(
     /// <summary>Whether an OSD should be scraped. A down OSD may return soon, unless it was marked out.</summary>
     private static bool ShouldScrape(DfReply.Types.Osd osd) => osd.Stat is not null && (osd.Up || osd.In);
 
+    /// <summary>Collects the metrics of this monitor's process, its view of the cluster, and its disk.</summary>
     private MetricPage CollectOwnMetrics()
     {
         MetricPage page = new();
@@ -101,6 +104,8 @@ internal sealed class MonitorMetricsHandler(
         AddGauge("cairn_mon_osdmap_epoch", "Epoch of a monitor's latest OSD map.", feed.State.Epoch.Value);
 
         MonitorStat stat = statCollector.Collect();
+
+        // The sizes are 0 until the disk has been checked for the first time.
         if (stat.DataTotalBytes > 0)
         {
             AddGauge(
@@ -167,6 +172,10 @@ internal sealed class MonitorMetricsHandler(
         return guess.Port > 0 ? guess.ToString() : "";
     }
 
+    /// <summary>
+    /// Formats the non-empty addresses for Prometheus HTTP service discovery, as <c>[{"targets": [...], "labels":
+    /// {"cluster": FSID}}]</c>.
+    /// </summary>
     private MetricsReply FormatTargets(IEnumerable<string> targets)
     {
         using MemoryStream json = new();

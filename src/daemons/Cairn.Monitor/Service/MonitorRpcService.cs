@@ -52,12 +52,18 @@ internal sealed class MonitorRpcService(
 
     private readonly LargeReplyLimiter _replies = new();
 
+    /// <summary>
+    /// Authorizes a command, has the leader run it, and replies once this monitor has the resulting map.
+    /// </summary>
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
         RpcAuthorizer.RequireNonOsd(request, context);
         RpcAuthorizer.RequireMonitorIfReserved(request, context);
 
         RpcCaller caller = LeaderGateway.GetCaller(context);
+
+        // A volume heartbeat goes to the leader even if it is denied, because the leader must learn that the client
+        // still has its volumes open.
         if (request.Volume?.Heartbeat is not null)
         {
             string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, CanReadMaps);
@@ -75,6 +81,8 @@ internal sealed class MonitorRpcService(
             token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
             (client, options) => client.SubmitCommandAsync(request, options)
         );
+
+        // This throws if the caller already has too many large replies in flight.
         _replies.Reserve(context.GetHttpContext(), caller.Credential.Name, result.CalculateSize());
 
         // The reply waits for the new map, so that the caller's next request to this monitor sees the change.
@@ -301,6 +309,7 @@ internal sealed class MonitorRpcService(
         );
     }
 
+    /// <summary>Reports what a command would do, without changing anything.</summary>
     public override async Task<PreviewReply> Preview(Command request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read);
@@ -334,6 +343,10 @@ internal sealed class MonitorRpcService(
         );
     }
 
+    /// <summary>
+    /// Lists the certificates of one entity, or of all if the request names none. The leader answers if it can, and
+    /// otherwise this monitor does.
+    /// </summary>
     public override async Task<ListCertificatesReply> ListCertificates(
         ListCertificatesRequest request,
         ServerCallContext context
@@ -387,6 +400,9 @@ internal sealed class MonitorRpcService(
         await WriteAllAsync(responseStream, pgs, context.CancellationToken);
     }
 
+    /// <summary>
+    /// Streams recent cluster events and then new ones, until the caller disconnects or this monitor stops.
+    /// </summary>
     public override async Task Watch(
         WatchRequest request,
         IServerStreamWriter<ClusterEvent> responseStream,
@@ -396,6 +412,7 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.Read);
         await SendHeadersAsync(context);
 
+        // Unlike a map subscription, this stream stays open while there is no leader.
         using CancellationTokenSource end = CreateStreamTokenSource(context, leaderless: CancellationToken.None);
         Channel<ClusterEvent> watcher = events.Subscribe((int)Math.Min(request.ReplayCount, MaxReplayedEvents));
         try

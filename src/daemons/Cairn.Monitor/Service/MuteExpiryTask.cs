@@ -44,14 +44,17 @@ internal sealed class MuteExpiryTask(
         }
     }
 
+    /// <summary>Unmutes the health checks that got worse or cleared, unless their mutes are sticky.</summary>
     private async Task PollAsync(CancellationToken stop)
     {
         if (!node.IsLeader || leaderState.Term != node.Term)
         {
+            // This monitor is not leading, so what it has observed would be outdated by its next term.
             _tracker.Clear();
             return;
         }
 
+        // A new leader waits for reports first, because a check could wrongly appear to have cleared.
         bool hasClearableMutes = feed.State.Mutes.Values.Any(mute => !mute.Sticky);
         if (!hasClearableMutes || leaderState.LeaderForMs < ReportGraceMs)
         {

@@ -48,6 +48,8 @@ internal sealed class OsdRpcHandler(
         RequireValidAddress(request.AdminAddress);
         OsdBooted boot = CreateBootChange(request, generation);
 
+        // The OSD's map reveals whether the monitors have lost history. If the request has only its epoch, the digest
+        // is 0, which means unknown.
         MapVersion newestMap = request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), Digest: 0);
         await historyGuard.RecordOsdMapAsync(new OsdId(request.Osd), newestMap, cancellationToken);
 
@@ -79,6 +81,7 @@ internal sealed class OsdRpcHandler(
         }
     }
 
+    /// <summary>Converts a boot request into a change. Disk information that is too large is dropped.</summary>
     private static OsdBooted CreateBootChange(OsdBootRequest request, uint generation)
     {
         bool hasUsableDiskInfo = request.Disk is not null && request.Disk.CalculateSize() <= MaxDiskBytes;
@@ -203,6 +206,10 @@ internal sealed class OsdRpcHandler(
         return new EpochReply { Epoch = result.Epoch };
     }
 
+    /// <summary>
+    /// Records an OSD's newest map and its statistics. The reply asks for a full report if the leader has changed since
+    /// the OSD's last one.
+    /// </summary>
     public async Task<ReportStatsReply> HandleStatsAsync(
         ReportStatsRequest request,
         CancellationToken cancellationToken
@@ -213,9 +220,11 @@ internal sealed class OsdRpcHandler(
             ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the statistics report has no OSD ID"));
         await historyGuard.RecordOsdMapAsync(new OsdId(osd.Osd), request.Newest.ToMapVersion(), cancellationToken);
 
-        // The map is read again, so that it is at least as new as the OSD's. PG statistics from a newer map than the
+        // The map is read only now, so that it is at least as new as the OSD's. PG statistics from a newer map than the
         // leader's would be dropped.
         OsdMap map = RequireLeaderReady();
+
+        // A starting OSD sends no statistics. It only asks whether it can trust these monitors' maps.
         if (request.IsStarting)
         {
             string? historyLoss = await historyGuard.GetRefusalReasonAsync(cancellationToken);

@@ -36,29 +36,38 @@ internal sealed class SafetyRpcHandler(
     /// <summary>Determines whether daemons can be stopped, or OSDs destroyed, without putting data at risk.</summary>
     public async Task<SafetyReply> CheckAsync(SafetyRequest request, CancellationToken cancellationToken)
     {
-        (MonitorState state, ClusterObservation seen) = await ObserveAsync(
+        (MonitorState state, ClusterObservation observation) = await ObserveAsync(
             needsPgs: true,
             needsHosts: request.Buckets.Count > 0,
             cancellationToken
         );
         OsdMap map = state.Map!;
         OsdId[] osds = ResolveOsds(request, map);
-        string[] monitorNames = request.Kind == SafetyCheckKind.Stop ? ResolveMonitors(request, map, seen) : [];
+
+        // Monitors can be stopped but not destroyed, so only a stop check includes them.
+        string[] monitorNames = request.Kind == SafetyCheckKind.Stop ? ResolveMonitors(request, map, observation) : [];
 
         SafetyVerdict verdict;
         if (request.Kind != SafetyCheckKind.Destroy)
         {
-            verdict = SafetyPolicy.CheckOkToStop(state, osds, monitorNames, seen);
+            verdict = SafetyPolicy.CheckOkToStop(state, osds, monitorNames, observation);
         }
         else if (request.Discard)
         {
-            verdict = SafeToDestroyChecker.CheckOfflineDiscard(map, osds, seen.Pgs);
+            // The OSDs lose some of their writes, but stay in the cluster and recover them.
+            verdict = SafeToDestroyChecker.CheckOfflineDiscard(map, osds, observation.Pgs);
         }
         else
         {
-            verdict = SafeToDestroyChecker.Check(map, osds, seen.Pgs);
+            verdict = SafeToDestroyChecker.Check(map, osds, observation.Pgs);
         }
 
+        return CreateReply(verdict, osds, monitorNames);
+    }
+
+    /// <summary>Converts a verdict into a reply that also lists the daemons that were checked.</summary>
+    private static SafetyReply CreateReply(SafetyVerdict verdict, OsdId[] osds, string[] monitorNames)
+    {
         SafetyReply reply = new()
         {
             Safe = verdict.Reason is null,
@@ -85,8 +94,12 @@ internal sealed class SafetyRpcHandler(
         bool needsPgs = command.MonRemove is null;
         bool needsHosts =
             command.OsdMaintenance is not null || command.OperationStart?.Kind == OperationKind.RemoveHost;
-        (MonitorState state, ClusterObservation seen) = await ObserveAsync(needsPgs, needsHosts, cancellationToken);
-        return SafetyPolicy.Check(state, change, seen);
+        (MonitorState state, ClusterObservation observation) = await ObserveAsync(
+            needsPgs,
+            needsHosts,
+            cancellationToken
+        );
+        return SafetyPolicy.Check(state, change, observation);
     }
 
     /// <summary>Reports what a command would do now, without changing anything.</summary>
@@ -102,12 +115,12 @@ internal sealed class SafetyRpcHandler(
         await _previewGate.WaitAsync(cancellationToken);
         try
         {
-            (MonitorState state, ClusterObservation seen) = await ObserveAsync(
+            (MonitorState state, ClusterObservation observation) = await ObserveAsync(
                 needsPgs: command.PoolCreate is null,
                 needsHosts: true,
                 cancellationToken
             );
-            return BuildPreview(command, state, seen);
+            return BuildPreview(command, state, observation);
         }
         finally
         {
@@ -115,10 +128,14 @@ internal sealed class SafetyRpcHandler(
         }
     }
 
-    private PreviewReply BuildPreview(Command command, MonitorState state, ClusterObservation seen)
+    /// <summary>
+    /// Reports whether a command would be refused and how much data it would move. For a new pool, it also reports the
+    /// pool's redundancy.
+    /// </summary>
+    private PreviewReply BuildPreview(Command command, MonitorState state, ClusterObservation observation)
     {
         Command withDefaults = settings.Current.Pools.ApplyTo(command);
-        CommandPreview preview = CommandPreviewer.Preview(state, withDefaults, seen);
+        CommandPreview preview = CommandPreviewer.Preview(state, withDefaults, observation);
         PreviewReply reply = new()
         {
             Refusal = preview.Refusal ?? "",
@@ -201,15 +218,15 @@ internal sealed class SafetyRpcHandler(
     /// Returns the monitors that were specified by name or host, plus those on the hosts of the specified buckets,
     /// because they stop with the host.
     /// </summary>
-    private static string[] ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation seen)
+    private static string[] ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation observation)
     {
-        string[] members = [.. seen.Monitors.Select(m => m.Name)];
+        string[] members = [.. observation.Monitors.Select(m => m.Name)];
         List<string> candidates = [.. request.Monitors];
 
         // A name that is not a monitor's must be that of a monitor's host.
         foreach (string host in request.Monitors.Except(members))
         {
-            string[] onHost = [.. seen.GetMonitorsOnHost(host)];
+            string[] onHost = [.. observation.GetMonitorsOnHost(host)];
             if (onHost.Length == 0)
             {
                 throw CreateNotFoundException(
@@ -222,8 +239,8 @@ internal sealed class SafetyRpcHandler(
         }
 
         List<OsdId> osdsInBuckets = GetOsdsInBuckets(request.Buckets, map);
-        candidates.AddRange(request.Buckets.SelectMany(seen.GetMonitorsOnHost));
-        candidates.AddRange(seen.GetColocatedMonitors(map, osdsInBuckets));
+        candidates.AddRange(request.Buckets.SelectMany(observation.GetMonitorsOnHost));
+        candidates.AddRange(observation.GetColocatedMonitors(map, osdsInBuckets));
 
         // The intersection removes the host names and the duplicates.
         return [.. candidates.Intersect(members)];

@@ -15,14 +15,18 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 {
     private const int MaxSealedSecrets = 8;
 
-    /// <summary>Returns the caller's secrets. An OSD can also have sealed secrets that it owns unsealed.</summary>
+    /// <summary>
+    /// Returns the caller's secret with the requested name, or all of its secrets if the name is empty. An OSD can also
+    /// send sealed secrets that it owns, and gets them back unsealed.
+    /// </summary>
     public async Task<GetSecretsReply> GetAsync(
         GetSecretsRequest request,
         RpcCaller caller,
         CancellationToken cancellationToken
     )
     {
-        // A deposed leader would not know that a stolen host has been locked out.
+        // Access is checked again on the confirmed leader, because a deposed one would not know that a stolen host has
+        // been locked out.
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorState state = feed.State;
         string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>

@@ -30,6 +30,7 @@ internal sealed class StatusRpcHandler(
     /// <summary>Whether this monitor became the leader too recently to have received all reports.</summary>
     public bool IsProvisional => leaderState.LeaderForMs < ReportGraceMs;
 
+    /// <summary>Summarizes the cluster's health, monitors, OSDs, PGs and usage.</summary>
     /// <param name="caller">
     /// The caller and the expiry of its certificate, or 0 if it did not send one. Used for a health check.
     /// </param>
@@ -69,6 +70,7 @@ internal sealed class StatusRpcHandler(
         return leaderState.ReadStats((stats, now) => AddUsage(reply, map, stats, now));
     }
 
+    /// <summary>Evaluates the health checks, with or without their detail lines.</summary>
     /// <inheritdoc cref="GetStatusAsync"/>
     public async Task<HealthReport> GetHealthAsync(
         bool detail,
@@ -112,6 +114,7 @@ internal sealed class StatusRpcHandler(
         return LoadReplyBuilder.Build(map, osdLoads, volumes.GetLoads(state), rows);
     }
 
+    /// <summary>Reports what the autoscaler would currently do with each pool.</summary>
     public async Task<AutoscaleStatusReply> GetAutoscaleStatusAsync(CancellationToken cancellationToken)
     {
         await ConfirmLeadershipAsync(cancellationToken);
@@ -177,6 +180,7 @@ internal sealed class StatusRpcHandler(
 
     public PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
 
+    /// <summary>Whether a PG satisfies every filter that the request sets: pool, OSD, states and PG IDs.</summary>
     private static bool MatchesFilter(PgDumpRequest request, PgView view)
     {
         if (request.HasPool && request.Pool != view.Pg.Pool)

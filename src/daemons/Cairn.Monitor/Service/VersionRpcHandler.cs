@@ -23,6 +23,7 @@ internal sealed class VersionRpcHandler(
     /// <summary>The feature level that is reported for a daemon that did not respond.</summary>
     private const uint NoResponse = 0;
 
+    /// <summary>Lists each daemon's release and feature level, and explains what is waiting for an upgrade.</summary>
     /// <param name="osds">The OSDs as the leader knows them, or null without a leader.</param>
     public async Task<VersionsReply> GetVersionsAsync(DfReply? osds, CancellationToken cancellationToken)
     {
@@ -52,6 +53,8 @@ internal sealed class VersionRpcHandler(
 
         ReportPendingFeatureLevels(reply);
 
+        // The map lists the monitors only after all configuration files have agreed on them, so any difference is
+        // reported until then.
         bool mapDefinesMembership = state.Map is not null && state.Map.Monitors.Version > 0;
         if (!mapDefinesMembership)
         {
@@ -117,6 +120,9 @@ internal sealed class VersionRpcHandler(
     private static string FormatDaemonName(VersionsReply.Types.Daemon daemon) =>
         daemon.FeatureLevel == NoResponse ? $"{daemon.Name} (not responding)" : daemon.Name;
 
+    /// <summary>
+    /// Names the monitors whose list of members differs from the one in this monitor's configuration file.
+    /// </summary>
     private void ReportMonitorListMismatch(VersionsReply reply, MonitorPeer[] others, ProbeReply?[] probes)
     {
         MonitorMap own = MonitorMap.Create(settings.Members.Select(static m => m.ToEntry()));

@@ -37,12 +37,15 @@ internal sealed class VolumeDirectorySynchronizer(
     private const int BatchBytes = 16 << 10;
 
     /// <summary>The catalog that the directory is known to contain, or null.</summary>
-    private volatile PoolCatalog? _saved;
+    private volatile PoolCatalog? _savedCatalog;
 
     /// <summary>The version that the directory has, or null if that is unknown.</summary>
-    public ulong? SavedVersion => _saved?.Version;
+    public ulong? SavedVersion => _savedCatalog?.Version;
 
-    /// <summary>Takes the next step: freezes, loads or saves the directory.</summary>
+    /// <summary>
+    /// Takes the next step. If the pool's catalog has been loaded, it is saved to the directory. Otherwise the
+    /// directory is frozen or loaded.
+    /// </summary>
     /// <exception cref="IOException">The step failed, and can be retried.</exception>
     public async Task RunOnceAsync(CancellationToken stop)
     {
@@ -67,11 +70,13 @@ internal sealed class VolumeDirectorySynchronizer(
         }
         catch
         {
-            _saved = null;
+            // After a failure, the directory's contents are unknown, so the next save must read it.
+            _savedCatalog = null;
             throw;
         }
     }
 
+    /// <summary>Reads all entries of the volume directory, page by page. A missing directory counts as empty.</summary>
     private static async Task<Dictionary<string, byte[]>> ReadAllAsync(PoolContext context, CancellationToken stop)
     {
         Dictionary<string, byte[]> entries = [];
@@ -104,12 +109,13 @@ internal sealed class VolumeDirectorySynchronizer(
     /// </summary>
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
-        _saved = null;
+        _savedCatalog = null;
         OsdMap map = state.Map!;
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
-        PoolCatalog? own = state.Volumes.Pools.GetValueOrDefault(pool);
+        PoolCatalog? knownCatalog = state.Volumes.Pools.GetValueOrDefault(pool);
 
+        // A frozen directory rejects writes from clients.
         bool isFrozen = map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog);
         if (!isFrozen && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
         {
@@ -118,29 +124,34 @@ internal sealed class VolumeDirectorySynchronizer(
             return;
         }
 
-        CatalogLoader.DropUntrustedParents(map, pool, own, volumes);
+        CatalogLoader.DropUntrustedParents(map, pool, knownCatalog, volumes);
         byte[]? storedVersion = entries.GetValueOrDefault(VolumeDirectory.VersionKey);
-        foreach (Change change in CatalogLoader.CreateChanges(pool, own, volumes, storedVersion))
+        foreach (Change change in CatalogLoader.CreateChanges(pool, knownCatalog, volumes, storedVersion))
         {
             await ProposeAsync(change, stop);
         }
     }
 
-    /// <summary>Writes the difference between the catalog and the directory.</summary>
+    /// <summary>
+    /// Writes the difference between the catalog and the directory. The writes succeed only if the directory still has
+    /// the version against which the difference was computed.
+    /// </summary>
     private async Task SaveAsync(PoolContext context, CancellationToken stop)
     {
         PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
         IReadOnlyDictionary<string, byte[]?>? changes = null;
         byte[] expectedVersion = [];
 
-        // If the directory's contents are known, the catalog's journal has the changes, unless it is too short.
-        PoolCatalog? saved = _saved;
-        if (saved is not null)
+        // If the last saved catalog is known, the journal has the changes since then. It yields null if it is too
+        // short.
+        PoolCatalog? lastSaved = _savedCatalog;
+        if (lastSaved is not null)
         {
-            changes = current?.GetDirectoryChanges(saved);
-            expectedVersion = VolumeDirectory.EncodeVersion(saved.Version);
+            changes = current?.GetDirectoryChanges(lastSaved);
+            expectedVersion = VolumeDirectory.EncodeVersion(lastSaved.Version);
         }
 
+        // Otherwise, the entire directory is read and compared with the catalog.
         if (changes is null)
         {
             Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
@@ -164,7 +175,7 @@ internal sealed class VolumeDirectorySynchronizer(
             await context.ExecuteAsync(VolumeDirectory.ObjectName, write, stop);
         }
 
-        _saved = current;
+        _savedCatalog = current;
     }
 
     /// <summary>Queues the updates, then the removals, whose value is null, and finally the version entry.</summary>

@@ -81,15 +81,21 @@ internal sealed class VolumeDirectoryTask(
         }
     }
 
-    /// <summary>Waits briefly until the current catalogs of these pools have been saved.</summary>
+    /// <summary>
+    /// Waits until the current catalogs of these pools have been saved, or returns without an error after a short
+    /// timeout.
+    /// </summary>
     public async Task WaitUntilSavedAsync(IEnumerable<long> pools, CancellationToken cancellationToken)
     {
         VolumeCatalog catalog = feed.State.Volumes;
+
+        // Only the directories that the monitors have taken over are saved.
         long[] claimed = [.. pools.Distinct().Where(pool => IsClaimed(feed.State, pool))];
 
         using TimeoutSource timeout = new(SaveTimeout, time, cancellationToken);
         while (!timeout.Token.IsCancellationRequested)
         {
+            // The signal is read before the check, so that a save that finishes in between is not missed.
             Task progress = Volatile.Read(ref _progress).Task;
             Wake();
             lock (_gate)
@@ -209,9 +215,10 @@ internal sealed class VolumeDirectoryTask(
         PoolCatalog? catalog = state.Volumes.Pools.GetValueOrDefault(pool);
         if (catalog is null || !catalog.IsLoaded)
         {
-            return true;
+            return true; // The catalog must be loaded from the directory.
         }
 
+        // A directory that the monitors have taken over is saved whenever it is not known to match the catalog.
         return IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version;
     }
 
@@ -225,6 +232,7 @@ internal sealed class VolumeDirectoryTask(
                 await worker.Directory.RunOnceAsync(_stopping.Token);
                 worker.RecordProgress(time.GetTimestamp());
 
+                // This wakes the commands that wait in WaitUntilSavedAsync.
                 TaskCompletionSource signal = Interlocked.Exchange(ref _progress, CreateSignal());
                 signal.SetResult();
             }
@@ -238,7 +246,8 @@ internal sealed class VolumeDirectoryTask(
             }
         }
 
-        // A change may have arrived after the last check, while this task still counted as running.
+        // A change that arrived after the last check could not start this worker, because it still counted as running.
+        // It is therefore marked as idle, and Wake restarts it if there is more work.
         lock (_gate)
         {
             worker.Running = Task.CompletedTask;

@@ -59,8 +59,12 @@ internal sealed class VolumeRpcHandler(
 
         Change change = new() { Command = envelope, Sender = sender };
         ChangeResult result = await proposer.ProposeAsync(change, cancellationToken);
+
+        // The result is completed with the descriptions of its volumes, which the log does not store.
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
 
+        // Most commands are acknowledged only after a short wait for the backup of the catalog in the pool. Opening,
+        // closing and snapshotting a volume skip that wait.
         bool waitsForBackup = command is { Open: null, Close: null, SnapshotCreate: null };
         if (result.Status == CommandStatus.Ok && waitsForBackup)
         {
