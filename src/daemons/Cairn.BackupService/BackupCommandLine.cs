@@ -38,6 +38,9 @@ internal static class BackupCommandLine
         return root.RunsService("cairn-backup", "Cairn.Backup", RunAsync);
     }
 
+    /// <summary>
+    /// Connects to the cluster, and runs the scheduler and the metrics endpoint until the service is stopped.
+    /// </summary>
     private static async Task RunAsync(
         ParseResult parsed,
         ILogger logger,
@@ -61,7 +64,37 @@ internal static class BackupCommandLine
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
         BackupStatusPublisher publisher = new(cluster);
-        BackupScheduler scheduler = new(client, catalogPool, time)
+        BackupScheduler scheduler = CreateScheduler(client, catalogPool, publisher, time, logger);
+        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> metricsRoutes = new()
+        {
+            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
+        };
+
+        new SystemdNotifier().Notify(ServiceState.Ready);
+        logger.Started();
+
+        Task scheduling = scheduler.RunAsync(concurrency, status => publisher.PublishAsync(status, stopping), stopping);
+        MetricsEndpoint endpoint = new(metricsAddress?.Host ?? "", () => metricsAddress, metricsRoutes, time, logger);
+        Task servingMetrics = endpoint.RunAsync(stopping);
+
+        // If the scheduler or the metrics endpoint fails, the process must exit, so that it is restarted.
+        Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
+        await firstToEnd;
+        await scheduling;
+    }
+
+    /// <summary>
+    /// Creates a scheduler that logs the outcome of each backup, and counts the bytes that it stored.
+    /// </summary>
+    private static BackupScheduler CreateScheduler(
+        CairnClient client,
+        PoolContext catalogPool,
+        BackupStatusPublisher publisher,
+        TimeProvider time,
+        ILogger logger
+    )
+    {
+        return new BackupScheduler(client, catalogPool, time)
         {
             OnCompleted = result =>
             {
@@ -77,21 +110,5 @@ internal static class BackupCommandLine
             },
             OnFailed = (what, e) => logger.Deferred(what, e.Message),
         };
-        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new()
-        {
-            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
-        };
-
-        new SystemdNotifier().Notify(ServiceState.Ready);
-        logger.Started();
-
-        Task scheduling = scheduler.RunAsync(concurrency, status => publisher.PublishAsync(status, stopping), stopping);
-        MetricsEndpoint endpoint = new(metricsAddress?.Host ?? "", () => metricsAddress, pages, time, logger);
-        Task servingMetrics = endpoint.RunAsync(stopping);
-
-        // If the scheduler or the metrics endpoint fails, the process must exit, so that it is restarted.
-        Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
-        await firstToEnd;
-        await scheduling;
     }
 }

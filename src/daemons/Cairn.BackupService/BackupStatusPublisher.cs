@@ -39,6 +39,9 @@ internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
         await admin.Cluster.ReportProblemsAsync(problems, stopping);
     }
 
+    /// <summary>
+    /// Returns the metrics: three gauges for each backup status that was last published, and this process's totals.
+    /// </summary>
     public MetricPage CollectMetrics()
     {
         IReadOnlyList<BackupStatus> statuses = _statuses;

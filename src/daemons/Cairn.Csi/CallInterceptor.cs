@@ -19,11 +19,15 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     private static readonly TimeSpan TurnInterval = TimeSpan.FromMilliseconds(20);
 
     /// <summary>The method of each call in progress, by the subject that the call changes.</summary>
-    private readonly ConcurrentDictionary<string, string> _running = [];
+    private readonly ConcurrentDictionary<string, string> _methodBySubject = [];
 
     /// <summary>Returns the token that is canceled when the call has ended, for whatever reason.</summary>
     public static CancellationToken GetToken(ServerCallContext call) => (CancellationToken)call.UserState[TokenKey];
 
+    /// <summary>
+    /// Runs a call with a time limit, and turns its expected failures into gRPC errors. If the call changes something,
+    /// no other call may change the same subject until it has ended.
+    /// </summary>
     public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request,
         ServerCallContext context,
@@ -32,7 +36,8 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     {
         string method = Path.GetFileName(context.Method);
         string subject = GetSubject(request);
-        if (subject.Length > 0)
+        bool changesSomething = subject.Length > 0;
+        if (changesSomething)
         {
             await ClaimSubjectAsync(subject, method, request, context.CancellationToken);
         }
@@ -51,7 +56,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
         finally
         {
-            _running.TryRemove(subject, out _);
+            _methodBySubject.TryRemove(subject, out _);
         }
     }
 
@@ -119,11 +124,11 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     /// </exception>
     private async Task ClaimSubjectAsync(string subject, string method, object request, CancellationToken token)
     {
-        while (!_running.TryAdd(subject, method))
+        while (!_methodBySubject.TryAdd(subject, method))
         {
             // Pods that share a volume start at the same time, and would be slowed by the kubelet's backoff. Their
             // publish calls therefore wait for each other instead of failing.
-            string runningMethod = _running.GetValueOrDefault(subject, method);
+            string runningMethod = _methodBySubject.GetValueOrDefault(subject, method);
             bool mayWait = request is NodePublishVolumeRequest && runningMethod == method;
             if (!mayWait)
             {

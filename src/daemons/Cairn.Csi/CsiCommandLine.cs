@@ -137,11 +137,16 @@ internal static class CsiCommandLine
     public static bool IsExpected(Exception e) =>
         e is IOException or ConfigException or IdentityException or UnauthorizedAccessException;
 
+    /// <summary>
+    /// Serves the controller's CSI calls until it is stopped. With --node-account, it also issues certificates to
+    /// nodes.
+    /// </summary>
     private static async Task RunControllerAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
         await using CairnAdmin admin = CreateAdmin(parsed);
         string? nodeAccount = parsed.GetValue(Account);
-        using KubernetesApi? api = nodeAccount is null ? null : new();
+        bool enrollsNodes = nodeAccount is not null;
+        using KubernetesApi? api = enrollsNodes ? new() : null;
 
         ClusterVolumes cluster = new(admin);
         string[] pools = [.. parsed.GetRequiredValue(Pools).Distinct()];
@@ -162,16 +167,17 @@ internal static class CsiCommandLine
             }
         );
 
-        if (api is null)
+        if (enrollsNodes)
         {
-            await WaitUntilStoppedAsync(stopping);
+            await CreateEnrollment(parsed, api!).ServeAsync(admin, nodeAccount!, logger, stopping);
         }
         else
         {
-            await CreateEnrollment(parsed, api).ServeAsync(admin, nodeAccount!, logger, stopping);
+            await WaitUntilStoppedAsync(stopping);
         }
     }
 
+    /// <summary>Serves the node's CSI calls until it is stopped.</summary>
     private static async Task RunNodeAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
         await using CairnAdmin admin = CreateAdmin(parsed);

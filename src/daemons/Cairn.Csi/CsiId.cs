@@ -18,6 +18,9 @@ internal sealed record CsiId(Guid Fsid, long Pool, string Volume, long Snapshot 
 
     public VolumeReference Reference => VolumeReference.FromId(Volume);
 
+    /// <summary>
+    /// Parses FSID/POOL_ID/VOLUME_ID, which is followed by /SNAPSHOT_ID if a snapshot's ID is expected.
+    /// </summary>
     /// <returns>Null if the text is not an ID of this kind, so that nothing has this ID.</returns>
     public static CsiId? Parse(string text, bool isSnapshot = false)
     {

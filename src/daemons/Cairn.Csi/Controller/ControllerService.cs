@@ -32,7 +32,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     private const int MaxLabelLength = 255;
 
     /// <summary>Returns the size that pods see. The LUKS header of an encrypted volume comes on top of it.</summary>
-    public static long GetCapacity(VolumeInfo volume) => volume.Size - GetOverhead(volume.Labels);
+    public static long GetCapacity(VolumeInfo volume) => volume.Size - GetEncryptionHeaderBytes(volume.Labels);
 
     public override Task<ControllerGetCapabilitiesResponse> ControllerGetCapabilities(
         ControllerGetCapabilitiesRequest request,
@@ -51,6 +51,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return Task.FromResult(response);
     }
 
+    /// <summary>
+    /// Creates a volume or a clone. If an earlier call with the same request has already created it, that volume is
+    /// returned.
+    /// </summary>
     public override async Task<CreateVolumeResponse> CreateVolume(
         CreateVolumeRequest request,
         ServerCallContext context
@@ -69,25 +73,18 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         VolumeInfo? volume = await FindVolumeAsync(pool, name, token);
         if (volume is null)
         {
-            int overhead = GetOverhead(labels);
+            int headerBytes = GetEncryptionHeaderBytes(labels);
             (VolumeSource? source, long sourceBytes) = await FindSourceAsync(
                 request.VolumeContentSource,
-                overhead,
+                headerBytes,
                 token
             );
             long capacity = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
             VolumeSettings settings = limits with { HasStrictLock = true, Labels = labels };
-            try
-            {
-                volume = await pool.Provisioning.CreateAsync(name, capacity + overhead, settings, source, token);
-            }
-            catch (VolumeExistsException)
-            {
-                // An earlier attempt that timed out has completed after all.
-                volume = await pool.GetAsync(name, token);
-            }
+            volume = await CreateOrGetVolumeAsync(pool, name, capacity + headerBytes, settings, source, token);
         }
 
+        // A volume that already existed may come from a different request with the same name.
         bool isSameRequest = volume.Labels.GetValueOrDefault(RequestLabel) == labels[RequestLabel];
         if (!isSameRequest || !VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume)))
         {
@@ -116,6 +113,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new();
     }
 
+    /// <summary>Gives a node access to a volume, in the requested mode.</summary>
     public override async Task<ControllerPublishVolumeResponse> ControllerPublishVolume(
         ControllerPublishVolumeRequest request,
         ServerCallContext context
@@ -157,6 +155,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new();
     }
 
+    /// <summary>Confirms the requested capabilities, or reports the first one that is not supported.</summary>
     public override async Task<ValidateVolumeCapabilitiesResponse> ValidateVolumeCapabilities(
         ValidateVolumeCapabilitiesRequest request,
         ServerCallContext context
@@ -222,6 +221,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         };
     }
 
+    /// <summary>
+    /// Returns the free space of a pool, limited by its quota. The result is 0 if the pool does not exist or a
+    /// capability is not supported.
+    /// </summary>
     public override async Task<GetCapacityResponse> GetCapacity(GetCapacityRequest request, ServerCallContext context)
     {
         CancellationToken token = GetToken(context);
@@ -238,7 +241,8 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         IReadOnlyList<PoolInfo> pools = await cluster.Admin.Pools.ListAsync(token);
         ulong quotaBytes = pools.FirstOrDefault(p => p.Id == usage.Id)?.QuotaMaxBytes ?? 0;
         ulong availableBytes = usage.AvailableBytes;
-        if (quotaBytes > 0)
+        bool hasQuota = quotaBytes > 0;
+        if (hasQuota)
         {
             ulong leftInQuota = quotaBytes - Math.Min(quotaBytes, usage.Bytes);
             availableBytes = Math.Min(availableBytes, leftInQuota);
@@ -247,6 +251,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new() { AvailableCapacity = (long)availableBytes };
     }
 
+    /// <summary>Grows a volume to the required size. A volume that is already large enough is not changed.</summary>
     public override async Task<ControllerExpandVolumeResponse> ControllerExpandVolume(
         ControllerExpandVolumeRequest request,
         ServerCallContext context
@@ -261,7 +266,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         if (range.RequiredBytes != 0)
         {
             long capacity = VolumeParameters.GetSize(range, minBytes: GetCapacity(volume));
-            long size = capacity + GetOverhead(volume.Labels);
+            long size = capacity + GetEncryptionHeaderBytes(volume.Labels);
             if (size > volume.Size)
             {
                 volume = await pool.ResizeAsync(volume, size, cancellationToken: token);
@@ -304,6 +309,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new() { Snapshot = snapshots.ToWire(created[0]) };
     }
 
+    /// <summary>
+    /// Deletes a snapshot that is not part of a group. It is not an error if the snapshot does not exist.
+    /// </summary>
     public override async Task<DeleteSnapshotResponse> DeleteSnapshot(
         DeleteSnapshotRequest request,
         ServerCallContext context
@@ -354,7 +362,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// <summary>
     /// Returns the size of the LUKS header if the labels mark the volume as encrypted, and otherwise 0.
     /// </summary>
-    private static int GetOverhead(IReadOnlyDictionary<string, string> labels)
+    private static int GetEncryptionHeaderBytes(IReadOnlyDictionary<string, string> labels)
     {
         bool isEncrypted = !string.IsNullOrEmpty(labels.GetValueOrDefault(EncryptedLabel));
         return isEncrypted ? VolumeEncryption.HeaderBytes : 0;
@@ -441,6 +449,26 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new() { Snapshot = new() { SnapshotId = sourceId } };
     }
 
+    private static async Task<VolumeInfo> CreateOrGetVolumeAsync(
+        VolumePool pool,
+        string name,
+        long size,
+        VolumeSettings settings,
+        VolumeSource? source,
+        CancellationToken token
+    )
+    {
+        try
+        {
+            return await pool.Provisioning.CreateAsync(name, size, settings, source, token);
+        }
+        catch (VolumeExistsException)
+        {
+            // An earlier attempt that timed out has completed after all.
+            return await pool.GetAsync(name, token);
+        }
+    }
+
     /// <returns>Null if the pool has no volume with this name.</returns>
     private static async Task<VolumeInfo?> FindVolumeAsync(VolumePool pool, string name, CancellationToken token)
     {
@@ -460,7 +488,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// <returns>The source and its capacity, or null and 0 if the request has no source.</returns>
     private async Task<(VolumeSource? Source, long Bytes)> FindSourceAsync(
         VolumeContentSource? source,
-        int cloneOverhead,
+        int cloneHeaderBytes,
         CancellationToken token
     )
     {
@@ -485,9 +513,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
             found = snapshot.Volume;
         }
 
-        if (GetOverhead(found.Labels) != cloneOverhead)
+        // Only an encrypted volume has a header, so the sizes differ if just one of the two is encrypted.
+        if (GetEncryptionHeaderBytes(found.Labels) != cloneHeaderBytes)
         {
-            string sourceState = cloneOverhead > 0 ? "not encrypted" : "encrypted";
+            string sourceState = cloneHeaderBytes > 0 ? "not encrypted" : "encrypted";
             throw Invalid($"{found} is {sourceState}, and the storage class of a clone must match its source");
         }
 
@@ -536,9 +565,11 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
         else
         {
+            // An empty name matches all named snapshots.
             found = await snapshots.FindAsync(name: "", token);
         }
 
+        // A snapshot that was found by its ID may belong to another volume. A malformed source ID matches nothing.
         return hasSourceFilter ? found.Where(snapshot => snapshot.Volume.Id == sourceId?.Volume) : found;
     }
 
@@ -566,10 +597,11 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
             throw Invalid("max_entries must not be negative");
         }
 
-        bool isLastPage = maxEntries == 0 || maxEntries >= remaining.Length;
+        bool isUnlimited = maxEntries == 0;
+        bool isLastPage = isUnlimited || maxEntries >= remaining.Length;
         if (isLastPage)
         {
-            return (remaining, "");
+            return (remaining, NextToken: "");
         }
 
         T[] page = remaining[..maxEntries];

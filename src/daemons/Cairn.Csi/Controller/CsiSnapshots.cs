@@ -34,6 +34,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
             throw Invalid($"unknown parameter '{unknownParameter}': snapshots have none");
         }
 
+        // If the name is in use, this call is a retry only if it names the same volumes.
         VolumeSnapshot[] existing = await FindAsync(name, token);
         if (existing.Length > 0)
         {
@@ -64,7 +65,10 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         return [.. found];
     }
 
-    /// <summary>Lists the snapshot with this ID, or the named snapshots of the volume with this ID.</summary>
+    /// <summary>
+    /// Lists the snapshot with this ID, or the named snapshots of the volume with this ID. The result is empty if the
+    /// ID is null or the volume does not exist.
+    /// </summary>
     public async Task<VolumeSnapshot[]> ListAsync(CsiId? id, CancellationToken token)
     {
         if (id is null)
@@ -72,20 +76,20 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
             return [];
         }
 
-        IReadOnlyList<VolumeSnapshot> all = [];
+        IReadOnlyList<VolumeSnapshot> volumeSnapshots = [];
         await cluster.IfExistsAsync(id, FetchAllAsync, token);
 
         bool isVolumeId = id.Snapshot == 0;
         if (isVolumeId)
         {
-            return [.. all.Where(static snapshot => snapshot.Name.Length > 0)];
+            return [.. volumeSnapshots.Where(static snapshot => snapshot.Name.Length > 0)];
         }
 
-        return [.. all.Where(snapshot => snapshot.Id == id.Snapshot)];
+        return [.. volumeSnapshots.Where(snapshot => snapshot.Id == id.Snapshot)];
 
         async Task FetchAllAsync(VolumePool pool, CsiId volume)
         {
-            all = await pool.Snapshots.ListAsync(volume.Reference, token);
+            volumeSnapshots = await pool.Snapshots.ListAsync(volume.Reference, token);
         }
     }
 
@@ -115,6 +119,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
     /// <summary>Returns the ID of the volume that a snapshot was taken of.</summary>
     private CsiId GetSourceId(VolumeSnapshot snapshot) => cluster.GetId(snapshot.Volume) with { Snapshot = 0 };
 
+    /// <summary>Takes one snapshot of all the source volumes together. They must be in the driver's pools.</summary>
     private async Task<VolumeSnapshot[]> CreateNewAsync(string name, CsiId[] sources, CancellationToken token)
     {
         List<(VolumePool Pool, VolumeReference Volume)> targets = [];

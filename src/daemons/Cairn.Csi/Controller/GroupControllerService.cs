@@ -79,6 +79,8 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
     private async Task<VolumeSnapshot[]> FindAsync(string id, ICollection<string> expected, CancellationToken token)
     {
         Require(id, "group_snapshot_id");
+
+        // A group snapshot's ID has the form FSID/NAME.
         if (id.Split('/') is not [string fsidText, string name])
         {
             return [];

@@ -76,10 +76,12 @@ internal static class VolumeParameters
             .OrderBy(static p => p.Key, StringComparer.Ordinal);
 
     /// <summary>
-    /// Returns the smallest possible size in the range, or a default if the range has no lower bound.
+    /// Returns the size for a volume: the range's lower bound, or a default if it has none, raised to
+    /// <paramref name="minBytes"/> and rounded up to whole blocks.
     /// </summary>
     public static long GetSize(CapacityRange? range, long minBytes)
     {
+        // A bound of 0 means that the range does not specify it.
         long requiredBytes = range?.RequiredBytes ?? 0;
         long limitBytes = range is null || range.LimitBytes == 0 ? MaxBytes : range.LimitBytes;
         if (requiredBytes < 0 || limitBytes < 0)

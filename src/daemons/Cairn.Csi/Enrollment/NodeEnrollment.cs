@@ -58,10 +58,11 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         AuthAdmin.SaveIdentity(tlsDirectory, GetClientName(prefix, node), key, certificates);
     }
 
-    /// <summary>Answers requests until it is stopped.</summary>
+    /// <summary>Polls for the nodes' certificate signing requests and answers them, until it is stopped.</summary>
     /// <param name="account">The user name of the node plugin's service account.</param>
     public async Task ServeAsync(CairnAdmin admin, string account, ILogger logger, CancellationToken stopping)
     {
+        // The first poll starts immediately. Later ones wait, and they wait longer after a failure.
         TimeSpan delay = TimeSpan.Zero;
         while (!stopping.IsCancellationRequested)
         {
@@ -152,6 +153,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 return Decode(certificates);
             }
 
+            // Any condition other than "Approved" means that the request was denied or has failed.
             JsonArray? conditions = status?["conditions"]?.AsArray();
             JsonNode? denial = conditions?.FirstOrDefault(static c => (string?)c!["type"] != "Approved");
             if (denial is not null)
@@ -193,6 +195,8 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
     )
     {
         string name = GetName(request);
+
+        // Only a pod of the node plugin's service account can enroll, and only for the node on which it runs.
         string? node = GetUser(request) == account ? GetNode(request) : null;
         if (node is null)
         {
@@ -209,6 +213,21 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         AddCondition(request, "Approved", $"for node {node}");
         JsonNode approved = await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
 
+        await IssueCertificateAsync(admin, approved, node, logger, token);
+        await api.SendAsync(HttpMethod.Put, $"/{name}/status", approved, token);
+    }
+
+    /// <summary>
+    /// Issues the certificate for an approved request, and stores either it or the failure in the request's status.
+    /// </summary>
+    private async Task IssueCertificateAsync(
+        CairnAdmin admin,
+        JsonNode approved,
+        string node,
+        ILogger logger,
+        CancellationToken token
+    )
+    {
         try
         {
             string pem = Decode(approved["spec"]!["request"]!);
@@ -224,7 +243,5 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
             logger.EnrollmentFailed(e.Message);
             AddCondition(approved, "Failed", e.Message);
         }
-
-        await api.SendAsync(HttpMethod.Put, $"/{name}/status", approved, token);
     }
 }

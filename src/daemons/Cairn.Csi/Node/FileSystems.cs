@@ -22,28 +22,28 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     /// the cluster can prove that the volume is empty. From then on it is flagged until mkfs has completed, so that an
     /// interrupted mkfs can be repeated.
     /// </remarks>
-    /// <param name="wanted">The type of the file system, or an empty string for any.</param>
+    /// <param name="wantedType">The type of the file system, or an empty string for any.</param>
     /// <returns>The type of the file system on the device.</returns>
     public async Task<string> EnsureFormattedAsync(
         VolumePool pool,
         VolumeInfo volume,
         VolumeAttachment device,
-        string wanted,
+        string wantedType,
         CancellationToken token
     )
     {
         // Unlike blkid, od fails if the block with the superblocks cannot be read, so it runs for any type.
-        string xfsInProgressByte = await Tool.RunAsync(
-            ["od", "-An", "-tu1", $"-j{XfsInProgressOffset}", "-N1", device.Device],
-            token
-        );
-        string? found = await ProbeTypeAsync(device, token);
+        string xfsInProgressByte = await ReadByteAsync(device, XfsInProgressOffset, token);
+        string? type = await ProbeTypeAsync(device, token);
 
-        bool isHalfCreatedXfs = found == "xfs" && xfsInProgressByte != "0" && volume.IsFormatting;
-        if (found is null || isHalfCreatedXfs)
+        // An interrupted mkfs.xfs leaves a superblock that the probe recognizes, but that is still marked as in
+        // progress.
+        bool isHalfCreatedXfs = type == "xfs" && xfsInProgressByte != "0" && volume.IsFormatting;
+        bool acceptsAnyType = wantedType.Length == 0;
+        if (type is null || isHalfCreatedXfs)
         {
-            found = wanted.Length > 0 ? wanted : defaultType;
-            await FormatAsync(pool, volume, device, found, token);
+            type = acceptsAnyType ? defaultType : wantedType;
+            await FormatAsync(pool, volume, device, type, token);
         }
         else if (volume.IsFormatting && !device.IsReadOnly)
         {
@@ -51,17 +51,18 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
             await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
         }
 
-        bool isSupported = found is "ext4" or "xfs";
-        bool isWanted = wanted.Length == 0 || wanted == found;
+        bool isSupported = type is "ext4" or "xfs";
+        bool isWanted = acceptsAnyType || wantedType == type;
         if (!isSupported || !isWanted)
         {
-            string expected = wanted.Length > 0 ? wanted : "ext4 or xfs";
-            throw Refused($"volume {volume} contains '{found}' instead of {expected}");
+            string expected = acceptsAnyType ? "ext4 or xfs" : wantedType;
+            throw Refused($"volume {volume} contains '{type}' instead of {expected}");
         }
 
-        return found;
+        return type;
     }
 
+    /// <summary>Mounts a device's file system at a path, read-only if the device is.</summary>
     public static async Task MountAsync(
         VolumeAttachment device,
         string type,
@@ -98,6 +99,10 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         string[] command = mount.FileSystem == "xfs" ? ["xfs_growfs", path] : ["resize2fs", device.Device];
         return Tool.RunAsync(command, token);
     }
+
+    /// <summary>Reads one byte of a device in a child process, and returns it as a decimal number.</summary>
+    private static Task<string> ReadByteAsync(VolumeAttachment device, int offset, CancellationToken token) =>
+        Tool.RunAsync(["od", "-An", "-tu1", $"-j{offset}", "-N1", device.Device], token);
 
     /// <summary>
     /// Returns the type of the file system or partition table on a device, or null if none is recognized.
@@ -143,6 +148,7 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
             throw Refused($"volume {volume} has no file system, and none can be created because it is read-only");
         }
 
+        // The flag records that the volume was empty, so that mkfs can be repeated if it is interrupted.
         if (!volume.IsFormatting)
         {
             long dataStart = device.Encrypted is null ? 0 : VolumeEncryption.HeaderBytes;
@@ -151,6 +157,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         }
 
         logger.Formatting(type, $"{volume}");
+
+        // These options overwrite the remains of an earlier mkfs, and skip discarding the device.
         string[] options = type == "xfs" ? ["-f", "-K"] : ["-F", "-m0", "-Enodiscard"];
         await Tool.RunAsync([$"mkfs.{type}", "-q", .. options, device.Device], token);
 

@@ -33,22 +33,25 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
             return null;
         }
 
-        string lastLine = output.Split('\n')[^1];
-        string[] columns = lastLine.Split(' ');
+        string topmostMount = output.Split('\n')[^1];
+        string[] columns = topmostMount.Split(' ');
         if (columns is not [string device, string type, ..])
         {
             return null;
         }
 
+        string mountOptions = columns[2];
+        string fileSystemOptions = columns[^1];
+        bool isReadOnly = HasReadOnlyOption(mountOptions);
+
         // A bound device node appears as a mount of the file system that contains the node.
-        bool isReadOnly = HasReadOnlyOption(columns[2]);
         if (type is "devtmpfs" or "tmpfs")
         {
             string boundDevice = await GetDeviceNumberAsync(path, token);
             return new Mount(boundDevice, FileSystem: null, isReadOnly, IsFileSystemReadOnly: false);
         }
 
-        return new Mount(device, type, isReadOnly, IsFileSystemReadOnly: HasReadOnlyOption(columns[^1]));
+        return new Mount(device, type, isReadOnly, IsFileSystemReadOnly: HasReadOnlyOption(fileSystemOptions));
     }
 
     /// <summary>Counts the paths at which a device, or the file system on it, is mounted.</summary>
@@ -60,10 +63,13 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
         // The name does not identify a bound device node, because a pod can bind a directory named "nbd0" of its own
         // volume. The mount must also come from the file system that contains the node.
         string containingDevice = await Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", node], token);
-        string all = await Tool.RunAsync(["findmnt", "--raw", "--noheadings", "--output=MAJ:MIN,FSROOT,TARGET"], token);
+        string mountTable = await Tool.RunAsync(
+            ["findmnt", "--raw", "--noheadings", "--output=MAJ:MIN,FSROOT,TARGET"],
+            token
+        );
 
         int count = 0;
-        foreach (string line in all.Split('\n').Distinct())
+        foreach (string line in mountTable.Split('\n').Distinct())
         {
             if (line.Split(' ') is not [string mountedDevice, string root, _])
             {

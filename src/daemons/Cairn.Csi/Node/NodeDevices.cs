@@ -49,12 +49,17 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects
         // otherwise.
         bool isEncrypted = request.Secrets.Count > 0 || volume.Labels.ContainsKey(ControllerService.EncryptedLabel);
-        bool isUnlocked = existing?.Encrypted is not null;
-        byte[]? passphrase = isEncrypted && !isUnlocked ? GetPassphrase(request, volume) : null;
-        if (passphrase is not null && !publication.IsReadOnly)
+        bool isAlreadyUnlocked = existing?.Encrypted is not null;
+        byte[]? passphrase = null;
+        if (isEncrypted && !isAlreadyUnlocked)
         {
-            await using Volumes.Volume content = await OpenForWritingAsync(pool, volume, publication, token);
-            await content.FormatLuksAsync(passphrase, token);
+            passphrase = GetPassphrase(request, volume);
+            if (!publication.IsReadOnly)
+            {
+                // A new volume gets its LUKS header here. One that already has a header is left as it is.
+                await using Volumes.Volume content = await OpenForWritingAsync(pool, volume, publication, token);
+                await content.FormatLuksAsync(passphrase, token);
+            }
         }
 
         VolumeAttachOptions options = new()
@@ -186,7 +191,8 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
             }
 
             (_, VolumeInfo volume) = await cluster.GetAsync(id, token);
-            if (volume.Users.Any(user => user.Entity == client))
+            bool isThisNodeListed = volume.Users.Any(user => user.Entity == client);
+            if (isThisNodeListed)
             {
                 return device;
             }

@@ -39,6 +39,10 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return Task.FromResult(response);
     }
 
+    /// <summary>
+    /// Attaches a volume to this node. Unless it is a raw block volume, its file system is also mounted at the staging
+    /// path, after being created if the volume is empty.
+    /// </summary>
     public override async Task<NodeStageVolumeResponse> NodeStageVolume(
         NodeStageVolumeRequest request,
         ServerCallContext context
@@ -52,7 +56,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
         VolumePublication publication = GetPublication(volume, mode);
         VolumeAttachment device = await devices.AttachAsync(id, pool, volume, publication, request, token);
-        if (mode.FileSystem is null)
+        if (mode.IsRawBlock)
         {
             // What the pod writes to a raw block device must not be taken for the remains of an interrupted mkfs.
             if (volume.IsFormatting && !device.IsReadOnly)
@@ -63,21 +67,22 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
             return new();
         }
 
+        string wantedType = mode.FileSystem!;
         bool wasMounted = await Mount.FindAsync(path, token) is not null;
         try
         {
             if (!wasMounted)
             {
-                string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, mode.FileSystem, token);
+                string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, wantedType, token);
                 Directory.CreateDirectory(path);
                 await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
             }
 
-            Mount mount = await GetStagedMountAsync(device, path, mode.FileSystem, token);
+            Mount mount = await GetStagedMountAsync(device, path, wantedType, token);
 
             // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
-            bool hasSource = volume.Labels.ContainsKey(ControllerService.SourceLabel);
-            if (hasSource && !mount.IsReadOnly)
+            bool isClone = volume.Labels.ContainsKey(ControllerService.SourceLabel);
+            if (isClone && !mount.IsReadOnly)
             {
                 await FileSystems.GrowAsync(device, mount, path, token);
             }
@@ -105,6 +110,10 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return new();
     }
 
+    /// <summary>
+    /// Binds a staged volume's file system, or its raw device, to a pod's path. It is not an error if an earlier call
+    /// has already done so.
+    /// </summary>
     public override async Task<NodePublishVolumeResponse> NodePublishVolume(
         NodePublishVolumeRequest request,
         ServerCallContext context
@@ -174,6 +183,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return new();
     }
 
+    /// <summary>Reports a published volume's usage and health. A raw block volume has only a total size.</summary>
     public override async Task<NodeGetVolumeStatsResponse> NodeGetVolumeStats(
         NodeGetVolumeStatsRequest request,
         ServerCallContext context
@@ -186,7 +196,8 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         string problem = GetProblem(device, mount);
         try
         {
-            if (mount.FileSystem is null)
+            bool isRawBlock = mount.FileSystem is null;
+            if (isRawBlock)
             {
                 stats.Usage.Add(new VolumeUsage { Unit = Unit.Bytes, Total = device.Size });
             }
@@ -198,6 +209,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         }
         catch (IOException e)
         {
+            // A failure to read the usage is reported as the volume's problem, unless another is already known.
             if (problem.Length == 0)
             {
                 problem = e.Message;
@@ -209,6 +221,9 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return stats;
     }
 
+    /// <summary>
+    /// Grows a volume's device, and its file system if it has one, after the controller has expanded the volume.
+    /// </summary>
     public override async Task<NodeExpandVolumeResponse> NodeExpandVolume(
         NodeExpandVolumeRequest request,
         ServerCallContext context

@@ -18,6 +18,9 @@ internal static class ServeCommand
     /// <summary>The memory budget for requests and their replies, across all volumes.</summary>
     private const long BufferBytes = 256 << 20;
 
+    /// <summary>
+    /// Opens the listening sockets, serves clients until the process is stopped, and removes the sockets again.
+    /// </summary>
     public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
     {
         string? reclaimWarning = options.AllowsAttach ? ReclaimDeadlockGuard.Enable() : null;
@@ -29,7 +32,7 @@ internal static class ServeCommand
         }
 
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
-        (List<Socket> listening, IReadOnlyList<string> paths) = await ListenAsync(options, stopping);
+        (List<Socket> listening, IReadOnlyList<string> socketPaths) = await ListenAsync(options, stopping);
         string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
         try
         {
@@ -49,7 +52,7 @@ internal static class ServeCommand
                 socket.Dispose();
             }
 
-            foreach (string path in paths)
+            foreach (string path in socketPaths)
             {
                 ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
             }
@@ -72,18 +75,29 @@ internal static class ServeCommand
         SystemdNotifier systemd = new();
         RequestBudget budget = new(BufferBytes);
         LocalWriterRegistry writers = new();
-        TaskCompletionSource<IDeviceVolumeProvider> connected = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource<IDeviceVolumeProvider> volumeProvider = new(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
 
         // The attach server starts before the cluster is connected, so that devices can be detached while the cluster
         // is down. Their users may be waiting for that.
         await using AttachServer? attachServer = options.AllowsAttach
-            ? await AttachServer.StartAsync(options.Driver, connected.Task, budget, writers, time, logger, stopping)
+            ? await AttachServer.StartAsync(
+                options.Driver,
+                volumeProvider.Task,
+                budget,
+                writers,
+                time,
+                logger,
+                stopping
+            )
             : null;
         if (attachServer is not null)
         {
             systemd.Notify(ServiceState.Ready);
         }
 
+        // The attach server has to stay available through an outage, so with it, connecting never gives up.
         CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
         bool retryForever = attachServer is not null;
         await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
@@ -99,10 +113,12 @@ internal static class ServeCommand
             writers,
             logger
         );
+
+        // The devices have been waiting for the cluster, and can now open their volumes.
         if (attachServer is not null)
         {
             LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
-            connected.SetResult(new DeviceVolumeProvider(exportManager, ids));
+            volumeProvider.SetResult(new DeviceVolumeProvider(exportManager, ids));
         }
 
         NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
@@ -131,6 +147,10 @@ internal static class ServeCommand
         }
     }
 
+    /// <summary>
+    /// Collects the sockets that systemd has passed, and opens those on the command line. A server that has neither,
+    /// and attaches no volumes, listens on the default Unix socket.
+    /// </summary>
     /// <returns>The listening sockets, and the paths that were created for them.</returns>
     private static async Task<(List<Socket> Listening, IReadOnlyList<string> Paths)> ListenAsync(
         NbdOptions options,

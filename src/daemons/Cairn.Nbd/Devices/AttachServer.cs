@@ -40,6 +40,10 @@ internal sealed class AttachServer : IAsyncDisposable
         _devices = devices;
     }
 
+    /// <summary>
+    /// Takes over this host's devices from the previous process, and starts accepting requests to attach and detach
+    /// volumes.
+    /// </summary>
     /// <exception cref="IOException">
     /// Another process is already attaching volumes, or a directory is not writable.
     /// </exception>

@@ -22,10 +22,10 @@ internal sealed class AttachedDevice
     private readonly CancellationTokenSource _stopping = new();
     private long _size;
 
-    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export, string[] sources)
+    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export, string[] handoverSources)
     {
         _context = context;
-        Handover = sources.Length > 0 ? new LockHandover(export.Volume, sources, context.Time) : null;
+        Handover = handoverSources.Length > 0 ? new LockHandover(export.Volume, handoverSources, context.Time) : null;
         Backend = backend;
         Export = export;
     }
@@ -92,18 +92,18 @@ internal sealed class AttachedDevice
     /// <summary>Completes when this device no longer holds the volume open.</summary>
     public Task Closed { get; set; } = Task.CompletedTask;
 
-    /// <summary>Creates a device.</summary>
+    /// <summary>Creates a device in the kernel, and starts serving its requests over a new socket pair.</summary>
     /// <param name="export">The export, which must stay open until <see cref="Stopped"/>.</param>
-    /// <param name="sources">The endpoints for <see cref="Handover"/>, if any.</param>
+    /// <param name="handoverSources">The endpoints for <see cref="Handover"/>, if any.</param>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static async Task<AttachedDevice> ConnectAsync(
         DeviceContext context,
         DeviceBackendId backend,
         Export export,
-        params string[] sources
+        params string[] handoverSources
     )
     {
-        AttachedDevice device = new(context, backend, export, sources) { _size = export.Volume.Size };
+        AttachedDevice device = new(context, backend, export, handoverSources) { _size = export.Volume.Size };
         (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
 
         // The kernel may send requests before the call that creates the device returns.
@@ -135,10 +135,10 @@ internal sealed class AttachedDevice
         DeviceBackendId backend,
         Export export,
         string? lockLostReason,
-        params string[] sources
+        params string[] handoverSources
     )
     {
-        AttachedDevice device = new(context, backend, export, sources)
+        AttachedDevice device = new(context, backend, export, handoverSources)
         {
             Number = number,
             LockLostReason = lockLostReason,
@@ -201,14 +201,15 @@ internal sealed class AttachedDevice
                 return;
             }
 
-            TimeSpan pause = ReconnectDelay;
+            TimeSpan reconnectDelay = ReconnectDelay;
             try
             {
-                if (!Exists())
+                if (!ExistsInKernel())
                 {
                     return;
                 }
 
+                // The next iteration waits until this socket closes, which it does at once if the kernel rejects it.
                 (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
                 serving = ServeAsync(serverEnd);
                 using (kernelEnd)
@@ -222,17 +223,19 @@ internal sealed class AttachedDevice
                 // The kernel rejected the request, or this process has too many open files. That is temporary, and I/O
                 // on the device blocks in the meantime.
                 _context.Logger.DeviceError(Number, Volume, e.Message);
-                pause = ReconnectDelayAfterError;
+                reconnectDelay = ReconnectDelayAfterError;
             }
 
-            await Task.Delay(pause, _context.Time, linked.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(reconnectDelay, _context.Time, linked.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     /// <summary>Whether the device still exists. Another process may have disconnected it.</summary>
     /// <exception cref="IOException">The device's state cannot currently be determined.</exception>
-    private bool Exists() => _context.Driver.ListDevices().GetValueOrDefault(Number) == Backend.ToString();
+    private bool ExistsInKernel() => _context.Driver.ListDevices().GetValueOrDefault(Number) == Backend.ToString();
 
+    /// <summary>Serves the kernel's requests on one socket, until either side closes it.</summary>
     /// <param name="socket">The socket, which this method closes.</param>
     private async Task ServeAsync(Socket socket)
     {
@@ -241,7 +244,9 @@ internal sealed class AttachedDevice
         RequestBudget.Share share = _context.Budget.CreateShare();
         ReplySender sender = new(channel, loop, share.Release);
         using CancellationTokenSource linked = CreateLinkedStopSource();
-        Func<Task>? admit = Handover is null ? null : () => Handover.AdmitAsync(linked.Token);
+
+        // During a migration, writes wait for the handover of the lock. Any other device may write immediately.
+        Func<Task>? admitWriter = Handover is null ? null : () => Handover.AdmitAsync(linked.Token);
 
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's
         // new contents.
@@ -252,7 +257,7 @@ internal sealed class AttachedDevice
             negotiatedOptions: default,
             share,
             isAuthorized: () => !IsLockLost,
-            admit,
+            admit: admitWriter,
             onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason)
         );
 

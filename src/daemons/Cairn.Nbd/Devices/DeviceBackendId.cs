@@ -92,6 +92,9 @@ internal sealed record DeviceBackendId(
         pathComponent is not ("" or "." or "..")
         && pathComponent.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.+:@".Contains(c));
 
+    /// <summary>
+    /// Parses the fields of <c>cairn VOLUME POOL ID MODE [SNAPSHOT]</c>, or returns null if they are invalid.
+    /// </summary>
     private static DeviceBackendId? ParseFields(string[] fields)
     {
         if (fields is not [Prefix, string volume, string poolText, string id, string mode, ..])

@@ -83,32 +83,43 @@ internal sealed class DeviceManager(
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
         Export export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
         DeviceBackendId backend = CreateBackendId(volume, export, isReadOnly, isForGuests: guest is not null);
+
+        // Unless a new device takes ownership of the export, it is closed at the end.
         bool deviceOwnsExport = false;
         try
         {
             await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
             RegisterWriter(volume, backend);
 
-            // A device with a handover acquires the lock by itself.
-            string[] sources = [];
-            if (!backend.IsReadOnly && FindServed(backend)?.Handover is null)
+            // An existing device with a handover acquires the lock by itself.
+            bool needsLock = !backend.IsReadOnly && FindServed(backend)?.Handover is null;
+            string[] handoverSources = [];
+            if (needsLock)
             {
-                sources = await LockAsync(volumes, export, backend, guest, takeOver, cancellationToken)
+                handoverSources = await LockOrPlanHandoverAsync(
+                        volumes,
+                        export,
+                        backend,
+                        guest,
+                        takeOver,
+                        cancellationToken
+                    )
                     .ConfigureAwait(false);
             }
 
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
             try
             {
+                // Another call may have attached the volume since the first check.
                 AttachedDevice? device = FindServed(backend);
                 RequireCompatible(device, backend, guest);
                 if (device is null)
                 {
-                    device = await AttachedDevice.ConnectAsync(context, backend, export, sources).ConfigureAwait(false);
+                    device = await AttachedDevice
+                        .ConnectAsync(context, backend, export, handoverSources)
+                        .ConfigureAwait(false);
                     deviceOwnsExport = true;
-                    markers.Reset(device.Number);
-                    markers.Incoming.Add(device.Number, sources);
-                    RegisterDevice(volumes, device);
+                    RegisterNewDevice(volumes, device, handoverSources);
                     context.Logger.DeviceAttached(device.Number, volume);
                 }
 
@@ -137,7 +148,8 @@ internal sealed class DeviceManager(
     {
         if (!FindDevicesOfGuest(guest, volume).Any())
         {
-            if (volume.Length == 0)
+            bool releasesAllVolumes = volume.Length == 0;
+            if (releasesAllVolumes)
             {
                 return;
             }
@@ -148,7 +160,7 @@ internal sealed class DeviceManager(
             );
         }
 
-        List<Task> closing = [];
+        List<Task> volumesClosed = [];
         await _attachGate.WaitAsync().ConfigureAwait(false);
         try
         {
@@ -157,11 +169,11 @@ internal sealed class DeviceManager(
                 string[] otherGuests = [.. markers.Guests.Get(number).Except([guest])];
                 if (otherGuests.Length == 0)
                 {
-                    Task closed = await DisconnectAsync(number, backend).ConfigureAwait(false);
-                    closing.Add(closed);
+                    Task volumeClosed = await DisconnectAsync(number, backend).ConfigureAwait(false);
+                    volumesClosed.Add(volumeClosed);
                 }
 
-                markers.Guests.Add(number, otherGuests);
+                markers.Guests.Add(number, otherGuests); // This replaces the list.
             }
         }
         finally
@@ -169,7 +181,8 @@ internal sealed class DeviceManager(
             _attachGate.Release();
         }
 
-        await Task.WhenAll(closing).ConfigureAwait(false);
+        // Closing a volume may wait for the cluster, so it is awaited outside the gate.
+        await Task.WhenAll(volumesClosed).ConfigureAwait(false);
     }
 
     /// <summary>Detaches a device.</summary>
@@ -189,6 +202,7 @@ internal sealed class DeviceManager(
         CancellationToken cancellationToken = default
     )
     {
+        // Parsing removes the suffix ":shared", which is not part of the name of a device.
         volume = ExportName.Parse(volume)?.ToString() ?? volume;
         KernelDevice? device = FindDeviceToDetach(volume, id);
         if (device is null)
@@ -196,24 +210,25 @@ internal sealed class DeviceManager(
             throw new AttachException(ErrorCode.VolumeNotAttached, $"volume {volume} is not attached to this host");
         }
 
-        IDisposable? claim = null;
+        // The claim keeps the device from being mounted between the flush and the disconnect.
+        IDisposable? exclusiveClaim = null;
         if (!force)
         {
             RequireNoGuests(volume, device);
-            claim = await FlushAndClaimAsync(volume, device).ConfigureAwait(false);
+            exclusiveClaim = await FlushAndClaimAsync(volume, device).ConfigureAwait(false);
         }
 
-        Task closed;
-        using (claim)
+        Task volumeClosed;
+        using (exclusiveClaim)
         {
             // The flush can outlast the caller, which may since have given the device to a new user.
             cancellationToken.ThrowIfCancellationRequested();
-            closed = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
+            volumeClosed = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
         }
 
         if (!force)
         {
-            await closed.ConfigureAwait(false);
+            await volumeClosed.ConfigureAwait(false);
         }
     }
 
@@ -227,6 +242,9 @@ internal sealed class DeviceManager(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
+    /// <summary>
+    /// Describes the device that an attach request asks for. The device of a snapshot is always read-only.
+    /// </summary>
     /// <param name="volume">The export name that the caller asked for.</param>
     private static DeviceBackendId CreateBackendId(string volume, Export export, bool isReadOnly, bool isForGuests)
     {
@@ -253,7 +271,7 @@ internal sealed class DeviceManager(
 
     /// <summary>Acquires the lock for a writable device, unless its guest is migrating to this host.</summary>
     /// <returns>The endpoints from which the lock is taken over later, or none if it has been acquired.</returns>
-    private static async Task<string[]> LockAsync(
+    private static async Task<string[]> LockOrPlanHandoverAsync(
         IDeviceVolumeProvider volumes,
         Export export,
         DeviceBackendId backend,
@@ -262,33 +280,28 @@ internal sealed class DeviceManager(
         CancellationToken token
     )
     {
+        bool force = takeOver;
         if (guest is not null && backend.IsExclusive && !takeOver)
         {
             // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
             // other.
             VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
-            string[] sources = [.. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint)];
+            string[] ownerEndpoints =
+            [
+                .. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint),
+            ];
             if (guest.IsIncoming)
             {
-                RequireMigrationSource(guest, backend, otherWriters, sources);
-                return sources;
+                RequireMigrationSource(guest, backend, otherWriters, ownerEndpoints);
+                return ownerEndpoints;
             }
 
-            if (otherWriters.Length > 0)
-            {
-                throw new AttachException(
-                    ErrorCode.VolumeInUse,
-                    $"volume {backend.Volume} is open for writing on {otherWriters[0].Client.Host}; "
-                        + "stop its user there. If that host has failed, wait a minute, "
-                        + $"or run 'cairn volume break-lock {export.Volume.Info}'"
-                );
-            }
-
-            // No process on another host has the volume open for writing, so its lock can be taken over.
-            takeOver = true;
+            // If no process on another host has the volume open for writing, its lock can safely be taken over.
+            RequireNoOtherWriter(export, backend, otherWriters);
+            force = true;
         }
 
-        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, takeOver, token).ConfigureAwait(false);
+        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, force, token).ConfigureAwait(false);
         if (conflict is not null)
         {
             throw new AttachException(
@@ -298,6 +311,19 @@ internal sealed class DeviceManager(
         }
 
         return [];
+    }
+
+    private static void RequireNoOtherWriter(Export export, DeviceBackendId backend, VolumeHandle[] otherWriters)
+    {
+        if (otherWriters.Length > 0)
+        {
+            throw new AttachException(
+                ErrorCode.VolumeInUse,
+                $"volume {backend.Volume} is open for writing on {otherWriters[0].Client.Host}; "
+                    + "stop its user there. If that host has failed, wait a minute, "
+                    + $"or run 'cairn volume break-lock {export.Volume.Info}'"
+            );
+        }
     }
 
     /// <summary>
@@ -394,6 +420,7 @@ internal sealed class DeviceManager(
         }
     }
 
+    /// <summary>Opens a device exclusively, and writes the kernel's dirty data to it.</summary>
     /// <returns>A claim that keeps the device from being mounted until it is disposed.</returns>
     /// <exception cref="AttachException">The device is in use.</exception>
     private async Task<IDisposable> FlushAndClaimAsync(string volume, KernelDevice device)
@@ -414,6 +441,9 @@ internal sealed class DeviceManager(
         return claim;
     }
 
+    /// <summary>
+    /// Stops serving a device, and removes it from the kernel. Its volume is closed in the background.
+    /// </summary>
     /// <returns>
     /// A task that completes when the volume has been closed, or after a timeout. Without it, a host that is shutting
     /// down could power off before the cluster learns that the lock was released.
@@ -466,10 +496,13 @@ internal sealed class DeviceManager(
         return null;
     }
 
+    /// <summary>Checks whether the device that a volume already has can also serve a new attach request.</summary>
     /// <returns>Why the volume's existing device cannot serve this request, or null if it can.</returns>
     private string? FindDeviceConflict(AttachedDevice device, DeviceBackendId wanted, Guest? guest)
     {
         DeviceBackendId attached = device.Backend;
+
+        // Only another virtual machine may join those that use a device, and only if the device is not exclusive.
         string[] otherGuests = [.. markers.Guests.Get(device.Number).Where(name => name != guest?.Name)];
         bool mayShareWithGuests = guest is not null && !attached.IsExclusive;
         if (otherGuests.Length > 0 && !mayShareWithGuests)
@@ -483,8 +516,10 @@ internal sealed class DeviceManager(
             return $"is already attached {mode}; detach it first";
         }
 
-        bool needsExactMatch = guest is not null;
-        if (attached.IsForGuests != wanted.IsForGuests || (needsExactMatch && attached != wanted))
+        // A virtual machine needs exactly the device that it asked for, including its path.
+        bool hasOtherPurpose = attached.IsForGuests != wanted.IsForGuests;
+        bool differsForGuest = guest is not null && attached != wanted;
+        if (hasOtherPurpose || differsForGuest)
         {
             return $"is already attached as {links.GetLinkPath(attached)}; detach it first";
         }
@@ -496,6 +531,9 @@ internal sealed class DeviceManager(
     private string GetId(int number, DeviceBackendId backend) =>
         _served.GetValueOrDefault(number)?.Export.Volume.Info.Id ?? backend.Id;
 
+    /// <summary>
+    /// Throws unless the volume has a valid path, is the one that the guest expects, and has no conflicting device.
+    /// </summary>
     private async Task RequireAttachableAsync(
         string volume,
         DeviceBackendId backend,
@@ -575,7 +613,9 @@ internal sealed class DeviceManager(
     private IEnumerable<KernelDevice> ListAttachedDevices() =>
         ListKernelDevices().Where(device => !markers.Detached.Contains(device.Number));
 
-    /// <summary>Returns when the device is being served or no longer exists.</summary>
+    /// <summary>
+    /// Retries resuming a device of the previous process, until it is being served or no longer exists.
+    /// </summary>
     private async Task ResumeAsync(int number, DeviceBackendId backend)
     {
         try
@@ -591,6 +631,8 @@ internal sealed class DeviceManager(
                 await Task.Delay(RetryDelay, context.Time, context.Stopping).ConfigureAwait(false);
             }
 
+            // The device may have been registered as its volume's writer at startup, which is undone if it is not
+            // served.
             bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
             if (!isServed)
             {
@@ -603,14 +645,19 @@ internal sealed class DeviceManager(
         }
     }
 
-    /// <returns>False if the attempt must be retried.</returns>
+    /// <summary>Makes one attempt to serve a device of the previous process, or to complete its detach.</summary>
+    /// <returns>
+    /// True if the device is now served or no longer exists, and false if the attempt must be retried.
+    /// </returns>
     private async Task<bool> TryResumeAsync(int number, DeviceBackendId backend)
     {
         try
         {
-            if (context.Driver.ListDevices().GetValueOrDefault(number) != backend.ToString())
+            // The backend is compared too, because the device number may have been reused for another volume.
+            bool stillExists = context.Driver.ListDevices().GetValueOrDefault(number) == backend.ToString();
+            if (!stillExists)
             {
-                return true; // The device number may have been reused for another volume.
+                return true;
             }
 
             if (markers.Detached.Contains(number))
@@ -625,8 +672,8 @@ internal sealed class DeviceManager(
         }
         catch (VolumeNotFoundException e)
         {
-            // The volume was removed after the lock was lost, or while it was attached read-only. Nothing will serve
-            // the device's users any more, and they need I/O errors in order to release it.
+            // The volume was removed after the lock was lost, or while it was attached read-only. The device's users
+            // need I/O errors in order to release it, so it is marked as detached, and the nested call disconnects it.
             context.Logger.DeviceError(number, backend.Volume, e.Message);
             markers.Detached.Add(number);
             return await TryResumeAsync(number, backend).ConfigureAwait(false);
@@ -648,7 +695,7 @@ internal sealed class DeviceManager(
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
         Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
 
-        string[] sources = [];
+        string[] handoverSources = [];
         string? lockLostReason = null;
         if (markers.Lost.Contains(number))
         {
@@ -656,15 +703,24 @@ internal sealed class DeviceManager(
         }
         else
         {
-            // A device that still has sources acquires the lock through its handover.
-            sources = markers.Incoming.Get(number);
-            if (!backend.IsReadOnly && sources.Length == 0)
+            // If a migration to this host is still in progress, the device acquires the lock through its handover.
+            handoverSources = markers.Incoming.Get(number);
+            bool isMigrating = handoverSources.Length > 0;
+            if (!backend.IsReadOnly && !isMigrating)
             {
                 lockLostReason = await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
             }
         }
 
-        AttachedDevice device = AttachedDevice.Resume(context, number, backend, export, lockLostReason, sources);
+        // A device that has lost its lock is served too, but all of its requests fail.
+        AttachedDevice device = AttachedDevice.Resume(
+            context,
+            number,
+            backend,
+            export,
+            lockLostReason,
+            handoverSources
+        );
         RegisterDevice(volumes, device);
     }
 
@@ -681,6 +737,14 @@ internal sealed class DeviceManager(
             await volumes.CloseAsync(export).ConfigureAwait(false);
             throw;
         }
+    }
+
+    /// <summary>Replaces the markers of any earlier device with the same number, and registers the new one.</summary>
+    private void RegisterNewDevice(IDeviceVolumeProvider volumes, AttachedDevice device, string[] handoverSources)
+    {
+        markers.Reset(device.Number);
+        markers.Incoming.Add(device.Number, handoverSources);
+        RegisterDevice(volumes, device);
     }
 
     private void RegisterDevice(IDeviceVolumeProvider volumes, AttachedDevice device)
@@ -705,6 +769,7 @@ internal sealed class DeviceManager(
             await Task.WhenAny(device.Export.Volume.Lost, device.Stopped).ConfigureAwait(false);
         }
 
+        // The number of a device that is no longer served may already belong to another, which must not be marked.
         if (device.IsLockLost && _served.GetValueOrDefault(device.Number) == device)
         {
             markers.Lost.Add(device.Number);

@@ -22,11 +22,15 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
 
     public static string GetDevicePath(int device) => $"/dev/nbd{device}";
 
-    /// <summary>Returns when the symlink points to the device.</summary>
+    /// <summary>
+    /// Asks udev to create the device's symlink, and creates it directly if udev does not do so in time. A failure to
+    /// create it is only logged.
+    /// </summary>
     public async Task AddAsync(int device, DeviceBackendId backend)
     {
         context.Driver.TriggerUevent(device);
 
+        // If udev is not running, there is nothing to wait for.
         bool isUdevRunning = File.Exists(udev);
         using CancellationTokenSource timeout = new(isUdevRunning ? UdevTimeout : TimeSpan.Zero, context.Time);
         while (!LinkPointsToDevice(device, backend) && !timeout.IsCancellationRequested)

@@ -18,19 +18,28 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
 
     public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
 
+    /// <summary>
+    /// Acquires the volume's lock for a device, and marks the NBD clients that this new writer displaces.
+    /// </summary>
+    /// <inheritdoc/>
     public async Task<string?> AcquireLockOrGetConflictAsync(
         Export export,
         bool force,
         CancellationToken cancellationToken
     )
     {
-        string? FindConflict(NamespaceLock state)
+        string? DisplaceStaleClientsAndFindConflict(NamespaceLock state)
         {
+            // Acquiring the lock erases what the monitors know about its former writers, so this has to come first.
             exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
             return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
         }
 
-        string? conflict = await AcquireLockOrGetConflictAsync(export, FindConflict, cancellationToken)
+        string? conflict = await AcquireLockOrGetConflictAsync(
+                export,
+                DisplaceStaleClientsAndFindConflict,
+                cancellationToken
+            )
             .ConfigureAwait(false);
         if (conflict is null)
         {
@@ -87,6 +96,7 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         return isOwnedByThisHost ? null : "was taken over by another process";
     }
 
+    /// <summary>Acquires the lock, unless <paramref name="findConflict"/> objects to its current state.</summary>
     /// <returns>Null if the lock was acquired. Otherwise the conflict for which it was refused.</returns>
     private static async Task<string?> AcquireLockOrGetConflictAsync(
         Export export,
@@ -94,21 +104,25 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         CancellationToken cancellationToken
     )
     {
-        string? conflict = null;
-        string? GetRefusalReason(NamespaceLock state)
+        // A refusal surfaces as an exception. The conflict is remembered to distinguish it from other lock errors.
+        string? lastConflict = null;
+        string? FindAndRememberConflict(NamespaceLock state)
         {
-            conflict = findConflict(state);
-            return conflict;
+            lastConflict = findConflict(state);
+            return lastConflict;
         }
 
         try
         {
-            await export.Volume.AcquireLockAsync(GetRefusalReason).WaitAsync(cancellationToken).ConfigureAwait(false);
+            await export
+                .Volume.AcquireLockAsync(FindAndRememberConflict)
+                .WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
             return null;
         }
-        catch (VolumeLockException) when (conflict is not null)
+        catch (VolumeLockException) when (lastConflict is not null)
         {
-            return conflict;
+            return lastConflict;
         }
     }
 }

@@ -12,6 +12,10 @@ internal sealed partial class HostVolumesService
     /// </summary>
     private static readonly SemaphoreSlim FreezeGate = new(1, 1);
 
+    /// <summary>
+    /// Freezes the file systems of the volumes in the caller's first message, and thaws them at its second. The second
+    /// reply says whether they stayed frozen in between.
+    /// </summary>
     public override async Task Freeze(
         IAsyncStreamReader<FreezeRequest> requestStream,
         IServerStreamWriter<FreezeReply> responseStream,
@@ -46,11 +50,12 @@ internal sealed partial class HostVolumesService
     private Task<FreezeSession> FreezeAsync(List<string> mountPoints) =>
         AttachedDevice.RunBlockingAsync(() => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time));
 
+    /// <summary>Returns the mount points of the file systems on these attached volumes.</summary>
     /// <exception cref="AttachException">A volume is not attached, or has no mounted file system.</exception>
     private List<string> FindMounts(IEnumerable<string> volumes)
     {
         MountTable table = MountTable.Read();
-        List<string> all = [];
+        List<string> mountPoints = [];
         foreach (string volume in volumes)
         {
             DeviceStatus? device = devices.List().FirstOrDefault(d => d.Backend.Volume == volume);
@@ -73,9 +78,9 @@ internal sealed partial class HostVolumesService
                 );
             }
 
-            all.AddRange(mounts);
+            mountPoints.AddRange(mounts);
         }
 
-        return all;
+        return mountPoints;
     }
 }

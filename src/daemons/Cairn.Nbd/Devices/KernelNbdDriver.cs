@@ -85,9 +85,11 @@ internal sealed class KernelNbdDriver : INbdDriver
             NbdNetlinkCodec.BuildDisconnectRequest(family, sequence, device)
         );
 
+    /// <summary>Opens a device exclusively, so that it cannot be mounted, and optionally flushes it.</summary>
+    /// <returns>The open handle, or null if the device is in use.</returns>
     public IDisposable? OpenExclusive(int device, bool flush)
     {
-        int descriptor = Libc.open($"/dev/{Name}{device}", ReadExclusively, 0);
+        int descriptor = Libc.open($"/dev/{Name}{device}", ReadExclusively, mode: 0);
         if (descriptor < 0)
         {
             int error = Marshal.GetLastPInvokeError();

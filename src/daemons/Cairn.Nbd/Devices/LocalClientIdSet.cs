@@ -19,7 +19,9 @@ internal sealed class LocalClientIdSet
 
     private LocalClientIdSet(HashSet<ulong> ids) => _ids = ids;
 
-    /// <summary>Records this process. Call this before it acquires any lock.</summary>
+    /// <summary>
+    /// Adds this process's ID to the file, and returns all IDs in it. Call this before the process acquires any lock.
+    /// </summary>
     /// <param name="path">A file on this host's local disk.</param>
     /// <exception cref="IOException">The file cannot be written or is corrupt.</exception>
     public static LocalClientIdSet Register(string path, ulong id)
@@ -28,45 +30,54 @@ internal sealed class LocalClientIdSet
             Path.GetDirectoryName(path)!,
             UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
         );
-        IEnumerable<ulong> before = File.Exists(path)
-            ? Read(path)?.Select(known => known ?? throw CreateCorruptException(path))
-                ?? throw CreateCorruptException(path)
-            : [];
-        ulong[] all = [.. before.TakeLast(MaxRetained), id];
-        // Replace the file atomically, so that a crash leaves either the old or the new one. CreateNew does not follow
-        // links.
+
+        List<ulong> earlierIds = File.Exists(path) ? ReadIds(path) : [];
+        ulong[] ids = [.. earlierIds.TakeLast(MaxRetained), id];
+        WriteIds(path, ids);
+        return new LocalClientIdSet([.. ids]);
+    }
+
+    public bool Contains(ulong id) => _ids.Contains(id);
+
+    /// <summary>Reads the file, which has one ID in each line.</summary>
+    /// <exception cref="IOException">The file cannot be trusted, or has an invalid line.</exception>
+    private static List<ulong> ReadIds(string path)
+    {
+        using SafeFileHandle file = UntrustedFile.TryOpenOwn(path) ?? throw CreateCorruptException(path);
+        byte[] buffer = new byte[MaxFileBytes];
+        int length = RandomAccess.Read(file, buffer, fileOffset: 0);
+        string text = Encoding.ASCII.GetString(buffer, 0, length);
+
+        List<ulong> ids = [];
+        foreach (string line in text.Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (!ulong.TryParse(line, CultureInfo.InvariantCulture, out ulong id))
+            {
+                throw CreateCorruptException(path);
+            }
+
+            ids.Add(id);
+        }
+
+        return ids;
+    }
+
+    /// <summary>Replaces the file atomically, so that a crash leaves either the old or the new one.</summary>
+    private static void WriteIds(string path, ulong[] ids)
+    {
+        // The temporary file is deleted and then opened with CreateNew, because that mode does not follow links.
         string temporaryPath = path + ".new";
         File.Delete(temporaryPath);
         using (FileStream file = new(temporaryPath, FileMode.CreateNew))
         {
             using StreamWriter writer = new(file, leaveOpen: true);
-            writer.Write(string.Join('\n', all));
+            writer.Write(string.Join('\n', ids));
             writer.Flush();
             file.Flush(flushToDisk: true);
         }
 
         File.Move(temporaryPath, path, overwrite: true);
         DirectorySync.SyncParent(path);
-        return new LocalClientIdSet([.. all]);
-    }
-
-    public bool Contains(ulong id) => _ids.Contains(id);
-
-    /// <returns>
-    /// The ID in each line, or null for an invalid line. The result is null if there is no file that can be trusted.
-    /// </returns>
-    private static IEnumerable<ulong?>? Read(string path)
-    {
-        using SafeFileHandle? file = UntrustedFile.TryOpenOwn(path);
-        byte[] buffer = new byte[MaxFileBytes];
-        return file is null
-            ? null
-            : Encoding
-                .ASCII.GetString(buffer, 0, RandomAccess.Read(file, buffer, 0))
-                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Select(static line =>
-                    ulong.TryParse(line, CultureInfo.InvariantCulture, out ulong id) ? id : (ulong?)null
-                );
     }
 
     private static IOException CreateCorruptException(string path) =>

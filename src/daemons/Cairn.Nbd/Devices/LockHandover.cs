@@ -31,46 +31,50 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     {
         while (!stopped.IsCompleted)
         {
-            bool isWritten = _written.Task.IsCompleted;
-            bool isFinished = await TryFinishAsync(isWritten, onAcquired).ConfigureAwait(false);
+            bool hasGuestWritten = _written.Task.IsCompleted;
+            bool isFinished = await TryFinishAsync(hasGuestWritten, onAcquired).ConfigureAwait(false);
             if (isFinished)
             {
                 return;
             }
 
-            Task wakeUp = isWritten ? stopped : _written.Task;
+            Task wakeUp = hasGuestWritten ? stopped : _written.Task;
             await Task.WhenAny(Task.Delay(PollInterval, time), wakeUp).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Acquires the lock if the migration has completed.</summary>
-    /// <param name="isWritten">Whether the virtual machine has tried to write on this host.</param>
+    /// <summary>
+    /// Acquires the lock if the migration has completed, and passes the outcome to the writes that wait for it.
+    /// </summary>
+    /// <param name="hasGuestWritten">Whether the virtual machine has tried to write on this host.</param>
     /// <returns>True if the lock was acquired or is lost, and false if the attempt has to be repeated.</returns>
-    private async Task<bool> TryFinishAsync(bool isWritten, Action onAcquired)
+    private async Task<bool> TryFinishAsync(bool hasGuestWritten, Action onAcquired)
     {
-        bool isLost = false;
-        string? GetRefusalReason(NamespaceLock state)
+        // This flag describes the state of the lock that was checked last, either here or by AcquireLockAsync.
+        bool isLostToThirdHost = false;
+        string? CheckLockState(NamespaceLock state)
         {
-            isLost = IsOwnedByThirdHost(state);
-            bool isStillMigrating = !isWritten && IsOwnedBySource(state);
-            return isLost || isStillMigrating ? "is locked by another host" : null;
+            isLostToThirdHost = IsOwnedByThirdHost(state);
+            bool isStillMigrating = !hasGuestWritten && IsOwnedBySource(state);
+            return isLostToThirdHost || isStillMigrating ? "is locked by another host" : null;
         }
 
         try
         {
             // If the lock is lost, the attempt is made anyway, and its exception fails the waiting writes.
-            string? refusal = GetRefusalReason(volume.Objects.GetLock());
-            if (refusal is not null && !isLost)
+            string? refusal = CheckLockState(volume.Objects.GetLock());
+            bool mustWaitForMigration = refusal is not null && !isLostToThirdHost;
+            if (mustWaitForMigration)
             {
                 return false;
             }
 
-            await volume.AcquireLockAsync(GetRefusalReason).ConfigureAwait(false);
+            await volume.AcquireLockAsync(CheckLockState).ConfigureAwait(false);
             onAcquired();
             _acquired.SetResult();
             return true;
         }
-        catch (CairnException e) when (isLost || volume.Lost.IsCompleted)
+        catch (CairnException e) when (isLostToThirdHost || volume.Lost.IsCompleted)
         {
             _acquired.SetException(e);
             return true;

@@ -13,24 +13,26 @@ internal static class ReclaimDeadlockGuard
     private const int SetIoFlusher = 57; // PR_SET_IO_FLUSHER
     private const int GetIoFlusher = 58; // PR_GET_IO_FLUSHER
     private const int LockAllOnFault = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
+    private const int FlagClear = 0;
+    private const int FlagSet = 1;
 
     /// <summary>
-    /// Call this at startup. It re-executes the process, because threads inherit the flag only from the thread that
-    /// creates them.
+    /// Marks this process as an I/O flusher, and locks its memory. Call this at startup. It re-executes the process,
+    /// because threads inherit the flag only from the thread that creates them.
     /// </summary>
     /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
     public static string? Enable()
     {
-        if (GetIoFlusherFlag() == 0)
+        if (GetIoFlusherFlag() == FlagClear)
         {
-            int result = Libc.prctl(SetIoFlusher, 1, 0, 0, 0);
-            if (result == 0)
+            bool wasSet = Libc.prctl(SetIoFlusher, FlagSet, 0, 0, 0) == 0;
+            if (wasSet)
             {
                 CurrentProcess.Reexecute();
             }
         }
 
-        if (GetIoFlusherFlag() != 1)
+        if (GetIoFlusherFlag() != FlagSet)
         {
             return DescribeLastError();
         }
@@ -43,7 +45,7 @@ internal static class ReclaimDeadlockGuard
         return null;
     }
 
-    /// <returns>1 if the flag is set, 0 if it is not, or -1 on an error.</returns>
+    /// <returns><see cref="FlagSet"/>, <see cref="FlagClear"/>, or -1 on an error.</returns>
     private static int GetIoFlusherFlag() => Libc.prctl(GetIoFlusher, 0, 0, 0, 0);
 
     private static string DescribeLastError()

@@ -48,7 +48,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     private IReadOnlyList<string> _queries = [];
 
     // These fields hold the metadata contexts that the client has selected, and the export for which it selected them.
-    private string? _contextExportName;
+    private string? _selectedContextsExport;
     private bool _hasAllocation;
     private ImmutableArray<DirtyBitmapContext> _dirtyBitmaps;
 
@@ -92,7 +92,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     {
         _hasTls = true;
         _structured = false;
-        _contextExportName = null;
+        _selectedContextsExport = null;
         _state = State.Header;
     }
 
@@ -253,6 +253,10 @@ internal sealed class NbdHandshake(bool requiresTls)
         return BeginExportLookup(name, isForTransmission: _option == OptionCode.Go);
     }
 
+    /// <summary>
+    /// Parses a request to list or select metadata contexts, which consists of an export name and a list of queries.
+    /// The queries are answered once the export has been looked up.
+    /// </summary>
     private HandshakeStep HandleMetaContextOption(OptionReader data)
     {
         string name = data.ReadString();
@@ -268,7 +272,7 @@ internal sealed class NbdHandshake(bool requiresTls)
         // A new selection discards the previous one, even if it fails.
         if (_option == OptionCode.SetMetaContext)
         {
-            _contextExportName = null;
+            _selectedContextsExport = null;
         }
 
         _queries = queries;
@@ -280,6 +284,7 @@ internal sealed class NbdHandshake(bool requiresTls)
             );
         }
 
+        // Each snapshot has a dirty bitmap context, so the snapshots are needed if the reply may include those.
         bool queriesDirtyBitmaps = queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal));
         bool listsAllContexts = queries.Count == 0 && _option == OptionCode.ListMetaContext;
         FindExportStep lookup = BeginExportLookup(name, isForTransmission: false);
@@ -349,6 +354,7 @@ internal sealed class NbdHandshake(bool requiresTls)
             AddContextReply(replies, AllocationContext, ReplyEncoder.AllocationId);
         }
 
+        // Each snapshot has one context. Their IDs follow that of the allocation context, whether or not they match.
         List<DirtyBitmapContext> dirtyBitmaps = [];
         uint contextId = ReplyEncoder.AllocationId;
         foreach ((string snapshotName, long snapshotId) in export.Snapshots)
@@ -362,9 +368,10 @@ internal sealed class NbdHandshake(bool requiresTls)
             }
         }
 
-        if (_option != OptionCode.ListMetaContext)
+        bool selectsContexts = _option != OptionCode.ListMetaContext;
+        if (selectsContexts)
         {
-            _contextExportName = _exportName;
+            _selectedContextsExport = _exportName;
             _hasAllocation = hasAllocation;
             _dirtyBitmaps = dirtyBitmaps.Count > 0 ? [.. dirtyBitmaps] : default;
         }
@@ -407,7 +414,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     private NegotiatedOptions GetNegotiatedOptions()
     {
         // Contexts that were selected for one export do not apply to another.
-        if (_contextExportName != _exportName)
+        if (_selectedContextsExport != _exportName)
         {
             return new NegotiatedOptions(_structured, HasAllocation: false);
         }

@@ -35,7 +35,9 @@ internal readonly record struct NbdRequest(
         return BinaryPrimitives.ReadUInt32BigEndian(bytes) == Magic;
     }
 
-    /// <summary>Validates the request before it is executed.</summary>
+    /// <summary>
+    /// Returns the error with which the request must be rejected, or <see cref="NbdError.None"/> if it is valid.
+    /// </summary>
     /// <param name="size">The export's current size in bytes.</param>
     public NbdError Validate(long size, bool isReadOnly, NegotiatedOptions negotiatedOptions)
     {

@@ -11,12 +11,14 @@ internal static class BlockStatusQuery
     private const uint Clean = 0;
 
     /// <summary>Finds the allocated and unallocated extents of a range.</summary>
-    /// <param name="max">The maximum number of extents to return. A client that needs more sends another query.</param>
+    /// <param name="maxExtents">
+    /// The maximum number of extents to return. A client that needs more sends another query.
+    /// </param>
     public static async Task<IReadOnlyList<BlockStatusExtent>> GetAllocationExtentsAsync(
         Volume volume,
         long offset,
         long length,
-        int max
+        int maxExtents
     )
     {
         List<BlockStatusExtent> extents = [];
@@ -24,7 +26,7 @@ internal static class BlockStatusQuery
         {
             uint status = extent.IsData ? Allocated : Unallocated;
             extents.Add(new BlockStatusExtent((uint)extent.Length, status));
-            if (extents.Count == max)
+            if (extents.Count == maxExtents)
             {
                 break;
             }
@@ -33,36 +35,42 @@ internal static class BlockStatusQuery
         return extents;
     }
 
-    /// <summary>Finds the extents that have changed since a snapshot.</summary>
+    /// <summary>
+    /// Divides a range into consecutive extents that are dirty or clean, depending on whether they have changed since a
+    /// snapshot.
+    /// </summary>
     /// <inheritdoc cref="GetAllocationExtentsAsync"/>
     public static async Task<IReadOnlyList<BlockStatusExtent>> GetDirtyExtentsAsync(
         Volume volume,
-        long since,
+        long sinceSnapshot,
         long offset,
         long length,
-        int max
+        int maxExtents
     )
     {
         List<BlockStatusExtent> extents = [];
         long coveredEnd = offset;
-        await foreach (VolumeExtent change in volume.MapChangesAsync(since, offset, length).ConfigureAwait(false))
+        await foreach (
+            VolumeExtent change in volume.MapChangesAsync(sinceSnapshot, offset, length).ConfigureAwait(false)
+        )
         {
-            // Both new data and data that has become zeros count as dirty.
+            // The gap before a change is clean. The change is dirty, whether it is new data or has become zeros.
             CoverUpTo(change.Offset, Clean);
             CoverUpTo(change.Offset + change.Length, ReplyEncoder.Dirty);
-            if (extents.Count >= max)
+            if (extents.Count >= maxExtents)
             {
                 break;
             }
         }
 
         // If the limit was not reached, all changes have been seen, so the rest of the range is clean.
-        if (extents.Count < max)
+        if (extents.Count < maxExtents)
         {
             CoverUpTo(offset + length, Clean);
         }
 
-        return extents.Count > max ? extents[..max] : extents;
+        // A change can add two extents, so the last one may have exceeded the limit.
+        return extents.Count > maxExtents ? extents[..maxExtents] : extents;
 
         void CoverUpTo(long end, uint status)
         {

@@ -18,6 +18,7 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
 
     public bool IsEmpty => _start == _end;
 
+    /// <summary>Receives into the buffer until it holds the requested number of bytes, and consumes them.</summary>
     /// <returns>The requested bytes, valid until the next call, or null at the end of the stream.</returns>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(int count, CancellationToken cancellationToken)
     {
@@ -43,6 +44,7 @@ internal sealed class BufferedChannelReader(IByteChannel channel)
         return bytes;
     }
 
+    /// <summary>Fills the destination, first from the buffer and then directly from the channel.</summary>
     /// <returns>False at the end of the stream.</returns>
     public async ValueTask<bool> ReadAsync(Memory<byte> destination, CancellationToken cancellationToken)
     {

@@ -52,6 +52,9 @@ internal static class ClientProcess
     public static ProcessIdentity? Identify(int process) =>
         FindStartTime(process) is { } start ? new(process, start) : null;
 
+    /// <summary>
+    /// Finds the start time of the process at the other end of a Unix socket or a loopback TCP connection.
+    /// </summary>
     /// <returns>The start time, or null if the process is on another host or is not visible to this one.</returns>
     public static TimeSpan? FindStartTime(Socket connection)
     {
@@ -62,12 +65,14 @@ internal static class ClientProcess
                 return FindStartTime(GetCredentials(connection).Process);
             }
 
-            return
-                connection.RemoteEndPoint is IPEndPoint remote
-                && IPAddress.IsLoopback(remote.Address)
-                && FindSocketInode(remote.Port, local.Port) is { } inode
-                ? FindSocketOwnerStartTime($"socket:[{inode}]")
-                : null;
+            if (connection.RemoteEndPoint is not IPEndPoint remote || !IPAddress.IsLoopback(remote.Address))
+            {
+                return null;
+            }
+
+            // TCP does not report the peer's process, so /proc is searched for the process that has the peer's socket.
+            string? inode = FindSocketInode(remote.Port, local.Port);
+            return inode is null ? null : FindSocketOwnerStartTime($"socket:[{inode}]");
         }
         catch (Exception e)
             when (e is SocketException or ObjectDisposedException or IOException or UnauthorizedAccessException)

@@ -32,7 +32,10 @@ internal sealed class ConnectionLimiter(
     private readonly Dictionary<string, ClientUsage> _clients = [];
     private int _connections;
 
-    /// <summary>Registers a new connection. Dispose the result when it has ended.</summary>
+    /// <summary>
+    /// Registers a new connection. If there are then too many handshakes, the oldest one of the busiest client is
+    /// canceled. Dispose the result when the connection has ended.
+    /// </summary>
     /// <param name="peer">See <see cref="PeerName"/>.</param>
     public Ticket BeginHandshake(string peer, CancellationToken stopping)
     {
@@ -80,6 +83,8 @@ internal sealed class ConnectionLimiter(
         lock (_lock)
         {
             ticket.IsWaiting = true;
+
+            // A handshake that a newer one has displaced is being canceled, so it is not admitted.
             bool wasDisplaced = !_handshakes.Contains(ticket);
             if (wasDisplaced)
             {
@@ -118,6 +123,9 @@ internal sealed class ConnectionLimiter(
         return true;
     }
 
+    /// <summary>
+    /// Removes a connection that has ended. If it was established, its place is offered to the waiting ones.
+    /// </summary>
     private void Release(Ticket ticket)
     {
         lock (_lock)

@@ -80,6 +80,7 @@ internal sealed class ExportManager(
             snapshots = await found.Pool.Snapshots.ListAsync(info, cancellationToken).ConfigureAwait(false);
         }
 
+        // If the export is a snapshot, only those before it are included. The live volume gets all of them.
         IEnumerable<VolumeSnapshot> earlier = snapshots.TakeWhile(snapshot => snapshot.Id != info.SnapshotId);
         return new ExportInfo(info.ToString(), info.Size, _resolver.IsReadOnly(info, caller))
         {
@@ -108,23 +109,25 @@ internal sealed class ExportManager(
             .ConfigureAwait(false);
 
         // A client asks for the same name when it reconnects, even if that is one from before a move.
+        // For one that is resuming, the volume's current name is used instead.
         ExportName? requestedName = resumed is null ? ExportName.Parse(name) : null;
         string path = requestedName?.ToString() ?? found.Info.ToString();
         VolumeMode mode = GetMode(_resolver.IsReadOnly(found.Info, caller), found.IsShared);
         OpenRequest request = new(found.Pool, found.Info, path, mode, isNewClient);
         Export export = await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
 
+        // The caller also needs access to a clone's ancestors, which are known only now that the volume is open.
         if (!IsAuthorized(export.Volume, caller))
         {
             await CloseAsync(export).ConfigureAwait(false);
             throw ExportResolver.CreateAccessDeniedException($"the parent of '{name}'", caller);
         }
 
-        string? reason = GetInvalidationReason(export, resumed);
-        if (reason is not null)
+        string? invalidationReason = GetInvalidationReason(export, resumed);
+        if (invalidationReason is not null)
         {
             await CloseAsync(export).ConfigureAwait(false);
-            throw new VolumeException(ErrorCode.VolumeInvalidated, $"{reason}; restart this client");
+            throw new VolumeException(ErrorCode.VolumeInvalidated, $"{invalidationReason}; restart this client");
         }
 
         return export;
@@ -265,13 +268,16 @@ internal sealed class ExportManager(
         return export.Volume.Handle!.Record.GetInvalidationReason(resumed.Version, client.Entity, client.HostName);
     }
 
-    /// <summary>Returns an export with one reference for the caller.</summary>
+    /// <summary>
+    /// Returns an export with one reference for the caller. It shares an open export if there is one, waits for one
+    /// that is being closed, and otherwise opens the volume.
+    /// </summary>
     private async Task<Export> ReuseOrCreateExportAsync(OpenRequest request, CancellationToken cancellationToken)
     {
         ExportKey key = GetKey(request.Info, request.Mode);
         while (true)
         {
-            if (TryAddReference(key, out Export? existing))
+            if (TryAddReference(key, out Export? existing, out Export? closing))
             {
                 bool isUsable = await TryReuseExportAsync(existing, request).ConfigureAwait(false);
                 if (isUsable)
@@ -279,14 +285,15 @@ internal sealed class ExportManager(
                     return existing;
                 }
 
+                // The export's handle has become invalid, and the reference has been dropped again.
                 continue;
             }
 
-            if (existing is not null)
+            if (closing is not null)
             {
                 // A process owns a volume's lock only once, so the close in progress would also release it for the new
                 // user.
-                await existing.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
+                await closing.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
@@ -310,6 +317,7 @@ internal sealed class ExportManager(
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
     private async Task<bool> TryReuseExportAsync(Export export, OpenRequest request)
     {
+        // If the volume's content has been replaced, only a client that cannot have seen the old content may use it.
         VolumeException? refusal = export.ResumeRefusal;
         if (refusal is not null && !request.IsFromNewClient())
         {
@@ -367,24 +375,26 @@ internal sealed class ExportManager(
     }
 
     /// <summary>Adds a reference to the export with this key, if it is open and usable.</summary>
-    /// <param name="export">
-    /// The export if a reference was added. Otherwise an export of the same volume that is being closed, or null.
-    /// </param>
-    private bool TryAddReference(ExportKey key, [NotNullWhen(true)] out Export? export)
+    /// <param name="export">The export, if a reference was added.</param>
+    /// <param name="closing">Otherwise, an export of the same volume that is being closed, if there is one.</param>
+    private bool TryAddReference(ExportKey key, [NotNullWhen(true)] out Export? export, out Export? closing)
     {
+        export = null;
+        closing = null;
         lock (_lock)
         {
-            if (_open.TryGetValue(key, out export))
+            if (_open.TryGetValue(key, out Export? found))
             {
-                bool isClosing = export.ReferenceCount <= 0;
-                if (isClosing)
+                if (found.ReferenceCount <= 0)
                 {
+                    closing = found;
                     return false;
                 }
 
-                if (!export.Volume.Lost.IsCompleted)
+                if (!found.Volume.Lost.IsCompleted)
                 {
-                    export.ReferenceCount++;
+                    found.ReferenceCount++;
+                    export = found;
                     return true;
                 }
 
@@ -393,9 +403,11 @@ internal sealed class ExportManager(
                 _open.Remove(key);
             }
 
+            // The shared and the exclusive export of a volume use the same lock, so a close of the other one counts
+            // too.
             ExportKey otherModeKey = key with { Mode = key.Mode ^ VolumeMode.Shared };
             Export? otherMode = _open.GetValueOrDefault(otherModeKey);
-            export = otherMode?.ReferenceCount == 0 ? otherMode : null;
+            closing = otherMode?.ReferenceCount == 0 ? otherMode : null;
             return false;
         }
     }

@@ -55,9 +55,12 @@ internal sealed class ExportResolver(
         ExportName wanted = ParseName(name) ?? throw CreateUnknownExportException(name);
 
         // Access to a volume includes its snapshots.
-        string volume = wanted.ToString().Split('@')[0];
-        ExportName[] offered = [.. allowedExports.Where(export => export.ToString() == volume || export == wanted)];
-        if (!ExportsAllVolumes && offered.Length == 0)
+        string nameWithoutSnapshot = wanted.ToString().Split('@')[0];
+        ExportName[] matchingExports =
+        [
+            .. allowedExports.Where(export => export.ToString() == nameWithoutSnapshot || export == wanted),
+        ];
+        if (!ExportsAllVolumes && matchingExports.Length == 0)
         {
             throw CreateUnknownExportException(name);
         }
@@ -71,11 +74,13 @@ internal sealed class ExportResolver(
                 throw CreateAccessDeniedException($"'{name}'", caller);
             }
 
-            bool shares = isShared || wanted.IsShared || offered.Any(static export => export.IsShared);
-            return new ResolvedExport(pool, info, shares);
+            bool allowsOtherWriters =
+                isShared || wanted.IsShared || matchingExports.Any(static export => export.IsShared);
+            return new ResolvedExport(pool, info, allowsOtherWriters);
         }
         catch (CairnException) when (!MayReadAllVolumes(caller, wanted.Pool))
         {
+            // The real error could reveal whether the volume exists.
             throw CreateAccessDeniedException($"'{name}'", caller);
         }
     }
@@ -181,9 +186,10 @@ internal sealed class ExportResolver(
         name.Length == 0 && allowedExports.Count == 1 ? allowedExports[0] : ExportName.Parse(name);
 
     /// <summary>
-    /// A client that reconnects follows its volume through a rename. If another volume has taken the name, it is
-    /// unknown which of the two the client means, since it might be opening a new disk.
+    /// Finds the volume or snapshot with this name. A client that reconnects follows its volume through a rename. If
+    /// another volume has taken the name, that client is refused, because it is unknown which of the two it means.
     /// </summary>
+    /// <param name="resumed">What the client had open under this name, or null if it is not reconnecting.</param>
     private async Task<(VolumePool Pool, VolumeInfo Info)> ResolveAsync(
         ExportName name,
         ExportBinding? resumed,
@@ -215,6 +221,7 @@ internal sealed class ExportResolver(
         }
         catch (CairnException e) when (resumed is not null && e is (VolumeNotFoundException or PoolNotFoundException))
         {
+            // The name no longer exists, but what the client had open may have been renamed.
             return await FindByIdAsync(resumed.Pool, resumed.Id, resumed.Snapshot, cancellationToken)
                 .ConfigureAwait(false);
         }
@@ -258,7 +265,8 @@ internal sealed class ExportResolver(
     }
 
     /// <summary>
-    /// Fetches one page at a time for all clients, and keeps only its names, because a client may never read them.
+    /// Lists one page of a pool's exported volumes that the caller may read. Only one page is fetched at a time for all
+    /// clients, and only its names are kept, because a client may never read them.
     /// </summary>
     /// <returns>The names, and the ID after which the next page starts. The ID is empty on the last page.</returns>
     private async Task<(string[] Names, string NextId)> ListPageAsync(

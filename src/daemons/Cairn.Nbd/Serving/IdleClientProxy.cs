@@ -28,7 +28,10 @@ internal sealed class IdleClientProxy(
     /// <summary>Completes when the first attempt to open the volume and acquire its lock has ended.</summary>
     public Task Ready => _ready.Task;
 
-    /// <summary>Returns when the client has closed the volume, or cannot use it any more.</summary>
+    /// <summary>
+    /// Keeps the volume open, and retries after temporary errors. Returns when the client has closed the volume, or
+    /// cannot use it any more.
+    /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (IsNeeded() && !stopping.IsCancellationRequested)
@@ -40,16 +43,12 @@ internal sealed class IdleClientProxy(
             }
             catch (Exception e) when (e is CairnException or ExportException or OperationCanceledException)
             {
-                if (
-                    e
-                    is ExportException
-                        or VolumeNotFoundException
-                        or VolumeException { Reason: ErrorCode.VolumeInvalidated }
-                )
+                if (IsPermanent(e))
                 {
                     break; // The client gets the same error when it reconnects.
                 }
 
+                // New clients wait only for the first attempt.
                 _ready.TrySetResult();
                 await Task.Delay(PollInterval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
@@ -57,6 +56,9 @@ internal sealed class IdleClientProxy(
 
         _ready.TrySetResult();
     }
+
+    private static bool IsPermanent(Exception error) =>
+        error is ExportException or VolumeNotFoundException or VolumeException { Reason: ErrorCode.VolumeInvalidated };
 
     private bool IsNeeded()
     {
@@ -71,18 +73,23 @@ internal sealed class IdleClientProxy(
             && registry.FindInterrupted(binding.Process, binding.Name) is not null;
     }
 
+    /// <summary>
+    /// Opens the volume in the client's place, reacquires the lock if the client was a writer, and closes the volume
+    /// when the proxy is no longer needed.
+    /// </summary>
     private async Task KeepVolumeOpenAsync(CancellationToken stopping)
     {
         Export export = await exports
-            .OpenAsync(binding.Name, null, static () => false, binding, stopping)
+            .OpenAsync(binding.Name, caller: null, isNewClient: static () => false, resumed: binding, stopping)
             .ConfigureAwait(false);
         VolumeClient client = exports.WriterAdmissionPolicy.Register(
             export.Volume,
-            () => binding.Process.StartTime,
+            findStartTime: () => binding.Process.StartTime,
             PeerName.OfProcess(binding.Process.Id)
         );
         client.Record = (registry, binding);
         client.IsProxy = true;
+
         if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
         {
             await exports
@@ -95,15 +102,24 @@ internal sealed class IdleClientProxy(
             client.AdvanceRole(ClientRole.Displaced)
         );
         _ready.TrySetResult();
-        for (Task changed = registry.Changed; IsNeeded() && !export.Volume.Lost.IsCompleted; changed = registry.Changed)
+        await WaitWhileNeededAsync(export, stopping).ConfigureAwait(false);
+
+        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
+        await exports.CloseAsync(export).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns when the client no longer needs the proxy, or the volume's lock is lost.</summary>
+    private async Task WaitWhileNeededAsync(Export export, CancellationToken stopping)
+    {
+        // The task is fetched before each check, so that a change during the check is not missed.
+        Task changed = registry.Changed;
+        while (IsNeeded() && !export.Volume.Lost.IsCompleted)
         {
             await changed
                 .WaitAsync(PollInterval, time, stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             stopping.ThrowIfCancellationRequested(); // The handle remains registered until the next server replaces it.
+            changed = registry.Changed;
         }
-
-        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
-        await exports.CloseAsync(export).ConfigureAwait(false);
     }
 }

@@ -173,13 +173,15 @@ internal static class ListenerSocketFactory
         // Each network namespace has its own loopback interface.
         string? network = endPoint is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
 
-        string address = endPoint is null or IPEndPoint ? $"{endPoint}" : Path.GetFullPath($"{endPoint}");
+        bool isUnixSocket = endPoint is not (null or IPEndPoint);
+        string address = isUnixSocket ? Path.GetFullPath($"{endPoint}") : $"{endPoint}";
         if (address.Length > MaxAddressLength)
         {
             byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(address));
             address = Convert.ToHexString(hash);
         }
 
+        // Without a machine ID and a socket, as in a pod, the entity's name distinguishes the servers.
         if (machine.Length == 0 && address.Length == 0)
         {
             machine = entity;
@@ -188,6 +190,7 @@ internal static class ListenerSocketFactory
         return $"{Environment.MachineName} {machine} {network} {address}";
     }
 
+    /// <summary>Binds a socket and starts listening on it. After a socket error, the socket is disposed.</summary>
     private static Socket BindAndListen(Socket socket, EndPoint address)
     {
         try

@@ -111,7 +111,7 @@ internal sealed class NbdConnection(
         }
     }
 
-    /// <summary>Runs the transmission phase.</summary>
+    /// <summary>Runs the transmission phase: serves the client's requests until the connection ends.</summary>
     private async Task ServeAsync(
         BufferedChannelReader input,
         NegotiatedOptions negotiatedOptions,
@@ -125,7 +125,7 @@ internal sealed class NbdConnection(
         RequestBudget.Share share = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, loop, share.Release);
         VolumeClient client = RegisterVolumeClient(export.Volume);
-        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() =>
+        using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
             client.AdvanceRole(ClientRole.Displaced)
         );
 
@@ -152,7 +152,8 @@ internal sealed class NbdConnection(
             {
                 exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
 
-                // A local connection breaks only if one end closes it or exits.
+                // A client may come back after a shutdown of this server or a network failure. Otherwise a local
+                // connection breaks only if its client has closed it or exited.
                 bool wasInterrupted =
                     !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
                 if (wasInterrupted)
@@ -283,7 +284,10 @@ internal sealed class NbdConnection(
         reconnects!.Add(_binding);
     }
 
-    /// <summary>Finds or lists exports, and passes the result or the error to the handshake.</summary>
+    /// <summary>
+    /// Does the lookup that the handshake has asked for, which is to find one export or to list all of them, and passes
+    /// the result or the error back to it.
+    /// </summary>
     private async Task<HandshakeStep> HandleLookupAsync(
         NbdHandshake handshake,
         HandshakeStep lookup,
@@ -298,6 +302,7 @@ internal sealed class NbdConnection(
                 return handshake.OnExportFound(info);
             }
 
+            // A listing can be long, so each page is sent as soon as it has been fetched.
             await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
             {
                 HandshakeStep part = handshake.OnExportsListed(page, isLast: false);
@@ -363,11 +368,13 @@ internal sealed class NbdConnection(
     /// <summary>Whether the client's process is known to have started after this server.</summary>
     private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 
+    /// <summary>Switches the connection to TLS, and records the identity in the client's certificate.</summary>
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {
         TlsChannel channel = new(_channel);
         _channel = channel;
 
+        // The validation callback stores the client's identity here during the TLS handshake.
         Credential peer = default;
         SslServerAuthenticationOptions options = new()
         {

@@ -45,10 +45,13 @@ internal sealed class NbdServer(
     private readonly Lock _lock = new();
     private readonly HashSet<Task> _connections = [];
 
+    /// <summary>
+    /// Accepts clients until the server is stopped, and then waits a limited time for their connections to end.
+    /// </summary>
     /// <param name="listening">The listening sockets, which this method closes.</param>
     public async Task RunAsync(IReadOnlyList<Socket> listening, CancellationToken stopping)
     {
-        Task report = LogBlockedVolumesAsync(stopping);
+        Task loggingBlockedVolumes = LogBlockedVolumesAsync(stopping);
         Task[] accepting = [.. listening.Select(socket => AcceptLoopAsync(socket, stopping))];
         await Task.WhenAll(accepting).ConfigureAwait(false);
 
@@ -66,14 +69,16 @@ internal sealed class NbdServer(
         await Task.WhenAll(connections)
             .WaitAsync(ShutdownTimeout, identity.Time, CancellationToken.None)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await report.ConfigureAwait(false);
+        await loggingBlockedVolumes.ConfigureAwait(false);
     }
 
+    /// <summary>Accepts connections on one socket until the server is stopped, and then closes the socket.</summary>
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
         string address = listening.LocalEndPoint!.ToString()!;
         logger.Listening(address);
 
+        // Only a Unix socket has a record of the previous server's clients. Their volumes are reopened first.
         ReconnectRegistry? reconnects = null;
         if (listening.AddressFamily == AddressFamily.Unix)
         {
@@ -128,6 +133,7 @@ internal sealed class NbdServer(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
+    /// <summary>Configures an accepted socket, and starts serving it in the background.</summary>
     private void StartConnection(Socket socket, ReconnectRegistry? reconnects, CancellationToken stopping)
     {
         if (socket.LocalEndPoint is IPEndPoint)
@@ -151,7 +157,7 @@ internal sealed class NbdServer(
         NbdConnection connection = new(
             socket,
             EventLoop.GetNextClientLoop(),
-            requiresTls ? identity : null,
+            identity: requiresTls ? identity : null,
             exportManager,
             reconnects,
             budget,

@@ -127,23 +127,12 @@ internal sealed class ReconnectRegistry
     {
         lock (_lock)
         {
-            // A client with several connections may have resumed one of them already.
-            IEnumerable<ExportBinding> resumed = _connected.Where(b =>
-                binding.Role == ClientRole.Unknown
-                && b.Role > ClientRole.Unknown
-                && (b.Id, b.Version) == (binding.Id, binding.Version)
-            );
-            binding.Role = _interrupted
-                .Concat(resumed)
-                .Where(binding.IsSameClient)
-                .Select(static b => b.Role)
-                .DefaultIfEmpty(binding.Role)
-                .Max();
+            binding.Role = GetInheritedRole(binding);
 
             // The process may have other connections under this name, whose loss it has not noticed yet.
             _interrupted.RemoveAll(b => b.IsSameClient(binding) && !UnixSocketDiagnostics.IsOpen(b.Socket));
             _connected.Add(binding);
-            Save();
+            NotifyAndSave();
         }
     }
 
@@ -154,7 +143,7 @@ internal sealed class ReconnectRegistry
             if (role > binding.Role)
             {
                 binding.Role = role;
-                Save();
+                NotifyAndSave();
             }
         }
     }
@@ -175,8 +164,24 @@ internal sealed class ReconnectRegistry
         {
             _connected.Remove(binding);
             _interrupted.AddRange(mayReconnect ? [binding] : []);
-            Save();
+            NotifyAndSave();
         }
+    }
+
+    /// <summary>
+    /// Returns the most advanced role that a new connection's client had on its earlier connections, or the
+    /// connection's own role if there were none. The caller holds the lock.
+    /// </summary>
+    private ClientRole GetInheritedRole(ExportBinding binding)
+    {
+        // A client with several connections may have resumed one of them already.
+        IEnumerable<ExportBinding> resumed = _connected.Where(other =>
+            binding.Role == ClientRole.Unknown
+            && other.Role > ClientRole.Unknown
+            && (other.Id, other.Version) == (binding.Id, binding.Version)
+        );
+        IEnumerable<ExportBinding> earlier = _interrupted.Concat(resumed).Where(binding.IsSameClient);
+        return earlier.Select(static other => other.Role).DefaultIfEmpty(binding.Role).Max();
     }
 
     /// <summary>The directory is the administrator's choice, and may be a symbolic link such as /var/run.</summary>
@@ -226,30 +231,20 @@ internal sealed class ReconnectRegistry
             }
             : null;
 
-    private void Save()
+    /// <summary>
+    /// Completes <see cref="Changed"/>, forgets the interrupted clients that have exited, and saves the rest. Of
+    /// consecutive failures to save, only the first is logged. The caller holds the lock.
+    /// </summary>
+    private void NotifyAndSave()
     {
-        Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        TaskCompletionSource nextChange = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource thisChange = Interlocked.Exchange(ref _changed, nextChange);
+        thisChange.SetResult();
+
         _interrupted.RemoveAll(static b => !b.Process.IsRunning);
         try
         {
-            string temporaryPath = _path + ".new";
-            File.Delete(_connected.Count + _interrupted.Count == 0 ? _path : temporaryPath);
-            if (_connected.Count + _interrupted.Count > 0)
-            {
-                FileStreamOptions options = new()
-                {
-                    Mode = FileMode.CreateNew,
-                    Access = FileAccess.Write,
-                    UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-                };
-                using (FileStream file = new(temporaryPath, options))
-                {
-                    file.Write(Encoding.ASCII.GetBytes(string.Concat(_interrupted.Concat(_connected).Select(Format))));
-                }
-
-                File.Move(temporaryPath, _path, overwrite: true);
-            }
-
+            ReplaceFile();
             _isSaveFailing = false;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -262,5 +257,31 @@ internal sealed class ReconnectRegistry
 
             _isSaveFailing = true;
         }
+    }
+
+    /// <summary>Replaces the file atomically, or deletes it if there are no clients to record.</summary>
+    private void ReplaceFile()
+    {
+        if (_connected.Count + _interrupted.Count == 0)
+        {
+            File.Delete(_path);
+            return;
+        }
+
+        string temporaryPath = _path + ".new";
+        File.Delete(temporaryPath);
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+        };
+        using (FileStream file = new(temporaryPath, options))
+        {
+            IEnumerable<string> lines = _interrupted.Concat(_connected).Select(Format);
+            file.Write(Encoding.ASCII.GetBytes(string.Concat(lines)));
+        }
+
+        File.Move(temporaryPath, _path, overwrite: true);
     }
 }

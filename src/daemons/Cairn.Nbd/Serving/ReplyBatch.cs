@@ -107,7 +107,7 @@ internal sealed class ReplyBatch
         }
     }
 
-    /// <summary>Resets the batch for reuse.</summary>
+    /// <summary>Releases the batch's buffers, and resets it for reuse.</summary>
     public void Clear()
     {
         Segments.Clear();

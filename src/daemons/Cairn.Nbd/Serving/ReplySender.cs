@@ -100,6 +100,10 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
         _ = SendAllAsync();
     }
 
+    /// <summary>
+    /// Sends batches until no reply is left, and releases their budget. Once the connection is broken, the batches are
+    /// dropped instead.
+    /// </summary>
     private async Task SendAllAsync()
     {
         while (TryTakeBatch())

@@ -53,6 +53,9 @@ internal sealed class RequestBudget(long maxBytes)
         return new ValueTask(granted.Task);
     }
 
+    /// <summary>
+    /// Returns the budget of completed requests, to the reserve first, and resumes the waiting requests that now fit.
+    /// </summary>
     private void Release(Share share, int requests, long bytes)
     {
         bytes += (long)requests * RequestOverheadBytes;

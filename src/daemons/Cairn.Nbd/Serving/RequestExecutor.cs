@@ -30,21 +30,21 @@ internal sealed class RequestExecutor(
     private Action<string>? _onFirstIoError = onFirstIoError;
 
     /// <summary>Starts executing a request. Returns as soon as it has to wait.</summary>
-    /// <param name="reserved">The request's share of the budget.</param>
+    /// <param name="reservedBytes">The request's share of the budget.</param>
     /// <param name="writePayload">The request's data. This method takes ownership of it.</param>
-    public void Start(NbdRequest request, long reserved, WritePayload writePayload)
+    public void Start(NbdRequest request, long reservedBytes, WritePayload writePayload)
     {
         Interlocked.Increment(ref _inFlight);
-        _ = RunAsync(request, reserved, writePayload);
+        _ = RunAsync(request, reservedBytes, writePayload);
     }
 
     /// <summary>Sends a reply without data.</summary>
-    public void SendStatusReply(NbdRequest request, long reserved, NbdError error, string reason)
+    public void SendStatusReply(NbdRequest request, long reservedBytes, NbdError error, string reason)
     {
         // Only reads and block status queries get structured replies.
         bool returnsData = request.Command is CommandCode.Read or CommandCode.BlockStatus;
         bool isStructured = negotiatedOptions.Structured && returnsData;
-        StatusReply reply = new(request.Cookie, reserved, error, reason, isStructured);
+        StatusReply reply = new(request.Cookie, reservedBytes, error, reason, isStructured);
         sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
     }
 
@@ -65,21 +65,23 @@ internal sealed class RequestExecutor(
         }
     }
 
-    private async Task RunAsync(NbdRequest request, long reserved, WritePayload writePayload)
+    /// <summary>Executes one request, and sends exactly one reply, whether it succeeds or fails.</summary>
+    private async Task RunAsync(NbdRequest request, long reservedBytes, WritePayload writePayload)
     {
         try
         {
+            // These requests send their own replies. All others are answered with a plain status below.
             switch (request.Command)
             {
                 case CommandCode.Read when request.Length > 0:
-                    await ReadAsync(request, reserved).ConfigureAwait(false);
+                    await ReadAsync(request, reservedBytes).ConfigureAwait(false);
                     return;
                 case CommandCode.BlockStatus:
-                    await SendBlockStatusAsync(request, reserved).ConfigureAwait(false);
+                    await SendBlockStatusAsync(request, reservedBytes).ConfigureAwait(false);
                     return;
                 case CommandCode.WriteZeroes when request.Flags.HasFlag(CommandFlags.NoHole | CommandFlags.FastZero):
                     // Zeros that must stay allocated are written like data, so zeroing is not faster than writing.
-                    SendStatusReply(request, reserved, NbdError.NotSupported, reason: "");
+                    SendStatusReply(request, reservedBytes, NbdError.NotSupported, reason: "");
                     return;
             }
 
@@ -90,8 +92,8 @@ internal sealed class RequestExecutor(
 
             await ExecuteAsync(request, writePayload).ConfigureAwait(false);
             writePayload.Return();
-            writePayload = default;
-            SendStatusReply(request, reserved, NbdError.None, reason: "");
+            writePayload = default; // The finally block must not abandon the array that was just returned.
+            SendStatusReply(request, reservedBytes, NbdError.None, reason: "");
         }
         catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
         {
@@ -99,7 +101,7 @@ internal sealed class RequestExecutor(
             // client has disconnected. An error would reach the device's user, so disconnect as in a crash, and the
             // client will resend the request to the next process.
             sender.Abort();
-            SendStatusReply(request, reserved, NbdError.ShuttingDown, reason: "");
+            SendStatusReply(request, reservedBytes, NbdError.ShuttingDown, reason: "");
         }
         catch (Exception e)
         {
@@ -110,7 +112,7 @@ internal sealed class RequestExecutor(
                 ReportFirstIoError(reason);
             }
 
-            SendStatusReply(request, reserved, error, reason);
+            SendStatusReply(request, reservedBytes, error, reason);
             if (e is VolumeLockException && onLockLost is not null)
             {
                 await onLockLost(reason).ConfigureAwait(false);
@@ -168,12 +170,13 @@ internal sealed class RequestExecutor(
         }
     }
 
-    private async ValueTask ReadAsync(NbdRequest request, long reserved)
+    /// <summary>Reads the requested range, in one chunk for each object that it touches, and sends the data.</summary>
+    private async ValueTask ReadAsync(NbdRequest request, long reservedBytes)
     {
         long offset = (long)request.Offset;
         int length = (int)request.Length;
         Volume volume = export.Volume;
-        long started = volume.GetTimestamp();
+        long startTimestamp = volume.GetTimestamp();
         await volume.ThrottleAsync(length).ConfigureAwait(false);
 
         ObjectChunk[] chunks;
@@ -188,9 +191,9 @@ internal sealed class RequestExecutor(
             chunks = await ReadObjectsAsync(volume, offset, length).ConfigureAwait(false);
         }
 
-        ReadReply reply = new(request, reserved, chunks, negotiatedOptions.Structured);
+        ReadReply reply = new(request, reservedBytes, chunks, negotiatedOptions.Structured);
         sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
-        volume.RecordLoad(isWrite: false, length, started);
+        volume.RecordLoad(isWrite: false, length, startTimestamp);
     }
 
     /// <summary>Reads a range from all of its objects concurrently.</summary>
@@ -210,32 +213,36 @@ internal sealed class RequestExecutor(
         return Task.WhenAll(reads);
     }
 
-    private async ValueTask SendBlockStatusAsync(NbdRequest request, long reserved)
+    /// <summary>
+    /// Replies with the extents of the requested range in each metadata context that the client has selected.
+    /// </summary>
+    private async ValueTask SendBlockStatusAsync(NbdRequest request, long reservedBytes)
     {
         long offset = (long)request.Offset;
-        int max = request.Flags.HasFlag(CommandFlags.RequestOne) ? 1 : MaxExtents;
+        int maxExtents = request.Flags.HasFlag(CommandFlags.RequestOne) ? 1 : MaxExtents;
         List<ContextExtents> contexts = [];
 
         if (negotiatedOptions.HasAllocation)
         {
             IReadOnlyList<BlockStatusExtent> extents = await BlockStatusQuery
-                .GetAllocationExtentsAsync(export.Volume, offset, request.Length, max)
+                .GetAllocationExtentsAsync(export.Volume, offset, request.Length, maxExtents)
                 .ConfigureAwait(false);
             contexts.Add(new ContextExtents(ReplyEncoder.AllocationId, extents));
         }
 
-        if (!negotiatedOptions.DirtyBitmaps.IsDefault)
+        bool hasDirtyBitmaps = !negotiatedOptions.DirtyBitmaps.IsDefault;
+        if (hasDirtyBitmaps)
         {
             foreach (DirtyBitmapContext bitmap in negotiatedOptions.DirtyBitmaps)
             {
                 IReadOnlyList<BlockStatusExtent> extents = await BlockStatusQuery
-                    .GetDirtyExtentsAsync(export.Volume, bitmap.Since, offset, request.Length, max)
+                    .GetDirtyExtentsAsync(export.Volume, bitmap.Since, offset, request.Length, maxExtents)
                     .ConfigureAwait(false);
                 contexts.Add(new ContextExtents(bitmap.Id, extents));
             }
         }
 
-        BlockStatusReply reply = new(request.Cookie, reserved, contexts);
+        BlockStatusReply reply = new(request.Cookie, reservedBytes, contexts);
         sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
     }
 
@@ -251,7 +258,7 @@ internal sealed class RequestExecutor(
     /// <summary>A reply without data.</summary>
     private readonly record struct StatusReply(
         ulong Cookie,
-        long Reserved,
+        long ReservedBytes,
         NbdError Error,
         string Reason,
         bool IsStructured
@@ -272,7 +279,7 @@ internal sealed class RequestExecutor(
                 batch.Add(ReplyEncoder.BuildErrorChunk(Cookie, Error, Reason));
             }
 
-            batch.RecordCompletedRequest(Reserved);
+            batch.RecordCompletedRequest(ReservedBytes);
         }
 
         private void AddSimpleReply(ReplyBatch batch)
@@ -285,7 +292,12 @@ internal sealed class RequestExecutor(
 
     /// <summary>The reply to a successful read.</summary>
     /// <param name="Chunks">The chunks that were read. The batch takes ownership of them.</param>
-    private readonly record struct ReadReply(NbdRequest Request, long Reserved, ObjectChunk[] Chunks, bool IsStructured)
+    private readonly record struct ReadReply(
+        NbdRequest Request,
+        long ReservedBytes,
+        ObjectChunk[] Chunks,
+        bool IsStructured
+    )
     {
         public void AddTo(ReplyBatch batch)
         {
@@ -298,7 +310,7 @@ internal sealed class RequestExecutor(
                 AddUnfragmented(batch);
             }
 
-            batch.RecordCompletedRequest(Reserved);
+            batch.RecordCompletedRequest(ReservedBytes);
         }
 
         /// <summary>Adds one header, followed by all the data, including the zeros.</summary>
@@ -343,6 +355,7 @@ internal sealed class RequestExecutor(
                     : ReplyEncoder.WriteDataHeader(header, Request.Cookie, offset, chunk.Length, isLast);
                 batch.Add(header[..headerLength]);
 
+                // The range may extend beyond what the object stores, and that part reads as zeros.
                 AddStoredData(batch, chunk);
                 batch.AddZeroes(isHole ? 0 : chunk.Length - storedLength);
                 offset += (ulong)chunk.Length;
@@ -365,7 +378,7 @@ internal sealed class RequestExecutor(
     private readonly record struct ContextExtents(uint ContextId, IReadOnlyList<BlockStatusExtent> Extents);
 
     /// <summary>The reply to a block status query, which has one chunk for each metadata context.</summary>
-    private readonly record struct BlockStatusReply(ulong Cookie, long Reserved, List<ContextExtents> Contexts)
+    private readonly record struct BlockStatusReply(ulong Cookie, long ReservedBytes, List<ContextExtents> Contexts)
     {
         public void AddTo(ReplyBatch batch)
         {
@@ -376,7 +389,7 @@ internal sealed class RequestExecutor(
                 batch.Add(ReplyEncoder.BuildBlockStatusChunk(Cookie, context.ContextId, context.Extents, isLast));
             }
 
-            batch.RecordCompletedRequest(Reserved);
+            batch.RecordCompletedRequest(ReservedBytes);
         }
     }
 }

@@ -89,45 +89,51 @@ internal sealed class TransmissionLoop(
         }
 
         // A write's data arrives before the request is validated, so it is always charged to the budget.
-        long reserved = GetBytesToReserve(request);
-        await budget.AcquireAsync(reserved).ConfigureAwait(false);
+        long reservedBytes = GetBytesToReserve(request);
+        await budget.AcquireAsync(reservedBytes).ConfigureAwait(false);
 
+        // The payload of a rejected request is skipped, so that the next request can be read.
         NbdError error;
         WritePayload writePayload = default;
-        bool isComplete;
+        bool isPayloadReceived;
         try
         {
             error = await ValidateAsync(request).ConfigureAwait(false);
             if (error == NbdError.None)
             {
                 writePayload = request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
-                isComplete = await input.ReadAsync(writePayload.Memory, CancellationToken.None).ConfigureAwait(false);
+                isPayloadReceived = await input
+                    .ReadAsync(writePayload.Memory, CancellationToken.None)
+                    .ConfigureAwait(false);
             }
             else
             {
-                isComplete = await input.SkipAsync(request.PayloadLength, CancellationToken.None).ConfigureAwait(false);
+                isPayloadReceived = await input
+                    .SkipAsync(request.PayloadLength, CancellationToken.None)
+                    .ConfigureAwait(false);
             }
         }
         catch
         {
-            budget.Release(requests: 1, reserved);
+            budget.Release(requests: 1, reservedBytes);
             throw;
         }
 
-        if (!isComplete)
+        // If the stream ends within the payload, the request is dropped without a reply.
+        if (!isPayloadReceived)
         {
             writePayload.Return();
-            budget.Release(requests: 1, reserved);
+            budget.Release(requests: 1, reservedBytes);
             return false;
         }
 
         if (error == NbdError.None)
         {
-            _executor.Start(request, reserved, writePayload);
+            _executor.Start(request, reservedBytes, writePayload);
         }
         else
         {
-            _executor.SendStatusReply(request, reserved, error, reason: "");
+            _executor.SendStatusReply(request, reservedBytes, error, reason: "");
         }
 
         return true;
@@ -145,6 +151,9 @@ internal sealed class TransmissionLoop(
         return Math.Min(ExportInfo.MaxPayloadBytes, dataBytes);
     }
 
+    /// <summary>
+    /// Returns the error with which a request must be rejected, or <see cref="NbdError.None"/> if it may be executed.
+    /// </summary>
     private async ValueTask<NbdError> ValidateAsync(NbdRequest request)
     {
         if (!isAuthorized())
@@ -159,13 +168,14 @@ internal sealed class TransmissionLoop(
             return NbdError.None;
         }
 
+        // A request that would be valid for a volume of unlimited size fails only because of the volume's size.
         bool isOnlyOutOfBounds = request.Validate(long.MaxValue, volume.IsReadOnly, negotiatedOptions) == NbdError.None;
         if (!isOnlyOutOfBounds)
         {
             return error;
         }
 
-        // The volume may have just grown.
+        // The volume may have just grown, so its size is refreshed before the request is rejected.
         await export.TryRefreshAsync().ConfigureAwait(false);
         return request.Validate(volume.Size, volume.IsReadOnly, negotiatedOptions);
     }

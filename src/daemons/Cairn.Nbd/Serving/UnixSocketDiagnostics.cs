@@ -21,6 +21,11 @@ internal static class UnixSocketDiagnostics
     private const uint ShowPeer = 4;
     private const uint PeerAttribute = 8 | (2 << 16); // Its length and type.
 
+    // These are word indexes in a reply. Its header and unix_diag_msg take four words each, and the attribute follows.
+    private const int TypeWord = 1;
+    private const int AttributeWord = 8;
+    private const int PeerWord = 9;
+
     /// <returns>
     /// The inode number of the socket at the other end of a connection, or 0 if it cannot be determined.
     /// </returns>
@@ -34,6 +39,7 @@ internal static class UnixSocketDiagnostics
     /// <summary>Whether any process still has this socket open, even if its peer has been closed.</summary>
     public static bool IsOpen(uint inode) => inode != 0 && Query(inode) is not null;
 
+    /// <summary>Asks the kernel for the peer of the socket with this inode number.</summary>
     /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
     private static unsafe uint? Query(uint inode)
     {
@@ -43,30 +49,31 @@ internal static class UnixSocketDiagnostics
         const int ReplyWords = 32;
         uint* request = stackalloc uint[]
         {
-            RequestBytes,
-            ByFamily | RequestFlag,
-            0,
-            0,
-            Unix,
-            Any,
-            inode,
-            ShowPeer,
-            Any,
-            Any,
+            RequestBytes, // nlmsg_len
+            ByFamily | RequestFlag, // nlmsg_type and nlmsg_flags
+            0, // nlmsg_seq
+            0, // nlmsg_pid
+            Unix, // sdiag_family
+            Any, // udiag_states
+            inode, // udiag_ino
+            ShowPeer, // udiag_show
+            Any, // udiag_cookie[0]
+            Any, // udiag_cookie[1]
         };
-        uint* reply = stackalloc uint[ReplyWords];
-        nint received =
-            !kernel.IsInvalid && Libc.send(kernel, (byte*)request, RequestBytes, 0) == RequestBytes
-                ? Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait)
-                : -1;
-
-        // The header and unix_diag_msg take four words each. The first attribute follows.
-        if (received < 8 * sizeof(uint) || (ushort)reply[1] != ByFamily)
+        if (kernel.IsInvalid || Libc.send(kernel, (byte*)request, RequestBytes, 0) != RequestBytes)
         {
             return null;
         }
 
-        bool hasPeer = received >= 10 * sizeof(uint) && reply[8] == PeerAttribute;
-        return hasPeer ? reply[9] : 0;
+        uint* reply = stackalloc uint[ReplyWords];
+        nint receivedBytes = Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait);
+        bool isFound = receivedBytes >= AttributeWord * sizeof(uint) && (ushort)reply[TypeWord] == ByFamily;
+        if (!isFound)
+        {
+            return null;
+        }
+
+        bool hasPeer = receivedBytes >= (PeerWord + 1) * sizeof(uint) && reply[AttributeWord] == PeerAttribute;
+        return hasPeer ? reply[PeerWord] : 0;
     }
 }

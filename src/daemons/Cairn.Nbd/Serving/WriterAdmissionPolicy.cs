@@ -90,10 +90,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
         try
         {
-            await client.Volume.AcquireLockAsync(state => GetRefusalReason(client, state)).ConfigureAwait(false);
+            await client.Volume.AcquireLockAsync(state => RefuseOrDisplaceOthers(client, state)).ConfigureAwait(false);
         }
         catch (VolumeLockException e) when (e.Reason == ErrorCode.VolumeFenced && client.Role == ClientRole.Writer)
         {
+            // This client has written before and is now fenced, so its cached data may be stale.
             client.AdvanceRole(ClientRole.Displaced);
             throw;
         }
@@ -107,40 +108,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             );
         }
 
-        lock (_lock)
-        {
-            if (client.Role == ClientRole.Displaced)
-            {
-                throw new VolumeLockException(DisplacedReason);
-            }
-
-            // To the monitors, all clients of this server are one writer.
-            bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
-            if (
-                isStrict
-                && _admitted.Any(other =>
-                    other.Volume == client.Volume
-                    && other.Identity != client.Identity
-                    && other is not { IsProxy: true, Record.Binding.Process.IsRunning: false }
-                )
-            )
-            {
-                throw new VolumeLockException(
-                    $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
-                    code: ErrorCode.VolumeInUse
-                );
-            }
-
-            _admitted.Add(client);
-
-            // Without a strict lock, clients that wrote side by side before a restart resume in any order.
-            if (isStrict || client.Role != ClientRole.Writer)
-            {
-                DisplaceAbsentWriters(client.Volume);
-            }
-
-            client.AdvanceRole(ClientRole.Writer);
-        }
+        RecordAsWriter(client);
     }
 
     /// <summary>
@@ -164,6 +132,10 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
+    /// <summary>
+    /// Removes a client whose connection has ended. If it was displaced and did not disconnect cleanly, its process is
+    /// remembered as stale, so that it cannot write again after it reconnects.
+    /// </summary>
     /// <param name="disconnectedCleanly">
     /// Whether the client disconnected cleanly, in which case it opens the volume from scratch if it returns.
     /// </param>
@@ -171,25 +143,78 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     {
         writers.RemoveClient(client);
         (long, string) volume = client.VolumeId;
-        bool isStale = client.IsDisplaced;
-        // There is almost never anything to add or remove, and then the process need not be identified.
-        TimeSpan? start = isStale || FindStaleProcesses(volume).Length > 0 ? client.StartTime : null;
+        bool isDisplaced = client.IsDisplaced;
+
+        // Identifying the process is expensive, and is needed only if it may have to be added to or removed from the
+        // stale ones.
+        bool needsProcess = isDisplaced || FindStaleProcesses(volume).Length > 0;
+        TimeSpan? processStart = needsProcess ? client.StartTime : null;
         lock (_lock)
         {
             _clients.Remove(client);
             _admitted.Remove(client);
-            if (start is { } startTime && disconnectedCleanly)
+            if (processStart is null)
             {
-                _stale.Remove((volume, startTime));
+                return;
             }
-            else if (start is { } process && isStale)
+
+            if (disconnectedCleanly)
             {
-                _stale.Add((volume, process));
+                _stale.Remove((volume, processStart.Value));
+            }
+            else if (isDisplaced)
+            {
+                _stale.Add((volume, processStart.Value));
             }
         }
     }
 
-    private string? GetRefusalReason(VolumeClient client, NamespaceLock state)
+    /// <summary>Records a client as a writer, after this server has acquired the volume's lock.</summary>
+    /// <exception cref="VolumeLockException">The client was displaced, or another one holds a strict lock.</exception>
+    private void RecordAsWriter(VolumeClient client)
+    {
+        lock (_lock)
+        {
+            if (client.Role == ClientRole.Displaced)
+            {
+                throw new VolumeLockException(DisplacedReason);
+            }
+
+            // To the monitors, all clients of this server are one writer, so a strict lock is enforced among them here.
+            bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
+            if (isStrict && _admitted.Any(other => IsRivalWriter(other, client)))
+            {
+                throw new VolumeLockException(
+                    $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
+                    code: ErrorCode.VolumeInUse
+                );
+            }
+
+            _admitted.Add(client);
+
+            // Without a strict lock, clients that wrote side by side before a restart resume in any order.
+            if (isStrict || client.Role != ClientRole.Writer)
+            {
+                DisplaceAbsentWriters(client.Volume);
+            }
+
+            client.AdvanceRole(ClientRole.Writer);
+        }
+    }
+
+    /// <summary>
+    /// Whether an admitted writer is another client of the same volume. The proxy of a process that has exited is not.
+    /// </summary>
+    private static bool IsRivalWriter(VolumeClient admitted, VolumeClient client) =>
+        admitted.Volume == client.Volume
+        && admitted.Identity != client.Identity
+        && admitted is not { IsProxy: true, Record.Binding.Process.IsRunning: false };
+
+    /// <summary>
+    /// Returns why a client must not acquire the lock. If it may, this marks the stale clients as displaced and returns
+    /// null.
+    /// </summary>
+    private string? RefuseOrDisplaceOthers(VolumeClient client, NamespaceLock state)
     {
         TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
         if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
@@ -198,10 +223,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
 
         ClientRole role = client.Role;
-        if (
-            !IsStale(role, endpointId, state)
-            || (role == ClientRole.Unknown && client.StartTime > ClientProcess.OwnStartTime)
-        )
+        bool mayBeStale = IsStale(role, endpointId, state);
+        if (!mayBeStale || (role == ClientRole.Unknown && StartedAfterThisServer(client)))
         {
             DisplaceStaleClients(client.Volume, state);
             return null;
@@ -213,6 +236,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             : "another client has written to the volume, so this client's cached data may be stale; "
                 + "restart this client, and if the error persists, run 'cairn volume break-lock'";
     }
+
+    private static bool StartedAfterThisServer(VolumeClient client) => client.StartTime > ClientProcess.OwnStartTime;
 
     private bool IsAbsentWriter(ExportBinding binding) =>
         binding.Role == ClientRole.Writer

@@ -20,13 +20,16 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
 
     public static MountTable Read() => new(File.ReadAllLines("/proc/self/mountinfo"), "/sys/class/block");
 
+    /// <summary>
+    /// Finds the file systems that are mounted from a disk, its partitions, or the devices stacked on it.
+    /// </summary>
     /// <param name="disk">The device name, such as "nbd0".</param>
     /// <returns>One mount point for each file system.</returns>
     public IReadOnlyList<string> FindMounts(string disk)
     {
-        Dictionary<string, string> mounts = [];
-        HashSet<string> names = [.. ListStackedDevices(disk)];
-        HashSet<string> numbers = [.. names.Select(GetDeviceNumber).Where(static n => n.Length > 0)];
+        Dictionary<string, string> mountPointByDevice = [];
+        HashSet<string> deviceNames = [.. ListStackedDevices(disk)];
+        HashSet<string> deviceNumbers = [.. deviceNames.Select(GetDeviceNumber).Where(static n => n.Length > 0)];
         foreach (string[] fields in mountInfo.Select(static line => line.Split(' ')))
         {
             string number = fields[NumberField];
@@ -34,14 +37,14 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
 
             // Some file systems, such as btrfs, have their own device number, so match by name too.
             bool matchesName =
-                source.StartsWith("/dev/", StringComparison.Ordinal) && names.Contains(Path.GetFileName(source));
-            if (numbers.Contains(number) || matchesName)
+                source.StartsWith("/dev/", StringComparison.Ordinal) && deviceNames.Contains(Path.GetFileName(source));
+            if (deviceNumbers.Contains(number) || matchesName)
             {
-                mounts.TryAdd(number, Unescape(fields[PathField]));
+                mountPointByDevice.TryAdd(number, Unescape(fields[PathField]));
             }
         }
 
-        return [.. mounts.Values];
+        return [.. mountPointByDevice.Values];
     }
 
     /// <summary>Returns what is mounted, such as "/dev/nbd0", or an empty string if the line does not say.</summary>

@@ -10,6 +10,10 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     private const ushort ErrorMessage = 2; // NLMSG_ERROR, which is also used for success.
     private const ushort TypeMask = 0x3FFF; // The other bits are attribute flags.
 
+    // These are the offsets of two fields in a message's header, which starts with the message's length.
+    private const int TypeOffset = 4;
+    private const int SequenceOffset = 8;
+
     /// <summary>Parses received data and adds its attributes to those received earlier.</summary>
     /// <param name="sequence">The request's sequence number. Replies to other requests are skipped.</param>
     /// <returns>The reply, or null if more data is expected.</returns>
@@ -22,12 +26,13 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         while (!received.IsEmpty)
         {
+            // A truncated header counts as a length of 0, which is rejected as invalid.
             bool hasHeader = received.Length >= NetlinkRequest.HeaderBytes;
             uint length = hasHeader ? BinaryPrimitives.ReadUInt32LittleEndian(received.Span) : 0;
-            ReadOnlyMemory<byte> message = ReadAligned(ref received, length, NetlinkRequest.HeaderBytes);
+            ReadOnlyMemory<byte> message = ConsumeAligned(ref received, length, NetlinkRequest.HeaderBytes);
 
-            ushort type = BinaryPrimitives.ReadUInt16LittleEndian(message.Span[4..]);
-            uint messageSequence = BinaryPrimitives.ReadUInt32LittleEndian(message.Span[8..]);
+            ushort type = BinaryPrimitives.ReadUInt16LittleEndian(message.Span[TypeOffset..]);
+            uint messageSequence = BinaryPrimitives.ReadUInt32LittleEndian(message.Span[SequenceOffset..]);
             if (messageSequence != sequence)
             {
                 continue;
@@ -39,6 +44,7 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
                 throw new InvalidDataException("truncated netlink reply from the kernel");
             }
 
+            // The kernel ends every reply with an error message, whose errno is 0 on success.
             if (type == ErrorMessage)
             {
                 int negatedErrno = BinaryPrimitives.ReadInt32LittleEndian(body.Span);
@@ -73,14 +79,14 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
         {
             bool hasHeader = bytes.Length >= NetlinkRequest.AttributeHeaderBytes;
             uint length = hasHeader ? BinaryPrimitives.ReadUInt16LittleEndian(bytes.Span) : 0u;
-            ReadOnlyMemory<byte> attribute = ReadAligned(ref bytes, length, NetlinkRequest.AttributeHeaderBytes);
+            ReadOnlyMemory<byte> attribute = ConsumeAligned(ref bytes, length, NetlinkRequest.AttributeHeaderBytes);
             int type = BinaryPrimitives.ReadUInt16LittleEndian(attribute.Span[2..]) & TypeMask;
             attributes[(ushort)type] = attribute[NetlinkRequest.AttributeHeaderBytes..];
         }
     }
 
     /// <summary>Consumes the given number of bytes, plus padding to a multiple of 4.</summary>
-    private static ReadOnlyMemory<byte> ReadAligned(ref ReadOnlyMemory<byte> from, uint length, int minLength)
+    private static ReadOnlyMemory<byte> ConsumeAligned(ref ReadOnlyMemory<byte> from, uint length, int minLength)
     {
         if (length < minLength || length > from.Length)
         {
