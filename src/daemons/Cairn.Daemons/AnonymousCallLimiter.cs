@@ -42,6 +42,7 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
                 return;
             }
 
+            // Calls start at a fixed interval. This call takes the next free start time, and waits for it below.
             long now = time.GetMonotonicMs();
             waitMs = Math.Clamp(_nextCallAtMs - now, 0, MaxWaitMs);
             _nextCallAtMs = now + waitMs + CallIntervalMs;

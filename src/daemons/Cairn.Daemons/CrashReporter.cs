@@ -88,20 +88,17 @@ public sealed class CrashReporter : IDisposable
             return;
         }
 
-        // If no report has been sent yet, the file does not exist, and its time is reported as very old.
-        TimeSpan sinceLast = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ReportedPath);
-        if (sinceLast >= TimeSpan.Zero && sinceLast < ReportInterval)
+        // Reports are spaced out, so that a daemon in a crash loop does not flood the monitors. If none has been sent
+        // yet, the file does not exist, and its time is reported as very old.
+        TimeSpan sinceLastReport = _time.GetUtcNow() - File.GetLastWriteTimeUtc(ReportedPath);
+        bool hasReportedRecently = sinceLastReport >= TimeSpan.Zero && sinceLastReport < ReportInterval;
+        if (hasReportedRecently)
         {
-            await Task.Delay(ReportInterval - sinceLast, _time, stop);
+            await Task.Delay(ReportInterval - sinceLastReport, _time, stop);
         }
 
         await SendWithRetriesAsync(send, report, stop);
-
-        RunIgnoringIOErrors(() =>
-        {
-            File.Move(PendingPath, ReportedPath, overwrite: true);
-            File.SetLastWriteTimeUtc(ReportedPath, _time.GetUtcNow().UtcDateTime);
-        });
+        RunIgnoringIOErrors(MarkPendingReportAsSent);
     }
 
     /// <summary>Records a clean exit.</summary>
@@ -125,6 +122,7 @@ public sealed class CrashReporter : IDisposable
         }
     }
 
+    /// <summary>Sends a report, and retries after any failure until it succeeds or the daemon stops.</summary>
     private async Task SendWithRetriesAsync(
         Func<CrashReport, CancellationToken, Task> send,
         CrashReport report,
@@ -146,6 +144,12 @@ public sealed class CrashReporter : IDisposable
                 await Task.Delay(RetryInterval, _time, stop);
             }
         }
+    }
+
+    private void MarkPendingReportAsSent()
+    {
+        File.Move(PendingPath, ReportedPath, overwrite: true);
+        File.SetLastWriteTimeUtc(ReportedPath, _time.GetUtcNow().UtcDateTime);
     }
 
     private void OnUnhandledException(object sender, UnhandledExceptionEventArgs args)
@@ -170,7 +174,9 @@ public sealed class CrashReporter : IDisposable
         WritePendingReport(reason, stack: "", log: []);
     }
 
-    /// <summary>Replaces the pending report, and adds this crash to its count.</summary>
+    /// <summary>
+    /// Replaces the pending report, and adds this crash to its count. The stack is empty if the process was killed.
+    /// </summary>
     private void WritePendingReport(string reason, string stack, IReadOnlyList<string> log)
     {
         DateTimeOffset now = _time.GetUtcNow();

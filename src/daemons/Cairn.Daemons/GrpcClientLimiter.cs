@@ -131,6 +131,9 @@ public sealed class GrpcClientLimiter
     private static bool TryAcquireSlot(ClientSlotPool<HttpContext> slots, Credential client, HttpContext call) =>
         slots.TryAcquire(client, call, static victim => victim.Abort());
 
+    /// <summary>
+    /// Serves a client's call if a call slot is available, with the limits that apply to its kind of method.
+    /// </summary>
     private async Task ServeClientAsync(Credential client, HttpContext call, RequestDelegate serve)
     {
         try
@@ -142,6 +145,7 @@ public sealed class GrpcClientLimiter
                 return;
             }
 
+            // The more calls a client has in flight, the longer each further one is delayed.
             int excessCalls = IsThrottled ? _calls.GetCount(client) - MaxUnthrottledCalls : 0;
             if (excessCalls > 0)
             {
@@ -150,6 +154,7 @@ public sealed class GrpcClientLimiter
 
             if (MatchesMethod(Streams, call))
             {
+                // A stream is long-lived, so it trades its call slot for a stream slot when its response starts.
                 RequestSizeLimiter.SetRequestSizeLimit(call, MaxStreamRequestBytes);
                 call.Response.OnStarting(() => PromoteToStream(client, call));
                 await serve(call);
@@ -169,6 +174,7 @@ public sealed class GrpcClientLimiter
         }
         finally
         {
+            // The call holds a slot in at most one of the pools. Releasing it from the other has no effect.
             _calls.Release(client, call);
             _streams.Release(client, call);
         }

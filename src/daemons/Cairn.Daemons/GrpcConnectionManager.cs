@@ -45,9 +45,12 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         await serve(connection);
     }
 
-    /// <summary>Serves a connection after the TLS handshake.</summary>
+    /// <summary>
+    /// Serves a connection after the TLS handshake, with the limits for its kind of peer: anonymous, client or daemon.
+    /// </summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
+        // TrackHandshakeAsync stored this registration. Disposing it stops counting the handshake as in progress.
         var handshake = (IDisposable)connection.Items[_handshakeTracker]!;
         handshake.Dispose();
 

@@ -85,6 +85,7 @@ public sealed partial class ServerCertificate
             }
             catch (IOException e)
             {
+                // Every connection retries the reload, so a problem is logged only when it changes.
                 if (_problem != e.Message)
                 {
                     _problem = e.Message;

@@ -68,6 +68,7 @@ public static class ServiceCommand
             }
             catch (Exception) when (stopping.IsCancellationRequested)
             {
+                // The service was asked to stop, so an exception from its interrupted work is not a failure.
                 return 0;
             }
             catch (Exception e) when (IsExpected(e))

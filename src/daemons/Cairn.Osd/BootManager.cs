@@ -64,11 +64,13 @@ internal sealed class BootManager(
     /// <param name="self">This OSD's entry in the map.</param>
     public void OnMap(OsdMap map, OsdState self)
     {
+        // StopAsync waits for the map that marks this OSD down.
         if (!self.Up && _stopping.IsCancellationRequested)
         {
             _markedDown.TrySetResult();
         }
 
+        // An entry from before the last boot describes an earlier incarnation, and does not count.
         IsUp = self.Up && self.UpFrom >= _bootEpoch && HasBooted;
 
         bool isDownSinceBoot = !self.Up && HasBooted && map.Epoch > _bootEpoch;
@@ -77,12 +79,7 @@ internal sealed class BootManager(
             return;
         }
 
-        bool isAlreadyBooting = Interlocked.Exchange(ref _isBooting, 1) != 0;
-        if (!isAlreadyBooting)
-        {
-            logger.WronglyMarkedDown(map.Epoch);
-            _ = BootLoopAsync(_stopping.Token);
-        }
+        StartBootLoopUnlessRunning(map.Epoch);
     }
 
     /// <summary>
@@ -115,6 +112,21 @@ internal sealed class BootManager(
         }
     }
 
+    /// <summary>Boots again in the background after a map has marked this running OSD down.</summary>
+    private void StartBootLoopUnlessRunning(Epoch markedDownIn)
+    {
+        bool isAlreadyBooting = Interlocked.Exchange(ref _isBooting, 1) != 0;
+        if (!isAlreadyBooting)
+        {
+            logger.WronglyMarkedDown(markedDownIn);
+            _ = BootLoopAsync(_stopping.Token);
+        }
+    }
+
+    /// <summary>
+    /// Repeats the boot request until the OSD is marked up or is stopping. The caller has set <see cref="_isBooting"/>,
+    /// and this method clears it.
+    /// </summary>
     private async Task BootLoopAsync(CancellationToken cancellationToken)
     {
         try
@@ -135,13 +147,20 @@ internal sealed class BootManager(
         }
         finally
         {
-            // The exchange is a full fence. Either a concurrent OnMap sees that this loop has ended, or the check below
-            // sees the map of that call.
+            // The exchange is a full fence. Either a concurrent OnMap sees that this loop has ended, or the recheck
+            // below sees the map of that call.
             Interlocked.Exchange(ref _isBooting, 0);
         }
 
-        // A map that arrived in the meantime may have marked this OSD down again, and the next map may not arrive for a
-        // long time.
+        RecheckNewestMap();
+    }
+
+    /// <summary>
+    /// Handles the newest map again. If it marked this OSD down while a boot loop was still running, it could not start
+    /// another one, and the next map may not arrive for a long time.
+    /// </summary>
+    private void RecheckNewestMap()
+    {
         OsdMap newest = _maps!.Newest;
         OsdState? self = newest.GetOsd(options.Id);
         if (newest.Epoch > _bootEpoch && self is not null)
@@ -192,6 +211,7 @@ internal sealed class BootManager(
         }
     }
 
+    /// <summary>Describes this OSD to the monitors: its identity, addresses, disk and CRUSH location.</summary>
     private OsdBootRequest CreateBootRequest()
     {
         var request = new OsdBootRequest

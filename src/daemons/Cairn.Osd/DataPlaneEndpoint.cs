@@ -111,6 +111,10 @@ internal sealed class DataPlaneEndpoint(
         connection.Reject(new OsdOpReplyFrame(reply), payload);
     }
 
+    /// <summary>
+    /// Creates the reply that explains why a request was discarded: it is too large, its client is blocklisted, or its
+    /// client has no access.
+    /// </summary>
     private OsdOpReply CreateErrorReply(Credential client, DiscardedOpFrame request)
     {
         const int MaxBytes = ObjectLimits.MaxOperationBytes;
@@ -133,26 +137,33 @@ internal sealed class DataPlaneEndpoint(
         string reason = client.GetRevocationReason(map) ?? $"{client.Name} has no OSD capabilities";
         return Error(OpStatus.PermissionDenied, reason);
 
-        OsdOpReply Error(OpStatus status, string message) => new(request.Id, status, default, [], message);
+        OsdOpReply Error(OpStatus status, string message) =>
+            new(request.Id, status, Version: default, Results: [], message);
     }
 
+    /// <summary>
+    /// Decodes a message from another OSD, and posts it to the shard of its PG. This method takes ownership of the
+    /// payload. A malformed message closes the connection.
+    /// </summary>
     private void DispatchPgMessage(DataConnection connection, PgMessageFrame frame, PooledBuffer payload)
     {
         try
         {
-            ReadOnlyMemory<byte> data = frame.Data.Count > 0 ? frame.Data[0] : default;
-            PgMessage message = PgMessageCodec.Decode(frame.Body.Span, data);
+            ReadOnlyMemory<byte> bulkData = frame.Data.Count > 0 ? frame.Data[0] : default;
+            PgMessage message = PgMessageCodec.Decode(frame.Body.Span, bulkData);
 
-            // A decoded message without bulk data no longer needs the payload.
-            IDisposable owner = payload;
-            if (data.IsEmpty)
+            // Bulk data points into the payload, so the shard becomes its owner. Without bulk data, the decoded message
+            // no longer needs the payload.
+            IDisposable bulkDataOwner = payload;
+            if (bulkData.IsEmpty)
             {
                 payload.Dispose();
-                owner = PooledBuffer.Empty;
+                bulkDataOwner = PooledBuffer.Empty;
             }
 
             Shard shard = shards.GetShard(frame.Pg);
-            var work = new PeerMessageWorkItem(frame.From, message, data, owner, (PeerConnection)connection.Tag!)
+            var peerConnection = (PeerConnection)connection.Tag!; // AssignToShardLoop has set the tag.
+            var work = new PeerMessageWorkItem(frame.From, message, bulkData, bulkDataOwner, peerConnection)
             {
                 Span = ShardTracer.StartReplicaSpan(frame.Trace),
             };

@@ -28,7 +28,9 @@ internal sealed class OsdAccessPolicy(
     /// </summary>
     public string? GetRefusalReason(Credential peer)
     {
-        if (peer.Name.Type == EntityType.Client && peer.User is null)
+        // A credential with a user belongs to a gateway that acts on behalf of that user.
+        bool isOrdinaryClient = peer.Name.Type == EntityType.Client && peer.User is null;
+        if (isOrdinaryClient)
         {
             return null;
         }

@@ -78,6 +78,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
     private Task _loops = Task.CompletedTask;
     private Task _metricsTask = Task.CompletedTask;
 
+    /// <summary>
+    /// Creates the components in the order of their dependencies, and starts the listeners and the shards. The PGs are
+    /// loaded later, by <see cref="StartAsync"/>.
+    /// </summary>
     /// <param name="reportExitReason">Reports the OSD's exit reason to the monitors.</param>
     public OsdDaemon(
         OsdOptions options,
@@ -211,28 +215,25 @@ internal sealed class OsdDaemon : IAsyncDisposable
         var loader = new PgLoader(
             _store,
             _fetcher,
-            stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping),
+            checkWithLeader: stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping),
             Time,
             _logger
         );
-        (IReadOnlyList<OsdMap> maps, IReadOnlyList<(PgId Pg, OsdMap Map)> stored) = await loader.LoadPgsAndMapsAsync(
-            _storedMap,
-            cancellationToken
-        );
+        PgLoader.LoadResult loaded = await loader.LoadPgsAndMapsAsync(_storedMap, cancellationToken);
 
-        OsdMap newest = maps[^1];
+        OsdMap newest = loaded.Maps[^1];
         ValidateOwnMapEntry(newest);
         _mapStore.Save(newest);
-        _maps.Initialize(maps);
+        _maps.Initialize(loaded.Maps);
         _network.Peers.SetMap(newest);
-        foreach ((PgId pg, OsdMap map) in stored)
-        {
-            _shards.GetShard(pg).Post(new LoadPgWorkItem(pg, map));
-        }
-
-        LocalPgMapping mapping = LocalPgMapping.Create(newest, Id, null);
-        _shards.PostToAllShards(new InitialMapWorkItem(mapping));
-        _logger.Started(Id.Value, stored.Count, newest.Epoch, _network.DataAddress.ToString(), adminAddress.ToString());
+        PostStoredPgsToShards(loaded.Stored, newest);
+        _logger.Started(
+            Id.Value,
+            loaded.Stored.Count,
+            newest.Epoch,
+            _network.DataAddress.ToString(),
+            adminAddress.ToString()
+        );
 
         _monitors.Subscribe(newest, _mapDistributor, isOsd: true);
         _loops = RunBackgroundLoopsAsync(_stopping.Token);
@@ -264,6 +265,18 @@ internal sealed class OsdDaemon : IAsyncDisposable
         await _shards.StopAsync();
         await _store.DisposeAsync();
         _traces.Dispose();
+    }
+
+    /// <summary>Makes the shards load each PG at its own map, and then advance all of them to the newest.</summary>
+    private void PostStoredPgsToShards(IReadOnlyList<(PgId Pg, OsdMap Map)> stored, OsdMap newest)
+    {
+        foreach ((PgId pg, OsdMap map) in stored)
+        {
+            _shards.GetShard(pg).Post(new LoadPgWorkItem(pg, map));
+        }
+
+        LocalPgMapping mapping = LocalPgMapping.Create(newest, Id, previous: null);
+        _shards.PostToAllShards(new InitialMapWorkItem(mapping));
     }
 
     private MapDistributor CreateMapDistributor(OsdId id) =>
@@ -319,9 +332,9 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _monitors,
             _maps,
             _clock,
-            collector.Collect,
-            () => Options.ReportInterval,
-            _optionsUpdater.RefreshAsync,
+            describeOsd: collector.Collect,
+            interval: () => Options.ReportInterval,
+            onConfigDigest: _optionsUpdater.RefreshAsync,
             _logger
         );
     }
@@ -359,6 +372,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _network.OnMap(view);
 
         OsdMap map = view.Map;
+
+        // The addresses are saved so that the next start finds monitors that are not in the configuration file.
         if (map.Monitors.Version > _savedMonitorsVersion)
         {
             _savedMonitorsVersion = map.Monitors.Version;

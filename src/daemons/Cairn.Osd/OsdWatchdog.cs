@@ -26,7 +26,8 @@ internal sealed class OsdWatchdog(
     public int StalledSeconds => _stalledSeconds;
 
     /// <summary>
-    /// Runs the watchdog in its own loop, so that it cannot be blocked by anything that waits for the store.
+    /// Checks every second how long the disk and the shards have been stalled, and kills the process if either exceeds
+    /// its timeout. The watchdog has its own loop, so that it cannot be blocked by anything that waits for the store.
     /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -36,23 +37,25 @@ internal sealed class OsdWatchdog(
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            // Transactions deferred by a long loop iteration would otherwise appear to be waiting for the disk.
+            // This starts the commit of deferred transactions, which would otherwise appear to be waiting for the disk
+            // during a long loop iteration.
             store.Kick();
 
-            int diskSeconds = diskTimer.Check(store.DurableSequence, store.HasPending);
-            int shardSeconds = CheckShards(shardTimers);
-            _stalledSeconds = Math.Max(diskSeconds, shardSeconds);
+            int diskStallSeconds = diskTimer.Check(store.DurableSequence, store.HasPending);
+            int shardStallSeconds = CheckShards(shardTimers);
+            _stalledSeconds = Math.Max(diskStallSeconds, shardStallSeconds);
 
             double timeoutSeconds = options.Current.DiskTimeout.TotalSeconds;
-            if (diskSeconds >= timeoutSeconds)
+            if (diskStallSeconds >= timeoutSeconds)
             {
                 KillProcess(
-                    $"the disk containing {options.Current.DataDirectory} has not completed a write for {diskSeconds} s"
+                    $"the disk containing {options.Current.DataDirectory} has not completed a write "
+                        + $"for {diskStallSeconds} s"
                 );
             }
-            else if (shardSeconds >= Math.Max(timeoutSeconds, StuckSeconds))
+            else if (shardStallSeconds >= Math.Max(timeoutSeconds, StuckSeconds))
             {
-                KillProcess($"a shard has been stuck for {shardSeconds} s");
+                KillProcess($"a shard has been stuck for {shardStallSeconds} s");
             }
         }
     }

@@ -59,7 +59,7 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
             StoreUsage usage = ExcludeHeadroom(raw);
             OsdMap map = maps.Newest;
 
-            bool isFull = CheckFull(usage, map.FullRatio, GetHeadroom(raw));
+            bool isFull = UpdateIsFull(usage, map.FullRatio, GetHeadroom(raw));
 
             double backfillMargin = _wasBackfillFull ? BackfillMargin : 0;
             _wasBackfillFull = usage.UsedRatio >= map.BackfillfullRatio - backfillMargin;
@@ -114,13 +114,14 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     }
 
     /// <summary>Returns whether the store is full, and records the result for the next check.</summary>
-    private bool CheckFull(StoreUsage usage, double fullRatio, long headroom)
+    private bool UpdateIsFull(StoreUsage usage, double fullRatio, long headroom)
     {
-        double limit = usage.TotalBytes * fullRatio;
+        // Recent writes estimate the data that is still on its way, so they count as used space.
+        double limitBytes = usage.TotalBytes * fullRatio;
         long expectedBytes = usage.UsedBytes + Math.Min(PendingBytes, headroom);
-        double excess = expectedBytes - limit;
+        double bytesOverLimit = expectedBytes - limitBytes;
         long now = time.GetMonotonicMs();
-        if (excess >= 0)
+        if (bytesOverLimit >= 0)
         {
             Interlocked.Exchange(ref _fullAtMs, now);
         }
@@ -128,8 +129,8 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
         // A full store stays full briefly unless there is space for more than the next write. Otherwise the state
         // would flap, and all PGs would have to be notified each time.
         bool wasRecentlyFull = _wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs;
-        long margin = wasRecentlyFull ? headroom / 16 : 0;
-        bool isFull = excess >= -margin;
+        long requiredFreeBytes = wasRecentlyFull ? headroom / 16 : 0;
+        bool isFull = bytesOverLimit >= -requiredFreeBytes;
         if (isFull && !_wasFull)
         {
             logger.StoreFull((int)(usage.UsedRatio * 100));

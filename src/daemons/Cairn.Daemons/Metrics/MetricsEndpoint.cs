@@ -82,7 +82,10 @@ public sealed class MetricsEndpoint(
     public static HostPort GetAdvertisedAddress(HostPort bound, string host) =>
         IsWildcard(bound.Host) ? new HostPort(host, bound.Port) : bound;
 
-    /// <summary>Listens on the configured address until canceled.</summary>
+    /// <summary>
+    /// Listens on the configured address until canceled. The address is polled, and the server is restarted if it has
+    /// changed or if the last attempt to listen failed. A null address disables the server.
+    /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         _stopping = stop;
@@ -141,6 +144,7 @@ public sealed class MetricsEndpoint(
         }
     }
 
+    /// <summary>Starts the server, and publishes its address in <see cref="Address"/>.</summary>
     /// <returns>The reason why it cannot listen, or an empty string on success.</returns>
     private async Task<string> StartListeningAsync(HostPort address, CancellationToken stop)
     {
@@ -158,6 +162,7 @@ public sealed class MetricsEndpoint(
         {
             await CloseAsync();
 
+            // The attempt is repeated at every poll, so a problem is logged only when it changes.
             string problem = $"cannot listen on {address}: {(e.InnerException ?? e).Message}";
             if (problem != Problem)
             {

@@ -77,6 +77,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
     }
 
+    /// <summary>
+    /// Lists the client operations in flight, or the recorded slow ones, starting with the highest age.
+    /// </summary>
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
@@ -108,6 +111,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         };
     }
 
+    /// <summary>Lists the objects in which scrubbing has found errors. Only the PG's primary can answer.</summary>
     public override async Task<ListInconsistentReply> ListInconsistent(
         ListInconsistentRequest request,
         ServerCallContext context
@@ -116,8 +120,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
 
         var pg = new PgId(request.Pool, request.Seed);
-        IReadOnlyList<InconsistentObject>? found = await QueryPgAsync(pg, GetInconsistenciesIfPrimary);
-        if (found is null)
+        IReadOnlyList<InconsistentObject>? inconsistencies = await QueryPgAsync(pg, GetInconsistenciesIfPrimary);
+        if (inconsistencies is null)
         {
             throw CreateError(
                 StatusCode.FailedPrecondition,
@@ -128,17 +132,20 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         return new ListInconsistentReply
         {
-            Objects = { found.Select(ToWire) },
+            Objects = { inconsistencies.Select(ToWire) },
             Errors = (uint)(daemon.Stats.Find(pg)?.ScrubErrors ?? 0),
         };
     }
 
+    /// <summary>Describes this OSD's replica of a PG as JSON, for <c>cairn pg query</c>.</summary>
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
     {
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
 
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
+
+        // Both queries return null if this OSD has no replica of the PG.
         List<string>? unfound = await QueryPgAsync(pg, ListUnfound);
         PeeringStatus? peering = await QueryPgAsync(pg, GetPeeringStatus);
         if (unfound is null || peering is null)
@@ -299,7 +306,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             );
         }
 
-        if (command is MarkUnfoundLost { Delete: false } && pool.Type == PoolType.Erasure)
+        bool revertsUnfoundObjects = command is MarkUnfoundLost { Delete: false };
+        if (revertsUnfoundObjects && pool.Type == PoolType.Erasure)
         {
             throw CreateError(
                 StatusCode.InvalidArgument,
@@ -347,8 +355,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     }
 
     /// <summary>
-    /// Checks that the caller may stop this OSD. The leading monitor stops the OSDs of an operation, and an
-    /// administrator may also stop an OSD directly.
+    /// Checks that the caller may stop this OSD. The leading monitor does so during a cluster operation, and an
+    /// administrator may also do so directly.
     /// </summary>
     /// <returns>The name of the caller, for the log.</returns>
     private string AuthorizeStop(ServerCallContext context)
@@ -366,6 +374,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             return caller.ToString();
         }
 
+        // Other OSDs pass the capability check, because they may do anything else, so they are rejected separately.
         string requester = AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         if (caller.IsOsd)
         {
@@ -387,6 +396,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             throw CreateError(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet");
         }
 
+        // A monitor only needs a certificate that has not been revoked. Any other caller also needs read access.
         Credential caller = context.GetPeerCredential();
         bool isMonitor = caller.Name.Type == EntityType.Monitor;
         string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.AccessPolicy.GetRpcRefusalReason(caller);

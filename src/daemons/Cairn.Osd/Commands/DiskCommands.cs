@@ -190,6 +190,7 @@ internal static class DiskCommands
         }
     }
 
+    /// <summary>Throws unless the disk's contents are known to be unneeded.</summary>
     private static async Task ThrowIfUnsafeToWipeAsync(
         string path,
         DiskContent content,
@@ -197,8 +198,10 @@ internal static class DiskCommands
         CancellationToken stopping
     )
     {
+        // The map is needed only to check whether a store of this cluster is still in use.
         OsdMap? map = null;
-        if (content.Owner?.Fsid == config.Fsid)
+        bool isStoreOfThisCluster = content.Owner?.Fsid == config.Fsid;
+        if (isStoreOfThisCluster)
         {
             map = await FetchMapAsync(config, stopping);
         }

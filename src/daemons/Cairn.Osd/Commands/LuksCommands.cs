@@ -120,14 +120,18 @@ internal static class LuksCommands
         string? keyFile = parsed.GetValue(RecoveryKeyOption);
         if (keyFile is null)
         {
-            return UnlockWithMonitorsAsync(config, retries: parsed.GetValue(RetryOption), stop);
+            return UnlockWithMonitorsAsync(config, shouldRetry: parsed.GetValue(RetryOption), stop);
         }
 
         keyFile = KernelPath.ResolveParents(keyFile);
         return UnlockWithRecoveryKeyAsync(config, keyFile, isOffline: parsed.GetValue(OfflineOption), stop);
     }
 
-    private static async Task UnlockWithMonitorsAsync(CairnConfig config, bool retries, CancellationToken stop)
+    /// <summary>
+    /// Unlocks the devices with the keys from the monitors. With <paramref name="shouldRetry"/>, it keeps trying after
+    /// operational errors, and prints an error only if it differs from the previous one.
+    /// </summary>
+    private static async Task UnlockWithMonitorsAsync(CairnConfig config, bool shouldRetry, CancellationToken stop)
     {
         EncryptedDisks disks = new(config);
         string? lastError = null;
@@ -137,7 +141,7 @@ internal static class LuksCommands
             {
                 await WithMonitorsAsync(config, FetchKeysAndUnlockAsync);
             }
-            catch (Exception e) when (retries && OsdCommandLine.IsOperationalError(e))
+            catch (Exception e) when (shouldRetry && OsdCommandLine.IsOperationalError(e))
             {
                 if (e.Message != lastError)
                 {

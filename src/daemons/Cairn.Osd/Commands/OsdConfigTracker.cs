@@ -23,8 +23,9 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
     public EffectiveConfig Options => _options;
 
     /// <summary>
-    /// Waits for a monitor quorum, without which the OSD could not boot anyway. It also keeps waiting if the monitors
-    /// do not know this OSD: they may have been restored from an old backup, and the correct monitors may return.
+    /// Fetches the central configuration at startup. It waits for a monitor quorum, without which the OSD could not
+    /// boot anyway. It also keeps waiting if the monitors do not know this OSD: they may have been restored from an old
+    /// backup, and the correct monitors may return.
     /// </summary>
     /// <exception cref="ConfigException">An option has a value that this release does not accept.</exception>
     public async Task StartAsync(CancellationToken stopping)

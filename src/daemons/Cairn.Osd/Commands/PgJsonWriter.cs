@@ -11,6 +11,9 @@ namespace Cairn.Osd.Commands;
 /// <summary>Dumps a stored PG's info, log and missing set as JSON, using the same terms as the daemon log.</summary>
 internal static class PgJsonWriter
 {
+    /// <summary>
+    /// Writes the properties "info", "log" and "missing", or nothing if the collection is not a complete PG.
+    /// </summary>
     public static void Write(IObjectCatalog catalog, PgId pg, Utf8JsonWriter json)
     {
         StoredPgDump? stored = StoredPgDump.Read(catalog, pg);
@@ -19,6 +22,13 @@ internal static class PgJsonWriter
             return;
         }
 
+        WriteInfo(stored, json);
+        WriteLog(stored, json);
+        WriteMissing(stored, json);
+    }
+
+    private static void WriteInfo(StoredPgDump stored, Utf8JsonWriter json)
+    {
         json.WriteStartObject("info");
         json.WriteNumber("epoch", stored.StoredEpoch.Value);
         json.WriteString("last_update", stored.Info.LastUpdate.ToString());
@@ -29,7 +39,10 @@ internal static class PgJsonWriter
         json.WriteNumber("objects", stored.Info.ObjectCount);
         json.WriteNumber("bytes", stored.Info.Bytes);
         json.WriteEndObject();
+    }
 
+    private static void WriteLog(StoredPgDump stored, Utf8JsonWriter json)
+    {
         json.WriteStartArray("log");
         foreach (LogEntry entry in stored.Log)
         {
@@ -45,7 +58,10 @@ internal static class PgJsonWriter
         }
 
         json.WriteEndArray();
+    }
 
+    private static void WriteMissing(StoredPgDump stored, Utf8JsonWriter json)
+    {
         json.WriteStartArray("missing");
         foreach (MissingItem item in stored.Missing)
         {

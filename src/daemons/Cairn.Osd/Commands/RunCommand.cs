@@ -25,6 +25,10 @@ internal static class RunCommand
     // OSD to stop.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
+    /// <summary>
+    /// Runs the OSD and returns its exit code. If it fails, the reason is reported to the monitors, and a bug is also
+    /// recorded as a crash.
+    /// </summary>
     public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
     {
         using EntityIdentity identity = EntityIdentity.Load(
@@ -39,8 +43,8 @@ internal static class RunCommand
         }
         catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
         {
-            // The filter skips the cases where no monitor would receive the reason, and where this OSD is already
-            // running.
+            // Nothing is reported for a cancellation, if no monitor would receive the reason, or if another process is
+            // already running this OSD.
             await ReportExitReasonAsync(e.Message);
             if (!OsdCommandLine.IsOperationalError(e))
             {
@@ -54,6 +58,10 @@ internal static class RunCommand
             ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
     }
 
+    /// <summary>
+    /// Starts the OSD, serves until it is asked to stop, and shuts it down. After a fatal error, or if the OSD must
+    /// restart, the process ends without returning from this method.
+    /// </summary>
     private static async Task<int> RunDaemonAsync(
         CairnConfig config,
         int id,
@@ -73,6 +81,7 @@ internal static class RunCommand
             startupLoggers.CreateLogger<MonitorSession>()
         );
 
+        // The central configuration is fetched first, because it also applies to the store.
         var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
         await configTracker.StartAsync(stopping);
         config = configTracker.Options.Config;
@@ -84,6 +93,7 @@ internal static class RunCommand
         ValidateStoreIdentity(store.Identity, options);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
+        // The host creates the daemon, so that the gRPC services receive it through dependency injection.
         GrpcClientLimiter clientLimiter = new(config, identity.Time);
         WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
         builder.Services.AddSingleton(CreateDaemon);
@@ -98,22 +108,7 @@ internal static class RunCommand
 
         Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
         Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
-        Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
-        if (completed == daemon.RestartRequired)
-        {
-            string reason = await daemon.RestartRequired;
-            startupLoggers.CreateLogger("Cairn.Osd").Restarting(reason);
-            crashes.Dispose();
-            CurrentProcess.Reexecute(); // This call returns only if it fails, and the process then exits below.
-        }
-
-        if (completed != serving)
-        {
-            string reason = await (Task<string>)completed;
-            await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
-        }
-
-        await serving;
+        await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, startupLoggers);
 
         // WhenAny ignores a failure of the task. Unsent crash reports are sent after the next start.
         await Task.WhenAny(sendingCrashReports);
@@ -141,6 +136,37 @@ internal static class RunCommand
                 loggers
             );
         }
+    }
+
+    /// <summary>
+    /// Returns when the OSD has stopped serving because of a normal shutdown. If it must restart or has a fatal error
+    /// first, the process is replaced or exits instead.
+    /// </summary>
+    private static async Task WaitForShutdownOrExitAsync(
+        Task serving,
+        OsdDaemon daemon,
+        CrashReporter crashes,
+        Func<string, Task> reportExitReason,
+        ILoggerFactory loggers
+    )
+    {
+        Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
+        if (completed == daemon.RestartRequired)
+        {
+            string reason = await daemon.RestartRequired;
+            loggers.CreateLogger("Cairn.Osd").Restarting(reason);
+            crashes.Dispose(); // The restart must not be reported as a crash.
+            CurrentProcess.Reexecute(); // This call returns only if it fails, and the process then exits below.
+        }
+
+        if (completed != serving)
+        {
+            // The result of both FatalError and RestartRequired is the reason.
+            string reason = await (Task<string>)completed;
+            await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
+        }
+
+        await serving;
     }
 
     private static void MapGrpcServices(WebApplication host, OsdDaemon daemon, GrpcClientLimiter clientLimiter)

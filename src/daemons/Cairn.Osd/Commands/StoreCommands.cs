@@ -234,6 +234,7 @@ internal static class StoreCommands
         return 0;
     }
 
+    /// <summary>Writes the WAL, one object or one PG to standard output as JSON, depending on the options.</summary>
     private static async Task<int> DumpAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
         string directory = GetDataDirectory(config);
@@ -301,6 +302,7 @@ internal static class StoreCommands
         return 0;
     }
 
+    /// <summary>Writes a PG to a file, unless the PG is left over from an interrupted split or import.</summary>
     private static async Task<int> ExportAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
         string directory = GetDataDirectory(config);
@@ -359,6 +361,10 @@ internal static class StoreCommands
     /// </summary>
     private static bool IsIncomplete(IObjectCatalog store, PgId pg) => PlacementGroup.GetStoredEpoch(store, pg) is null;
 
+    /// <summary>
+    /// Removes a PG from the store. This needs confirmation and, unless it is forced, a check with the monitors that no
+    /// PG depends on this OSD.
+    /// </summary>
     private static async Task<int> RemovePgAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
         PgId pg = ParsePg(parsed.GetRequiredValue(PgArgument));
@@ -377,6 +383,7 @@ internal static class StoreCommands
             await ThrowIfUnsafeToDiscardAsync(config, stopping);
         }
 
+        // This collection holds the OSD's maps. It is not a PG, and must not be removed.
         if (pg == PersistentMapStore.MetaCollection)
         {
             throw CreatePgNotFoundError(pg, directory);
@@ -392,6 +399,7 @@ internal static class StoreCommands
         return 0;
     }
 
+    /// <summary>Measures durable writes to the store, and prints the result.</summary>
     private static async Task<int> BenchAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
         string directory = GetDataDirectory(config);
@@ -431,6 +439,10 @@ internal static class StoreCommands
         );
     }
 
+    /// <summary>
+    /// Truncates a corrupt WAL at the point of corruption. This loses transactions, so it needs confirmation and,
+    /// unless it is forced, a check with the monitors that no PG depends on this OSD.
+    /// </summary>
     private static async Task<int> RepairAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
     {
         string directory = GetDataDirectory(config);

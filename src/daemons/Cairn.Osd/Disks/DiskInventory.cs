@@ -82,13 +82,13 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             return null;
         }
 
-        string sys = Path.Combine("/sys/class/block", Path.GetFileName(path));
+        string sysfsPath = Path.Combine("/sys/class/block", Path.GetFileName(path));
         return new OsdDisk
         {
             Path = path,
-            Bytes = (ulong)ReadSizeInBytes(sys),
-            Model = ReadSysfsAttribute(sys, "device/model"),
-            Serial = ReadSerial(sys),
+            Bytes = (ulong)ReadSizeInBytes(sysfsPath),
+            Model = ReadSysfsAttribute(sysfsPath, "device/model"),
+            Serial = ReadSerial(sysfsPath),
         };
     }
 
@@ -104,13 +104,13 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
                 continue;
             }
 
-            string? sys = findSysfsDirectory(node.FullName);
-            if (sys is null)
+            string? sysfsPath = findSysfsDirectory(node.FullName);
+            if (sysfsPath is null)
             {
                 continue;
             }
 
-            Disk? disk = InspectDisk(node.FullName, sys);
+            Disk? disk = InspectDisk(node.FullName, sysfsPath);
             if (disk is not null)
             {
                 disks.Add(disk);
@@ -125,25 +125,28 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
 
     /// <summary>Describes a block device and its contents, or returns null if it should not be listed.</summary>
     /// <param name="path">The device node.</param>
-    /// <param name="sys">The device's sysfs directory.</param>
-    private Disk? InspectDisk(string path, string sys)
+    /// <param name="sysfsPath">The device's sysfs directory.</param>
+    private Disk? InspectDisk(string path, string sysfsPath)
     {
         // A drive without a medium has no size, and a decrypted store is only a second view of another disk.
-        long bytes = ReadSizeInBytes(sys);
-        if (bytes == 0 || DeviceClassDetector.IsDecryptedStore(sys))
+        long bytes = ReadSizeInBytes(sysfsPath);
+        if (bytes == 0 || DeviceClassDetector.IsDecryptedStore(sysfsPath))
         {
             return null;
         }
 
         DiskContent content = DiskTool.Inspect(path);
-        bool isPartition = IsPartition(sys);
-        bool isEntireDisk = !isPartition && !HasEntries(sys, "slaves");
+
+        // Partitions, and devices that are built on others ("slaves"), are listed only if they contain a store.
+        bool isPartition = IsPartition(sysfsPath);
+        bool isEntireDisk = !isPartition && !HasEntries(sysfsPath, "slaves");
         if (!isEntireDisk && content.Owner is null)
         {
             return null;
         }
 
-        string diskDirectory = isPartition ? Path.GetDirectoryName(sys)! : sys;
+        // The hardware attributes of a partition are those of its disk, which is its parent directory in sysfs.
+        string diskDirectory = isPartition ? Path.GetDirectoryName(sysfsPath)! : sysfsPath;
         return new Disk
         {
             Path = path,
@@ -151,12 +154,12 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             DeviceClass = DeviceClassDetector.ReadDeviceClass(diskDirectory) ?? "",
             Model = ReadSysfsAttribute(diskDirectory, "device/model"),
             Serial = ReadSerial(diskDirectory),
-            UnavailableReason = GetUnavailableReason(sys, bytes, content),
+            UnavailableReason = GetUnavailableReason(sysfsPath, bytes, content),
         };
     }
 
     /// <summary>Returns the reason why a disk cannot be used for a new OSD, or an empty string if it is free.</summary>
-    private string GetUnavailableReason(string sys, long bytes, DiskContent content)
+    private string GetUnavailableReason(string sysfsPath, long bytes, DiskContent content)
     {
         if (content.Owner is not null)
         {
@@ -164,12 +167,12 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             return $"{content}{DescribeCluster(content.Owner)}{encryption}";
         }
 
-        if (Directory.EnumerateDirectories(sys).Any(IsPartition))
+        if (Directory.EnumerateDirectories(sysfsPath).Any(IsPartition))
         {
             return "has partitions";
         }
 
-        if (HasEntries(sys, "holders"))
+        if (HasEntries(sysfsPath, "holders"))
         {
             return "is in use by another block device";
         }
@@ -179,12 +182,12 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             return content.ToString();
         }
 
-        if (ReadSysfsAttribute(sys, "ro") == "1")
+        if (ReadSysfsAttribute(sysfsPath, "ro") == "1")
         {
             return "is read-only";
         }
 
-        if (ReadSysfsAttribute(sys, "removable") == "1")
+        if (ReadSysfsAttribute(sysfsPath, "removable") == "1")
         {
             return "is removable";
         }
@@ -212,17 +215,17 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     }
 
     /// <summary>Returns the size of a device, or 0 if it is unknown.</summary>
-    private static long ReadSizeInBytes(string sys)
+    private static long ReadSizeInBytes(string sysfsPath)
     {
-        string text = ReadSysfsAttribute(sys, "size");
+        string text = ReadSysfsAttribute(sysfsPath, "size");
         return long.TryParse(text, CultureInfo.InvariantCulture, out long sectors) ? sectors * SectorBytes : 0;
     }
 
-    private static string ReadSerial(string sys)
+    private static string ReadSerial(string sysfsPath)
     {
         foreach (string attribute in SerialAttributes)
         {
-            string serial = ReadSysfsAttribute(sys, attribute);
+            string serial = ReadSysfsAttribute(sysfsPath, attribute);
             if (serial.Length > 0)
             {
                 return serial;
@@ -232,19 +235,19 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         return "";
     }
 
-    private static bool IsPartition(string sys) => File.Exists(Path.Combine(sys, "partition"));
+    private static bool IsPartition(string sysfsPath) => File.Exists(Path.Combine(sysfsPath, "partition"));
 
-    private static bool HasEntries(string sys, string name)
+    private static bool HasEntries(string sysfsPath, string name)
     {
-        string directory = Path.Combine(sys, name);
+        string directory = Path.Combine(sysfsPath, name);
         return Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any();
     }
 
-    private static string ReadSysfsAttribute(string sys, string name)
+    private static string ReadSysfsAttribute(string sysfsPath, string name)
     {
         try
         {
-            return File.ReadAllText(Path.Combine(sys, name)).Trim();
+            return File.ReadAllText(Path.Combine(sysfsPath, name)).Trim();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -10,6 +10,7 @@ namespace Cairn.Osd.Disks;
 /// </summary>
 internal static class ZapPolicy
 {
+    /// <summary>Allows an empty disk to be wiped, as well as the store of an OSD that has left this cluster.</summary>
     /// <param name="map">The cluster's newest map. It is needed only for a store of this cluster.</param>
     /// <returns>The reason not to wipe the disk, or null if there is none.</returns>
     public static string? GetRefusalReason(DiskContent content, Guid fsid, OsdMap? map)
@@ -22,6 +23,7 @@ internal static class ZapPolicy
         StoreIdentity? owner = content.Owner;
         if (owner is null)
         {
+            // The disk contains something other than a store, which may still be needed.
             return content.ToString();
         }
 

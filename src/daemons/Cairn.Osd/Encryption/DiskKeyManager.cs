@@ -104,10 +104,11 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     }
 
     /// <summary>
-    /// Makes one change toward the state in which the key of the policy's epoch is the only one. The next change
-    /// follows from the headers and the monitors alone, so an interrupted rotation resumes.
+    /// Makes one change toward the state in which the key of the policy's epoch is the only one: it updates a LUKS
+    /// header, removes an old key from the monitors, or creates the next key. The next change follows from the headers
+    /// and the monitors alone, so an interrupted rotation resumes.
     /// </summary>
-    /// <returns>False if nothing is left to do for this policy.</returns>
+    /// <returns>True if a change was made, or false if nothing is left to do for this policy.</returns>
     public async Task<bool> AdvanceRotationAsync(EncryptionPolicy policy, CancellationToken token)
     {
         Secret[] keys = await FetchKeysAsync(token);
@@ -118,13 +119,14 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
 
         // If no key unlocks a device, the rotation must fail before it stores a new key. The monitors would otherwise
         // take an OSD that cannot be unlocked for a healthy one.
-        Secret[] working = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
+        Secret[] workingKeys = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
 
-        // A rotation is finished before the next one starts, because a header has room for only 14 tokens.
+        // The goal is the newest stored key, even if the policy already asks for a later one. A rotation is finished
+        // before the next one starts, because a header has room for only 14 tokens.
         Secret wanted = keys.MaxBy(GetEpoch)!;
-        foreach ((LuksDevice device, Secret existing) in devices.Zip(working))
+        foreach ((LuksDevice device, Secret workingKey) in devices.Zip(workingKeys))
         {
-            bool hasChanged = await AdvanceHeaderAsync(device, existing, wanted, policy, token);
+            bool hasChanged = await AdvanceHeaderAsync(device, workingKey, wanted, policy, token);
             if (hasChanged)
             {
                 return true;
@@ -157,7 +159,7 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     /// <returns>False if the header already has only the wanted key.</returns>
     private static async Task<bool> AdvanceHeaderAsync(
         LuksDevice device,
-        Secret existing,
+        Secret workingKey,
         Secret wanted,
         EncryptionPolicy policy,
         CancellationToken token
@@ -176,7 +178,7 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
 
         if (wantedSlots.Count == 0)
         {
-            await device.AddKeyAsync(existing.Value.Memory, wanted.Value.Memory, token);
+            await device.AddKeyAsync(workingKey.Value.Memory, wanted.Value.Memory, token);
             return true;
         }
 

@@ -17,6 +17,10 @@ internal sealed class DiskKeyRotator(
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// Polls the policy until canceled. When its key epoch changes, the rotation is advanced one step at a time until
+    /// nothing is left to do.
+    /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         uint finishedEpoch = 0;
@@ -30,7 +34,7 @@ internal sealed class DiskKeyRotator(
                     bool hasAdvanced = await keys.AdvanceRotationAsync(policy, stopping);
                     if (hasAdvanced)
                     {
-                        continue;
+                        continue; // The next step follows without a delay.
                     }
 
                     finishedEpoch = policy.KeyEpoch;

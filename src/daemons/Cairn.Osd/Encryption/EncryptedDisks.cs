@@ -19,6 +19,7 @@ internal sealed class EncryptedDisks
     private readonly List<MappedDevice> _all = [];
     private readonly CairnConfig _config;
 
+    /// <summary>Reads the LUKS devices and the paths of their mappings from the configuration.</summary>
     /// <exception cref="ConfigException">The OSD is not encrypted, or only partly.</exception>
     public EncryptedDisks(CairnConfig config)
     {
@@ -65,6 +66,7 @@ internal sealed class EncryptedDisks
         CancellationToken token
     )
     {
+        // All devices are checked before any is formatted.
         foreach ((LuksDevice device, _) in _all)
         {
             using LockedDisk disk = DiskTool.OpenExclusive(device.Path);
@@ -97,10 +99,11 @@ internal sealed class EncryptedDisks
         StoreIdentity? dataOwner = contents[0].Owner;
         foreach ((int index, DiskContent content) in contents.Index())
         {
+            // The first device holds the data. The second, if there is one, holds the DB of the same store.
             bool isDbDevice = index > 0;
             bool containsDb = content.Kind == DiskContentKind.WalAndIndex;
-            bool isExpectedDevice =
-                IsEncryptedStoreOf(content, id) && content.Owner == dataOwner && containsDb == isDbDevice;
+            bool hasExpectedRole = containsDb == isDbDevice;
+            bool isExpectedDevice = IsEncryptedStoreOf(content, id) && content.Owner == dataOwner && hasExpectedRole;
             if (!isExpectedDevice)
             {
                 string role = isDbDevice ? "DB" : "data";

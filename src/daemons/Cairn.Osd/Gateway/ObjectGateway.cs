@@ -47,19 +47,13 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return Task.FromResult(reply);
     }
 
+    /// <summary>
+    /// Executes an operation if this OSD is the primary of its PG, and otherwise redirects the client to the primary.
+    /// While the PG has no primary or is moving, it retries with the newest map.
+    /// </summary>
     public override async Task<OperateReply> Operate(OperateRequest request, ServerCallContext context)
     {
-        if (request.Op is null)
-        {
-            throw new RpcException(new Status(StatusCode.InvalidArgument, "the request has no operation"));
-        }
-
-        if (context.GetClaimedUser() is not null)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, "objects cannot be accessed on behalf of another client")
-            );
-        }
+        ValidateRequest(request, context);
 
         long arrivedMs = daemon.Clock.MonotonicMs;
         uint reportedAgeMs = request.Op.AgeMs;
@@ -73,6 +67,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             OsdId primary = map.MapPg(pg).ActingPrimary;
             if (primary == daemon.Id)
             {
+                // There is no reply if the PG has moved to another OSD in the meantime.
                 OperateReply? reply = await ExecuteLocallyAsync(map, pg, request, context);
                 if (reply is not null)
                 {
@@ -92,12 +87,14 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
             await Task.Delay(MapPollInterval, daemon.Time, context.CancellationToken);
 
-            // The client may have resent the operation to another OSD in the meantime.
+            // The wait is added to the operation's age, rounded up. The client may have resent the operation to another
+            // OSD in the meantime, and an age that is too low could get it executed twice.
             long waitedMs = daemon.Clock.MonotonicMs - arrivedMs;
             request.Op.AgeMs = (uint)Math.Min(reportedAgeMs + waitedMs + 1, uint.MaxValue);
         }
     }
 
+    /// <summary>Lists one page of objects, from the PG that the client's position in the listing falls into.</summary>
     public override async Task<ListReply> List(ListRequest request, ServerCallContext context)
     {
         if (!TryGetStartPosition(request, out ListPosition position))
@@ -117,6 +114,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         OperateReply reply = await Operate(new OperateRequest { Op = op }, context);
         if (reply.Reply is null || reply.Reply.Results.Count != 1)
         {
+            // The client was redirected or the operation failed, so there is no page.
             return new ListReply
             {
                 Redirect = reply.Redirect,
@@ -126,6 +124,21 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         return CreateListReply(reply.Reply.Results[0], position, pg);
+    }
+
+    private static void ValidateRequest(OperateRequest request, ServerCallContext context)
+    {
+        if (request.Op is null)
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "the request has no operation"));
+        }
+
+        if (context.GetClaimedUser() is not null)
+        {
+            throw new RpcException(
+                new Status(StatusCode.PermissionDenied, "objects cannot be accessed on behalf of another client")
+            );
+        }
     }
 
     /// <summary>
@@ -186,6 +199,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return new ObjectId(pool, name.Namespace, name.Name);
     }
 
+    /// <summary>Creates the step that lists a page of objects after the given position.</summary>
     private static OpStep CreateListStep(ListRequest request, ListPosition position)
     {
         OpStep step = new()
@@ -197,6 +211,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         ObjectId? after = position.GetCursor(request.Pool);
         if (after is not null)
         {
+            // A cursor without a name stands for the position before a hash, and only then is the hash sent.
             step.After = new ObjectName
             {
                 Namespace = after.Namespace,
@@ -244,24 +259,17 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         request.Op.PgSeed = pg.Seed;
         request.Op.MapEpoch = map.Epoch.Value;
 
-        // If the operation is rejected for lack of memory, this gateway retries it.
+        // This value declares support for backoff, with none received yet. If the operation is rejected for lack of
+        // memory, this gateway retries it.
         request.Op.Backoff = OsdOp.NoBackoff;
 
-        ClientReceiveBudget share = daemon.RequestBudget.GetClientBudget(context.GetPeerCredential());
-        PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, share, context.CancellationToken);
-        OsdOp op;
-        try
-        {
-            op = OperationMessageCodec.DecodeRequest(request.Op, payload.Memory);
-        }
-        catch (FrameFormatException e)
-        {
-            payload.Dispose();
-            throw new RpcException(new Status(StatusCode.InvalidArgument, e.Message));
-        }
-
+        // The copy of the payload and the expected reply both count against the client's memory budget.
+        ClientReceiveBudget budget = daemon.RequestBudget.GetClientBudget(context.GetPeerCredential());
+        PooledBuffer payload = await PooledBuffer.CopyAsync(request.Payload.Memory, budget, context.CancellationToken);
+        OsdOp op = DecodeOrDisposePayload(request.Op, payload);
         payload.ReserveForReply(ReplySizeEstimator.Estimate(op.Steps));
 
+        // The sink takes the place of a data-plane connection, and receives the shard's reply.
         string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
         var replySink = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
         context.GetHttpContext().Response.RegisterForDispose(replySink);
@@ -279,6 +287,20 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         return result;
+    }
+
+    /// <summary>Decodes an operation. If it is malformed, its payload is disposed and the call fails.</summary>
+    private static OsdOp DecodeOrDisposePayload(OsdOpRequest request, PooledBuffer payload)
+    {
+        try
+        {
+            return OperationMessageCodec.DecodeRequest(request, payload.Memory);
+        }
+        catch (FrameFormatException e)
+        {
+            payload.Dispose();
+            throw new RpcException(new Status(StatusCode.InvalidArgument, e.Message));
+        }
     }
 
     /// <summary>Returns the PG of the operation's object. An operation without an object names its PG itself.</summary>

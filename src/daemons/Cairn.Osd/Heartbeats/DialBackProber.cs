@@ -20,6 +20,10 @@ internal sealed class DialBackProber(
 {
     public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
 
+    /// <summary>
+    /// Connects to each heartbeat address of an OSD, which is reachable only if all connections succeed. Nothing is
+    /// tried if the map has no address for it.
+    /// </summary>
     public async Task<DialBackResult> ProbeAsync(OsdId osd)
     {
         OsdState? state = maps.Newest.GetOsd(osd);

@@ -94,6 +94,7 @@ internal sealed class HeartbeatConnection(
             }
             catch (IOException e) when (IsConnectionRefused(e))
             {
+                // The host is up but nothing listens on the port, so the peer's process has exited.
                 service.OnConnectionRefused(peer, upFrom, network);
             }
             catch (Exception e) when (e is IOException or TimeoutException)

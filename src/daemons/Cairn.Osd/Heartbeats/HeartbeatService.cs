@@ -124,14 +124,17 @@ internal sealed class HeartbeatService(
         await Task.WhenAll(pinging, reporting);
     }
 
+    /// <summary>Pings all peers at every heartbeat interval, and triggers the checks for failed peers.</summary>
     private async Task PingLoopAsync(CancellationToken stopping)
     {
         using var timer = new PeriodicTimer(interval, clock.Time);
+
+        // This timer starts disabled. It is set when a peer's grace period will expire between two pings.
         using ITimer failureTimer = clock.Time.CreateTimer(
             _ => ScheduleFailureReport(),
-            null,
-            Timeout.InfiniteTimeSpan,
-            Timeout.InfiniteTimeSpan
+            state: null,
+            dueTime: Timeout.InfiniteTimeSpan,
+            period: Timeout.InfiniteTimeSpan
         );
 
         while (await timer.WaitForNextTickAsync(stopping))
@@ -187,6 +190,10 @@ internal sealed class HeartbeatService(
         logger.PeerFailed(failure.Osd, where, failure.FailedForMs, cause);
     }
 
+    /// <summary>
+    /// Sends failure reports or retractions to the monitors, if there are any. A call that fails or times out is logged
+    /// and not retried.
+    /// </summary>
     private async Task ReportFailuresAsync(
         IEnumerable<OsdFailureRequest.Types.Failure> failures,
         TimeSpan timeout,
@@ -242,8 +249,13 @@ internal sealed class HeartbeatService(
 
     internal void OnDialBackResult(DialBackResult reach) => Volatile.Read(ref _reachabilityCheck)?.RecordResult(reach);
 
+    /// <summary>
+    /// Records a peer's reply to a ping. If the peer was reported as failed and has now recovered, the report is
+    /// retracted.
+    /// </summary>
     internal void OnPingReply(OsdId osd, Epoch upFrom, PeerNetwork network, ulong stamp)
     {
+        // The peer echoes the stamp, which is this OSD's clock at the time of the ping.
         long sentMs = (long)(stamp / NanosecondsPerMs);
         long latencyMs = clock.MonotonicMs - sentMs;
         if (latencyMs > Volatile.Read(ref _maxResponseMs))

@@ -45,12 +45,14 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             wanted[osd] = upFrom;
         }
 
+        // Peers that are no longer wanted or have restarted are removed.
         List<OsdId> obsolete = [.. _peers.Keys.Where(osd => !IsWanted(osd))];
         foreach (OsdId osd in obsolete)
         {
             _peers.Remove(osd);
         }
 
+        // A new peer counts as alive now on each of its networks. A known peer keeps its state.
         foreach ((OsdId osd, Epoch upFrom) in wanted)
         {
             bool isOnClusterNetwork = hasTwoNetworks is not null && hasTwoNetworks(osd);
@@ -88,10 +90,11 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
 
         path.LastAliveMs = Math.Max(path.LastAliveMs, pingSentMs);
         path.ConnectionRefused = false;
-        path.Reported = false;
+        path.HasFailed = false;
         path.RecordLatency(pingSentMs, latencyMs);
 
-        if (!peer.Reported || peer.HasReportedPath)
+        // A report is retracted only when the peer has answered on every network on which it had failed.
+        if (!peer.Reported || peer.HasFailedPath)
         {
             return false;
         }
@@ -154,7 +157,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     }
 
     /// <summary>
-    /// Lists the failed peers to report now. A peer is listed on every call until it responds or the map marks it down.
+    /// Lists the failed peers to report now, and marks them as reported. A peer is listed on every call until it
+    /// responds or the map marks it down.
     /// </summary>
     public IReadOnlyList<PeerFailure> GetFailures(long nowMs)
     {
@@ -163,13 +167,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         var failures = new List<PeerFailure>();
         foreach ((OsdId osd, Peer peer) in _peers)
         {
-            foreach (PeerNetworkState path in peer.Paths)
-            {
-                bool hasTimedOut = nowMs - path.LastAliveMs > graceMs;
-                path.Reported = path.ConnectionRefused || hasTimedOut;
-            }
-
-            if (!peer.HasReportedPath)
+            MarkFailedPaths(peer, nowMs);
+            if (!peer.HasFailedPath)
             {
                 continue;
             }
@@ -189,13 +188,23 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         return failures;
     }
 
+    /// <summary>Records for each of a peer's networks whether the peer has failed on it.</summary>
+    private void MarkFailedPaths(Peer peer, long nowMs)
+    {
+        foreach (PeerNetworkState path in peer.Paths)
+        {
+            bool hasTimedOut = nowMs - path.LastAliveMs > graceMs;
+            path.HasFailed = path.ConnectionRefused || hasTimedOut;
+        }
+    }
+
     /// <summary>Returns the network on which a peer has failed, or null if it is not healthy on another one.</summary>
     private PeerNetwork? FindOnlyFailedNetwork(Peer peer)
     {
         // Both networks may have failed at nearly the same time. One is therefore considered healthy only if the peer
         // has responded on it more than an interval after its last response on the other.
         long healthyAfterMs = peer.LastAliveMs + intervalMs;
-        int healthyIndex = Array.FindIndex(peer.Paths, path => !path.Reported && path.LastAliveMs > healthyAfterMs);
+        int healthyIndex = Array.FindIndex(peer.Paths, path => !path.HasFailed && path.LastAliveMs > healthyAfterMs);
         if (healthyIndex < 0)
         {
             return null;
@@ -240,7 +249,7 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         /// <summary>Whether the peer has been reported as failed, and the report has not been retracted.</summary>
         public bool Reported { get; set; }
 
-        public bool HasReportedPath => Paths.Any(static path => path.Reported);
+        public bool HasFailedPath => Paths.Any(static path => path.HasFailed);
 
         public PeerNetworkState? GetPath(PeerNetwork network) => Paths.ElementAtOrDefault((int)network);
     }
@@ -255,7 +264,7 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         /// <summary>
         /// Whether the last check found that the peer has failed on this network, with no reply since.
         /// </summary>
-        public bool Reported { get; set; }
+        public bool HasFailed { get; set; }
 
         /// <summary>The current run of slow replies, or null if the last reply was not slow.</summary>
         public SlowReplies? Slow { get; set; }

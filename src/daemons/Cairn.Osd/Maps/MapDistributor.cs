@@ -36,15 +36,15 @@ internal sealed class MapDistributor(
     private readonly Lock _lock = new();
 
     /// <summary>The fetches of past maps that are in progress, by their first epoch.</summary>
-    private readonly Dictionary<Epoch, Task<IReadOnlyList<OsdMap>>> _histories = [];
+    private readonly Dictionary<Epoch, Task<IReadOnlyList<OsdMap>>> _historyFetches = [];
     private readonly LogThrottle _failureLogThrottle = new();
-    private LocalPgMapping? _view;
+    private LocalPgMapping? _latestMapping;
 
     /// <summary>The highest epoch that was passed to <see cref="RequestMap"/> since the last completed fetch.</summary>
-    private Epoch _requested;
+    private Epoch _highestRequestedEpoch;
 
     /// <summary>Whether <see cref="FetchRequestedMapsAsync"/> is running.</summary>
-    private bool _fetching;
+    private bool _isFetchLoopRunning;
 
     /// <summary>
     /// Stores, caches and distributes a map, in that order. A map that is already known, or that belongs to a divergent
@@ -67,58 +67,66 @@ internal sealed class MapDistributor(
             }
 
             mapStore.Save(map);
+
+            // The cache may evict old maps only if no shard is still working through them.
             mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(newest.Epoch));
 
-            LocalPgMapping view = LocalPgMapping.Create(map, whoami, _view);
-            _view = view;
-            onMap(view);
-            shards.PostToAllShards(new NewMapWorkItem(view));
+            // The OSD's other components receive the map before the PGs do.
+            LocalPgMapping mapping = LocalPgMapping.Create(map, whoami, previous: _latestMapping);
+            _latestMapping = mapping;
+            onMap(mapping);
+            shards.PostToAllShards(new NewMapWorkItem(mapping));
         }
     }
 
     /// <summary>
-    /// Requests the map of an epoch that a peer or client already has. If the OSD has no map yet, the waiter repeats
-    /// the request when the first one arrives.
+    /// Requests the map of an epoch that a peer or client already has. One background loop fetches all requested maps,
+    /// and this method starts it if necessary. If the OSD has no map yet, the waiter repeats the request when the first
+    /// one arrives.
     /// </summary>
     public void RequestMap(Epoch epoch)
     {
         if (!mapCache.IsEmpty && epoch <= mapCache.Newest.Epoch)
         {
-            return; // The map is already being delivered to the shards, which must not block on the lock here.
+            // OnMap may still hold the lock while it delivers this map, and the calling shard must not wait for that.
+            return;
         }
 
         lock (_lock)
         {
-            if (epoch > _requested)
+            if (epoch > _highestRequestedEpoch)
             {
-                _requested = epoch;
+                _highestRequestedEpoch = epoch;
             }
 
-            if (_fetching || mapCache.IsEmpty || _requested <= mapCache.Newest.Epoch)
+            bool isMapMissing = !mapCache.IsEmpty && _highestRequestedEpoch > mapCache.Newest.Epoch;
+            if (_isFetchLoopRunning || !isMapMissing)
             {
                 return;
             }
 
-            _fetching = true;
+            _isFetchLoopRunning = true;
         }
 
         _ = FetchRequestedMapsAsync();
     }
 
     /// <summary>
-    /// Fetches the maps since an epoch for a PG that is new to this OSD. The result is empty if the monitors have
-    /// trimmed them.
+    /// Fetches the maps since an epoch for a PG that is new to this OSD, and posts them to its shard. It retries until
+    /// it has a result, which is empty if the monitors have trimmed the maps.
     /// </summary>
     /// <param name="from">The first epoch, or <see cref="Epoch.None"/> for the oldest available.</param>
     public async Task FetchHistoryAsync(PgId pg, Epoch from)
     {
+        bool hasFirstEpoch = from > Epoch.None;
         IReadOnlyList<OsdMap>? maps = null;
         while (maps is null)
         {
             try
             {
+                // The monitors are asked only if the cache does not have the entire range.
                 Epoch newest = mapCache.Newest.Epoch;
-                if (from > Epoch.None)
+                if (hasFirstEpoch)
                 {
                     maps = mapCache.GetRange(from, newest);
                 }
@@ -128,8 +136,9 @@ internal sealed class MapDistributor(
                     maps = await FetchCoalescedAsync(from, newest);
                 }
             }
-            catch (MonitorException e) when (e.Status == StatusCode.NotFound && from > Epoch.None)
+            catch (MonitorException e) when (e.Status == StatusCode.NotFound && hasFirstEpoch)
             {
+                // The monitors have trimmed the first map.
                 maps = [];
             }
             catch (Exception e) when (e is MonitorException or DivergentMapException)
@@ -143,18 +152,18 @@ internal sealed class MapDistributor(
     }
 
     /// <summary>
-    /// Shares an in-flight fetch between callers, since a new OSD may become the primary of many PGs of a pool, which
-    /// all need the same maps.
+    /// Fetches a range of maps, or joins a fetch in progress that starts at the same epoch. A new OSD may become the
+    /// primary of many PGs of a pool, which all need the same maps.
     /// </summary>
     private async Task<IReadOnlyList<OsdMap>> FetchCoalescedAsync(Epoch from, Epoch newest)
     {
         Task<IReadOnlyList<OsdMap>>? fetch;
         lock (_lock)
         {
-            if (!_histories.TryGetValue(from, out fetch))
+            if (!_historyFetches.TryGetValue(from, out fetch))
             {
                 fetch = FetchAsync(from, newest);
-                _histories[from] = fetch;
+                _historyFetches[from] = fetch;
             }
         }
 
@@ -166,7 +175,7 @@ internal sealed class MapDistributor(
         {
             lock (_lock)
             {
-                _histories.Remove(from);
+                _historyFetches.Remove(from);
             }
         }
     }
@@ -191,13 +200,14 @@ internal sealed class MapDistributor(
     {
         while (true)
         {
+            // The subscription usually delivers the maps during this delay, and the loop then ends without a fetch.
             await Task.Delay(SubscriptionTimeout, time);
             OsdMap newest = mapCache.Newest;
             lock (_lock)
             {
-                if (_requested <= newest.Epoch)
+                if (_highestRequestedEpoch <= newest.Epoch)
                 {
-                    _fetching = false;
+                    _isFetchLoopRunning = false;
                     return;
                 }
             }
@@ -205,9 +215,9 @@ internal sealed class MapDistributor(
             try
             {
                 IReadOnlyList<OsdMap> maps = await fetcher.FetchRangeAsync(
-                    newest.Epoch,
-                    _requested,
-                    newest,
+                    first: newest.Epoch,
+                    last: _highestRequestedEpoch,
+                    local: newest,
                     CancellationToken.None
                 );
                 foreach (OsdMap map in maps)
@@ -240,7 +250,7 @@ internal sealed class MapDistributor(
     {
         lock (_lock)
         {
-            _requested = Epoch.None;
+            _highestRequestedEpoch = Epoch.None;
         }
 
         shards.PostToAllShards(new MapFetchCompletedWorkItem());

@@ -25,7 +25,10 @@ internal sealed class MapFetcher(MonitorSession monitors)
         return (maps[^1], new Epoch(update.OldestEpoch));
     }
 
-    /// <summary>Fetches the existing maps in an inclusive range of epochs.</summary>
+    /// <summary>
+    /// Fetches the existing maps in an inclusive range of epochs. A reply may hold only part of the range, so this can
+    /// take several requests.
+    /// </summary>
     /// <exception cref="MonitorException">The first map has been trimmed, or no monitor responded.</exception>
     /// <exception cref="DivergentMapException">The maps belong to a divergent history.</exception>
     public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(
@@ -35,24 +38,26 @@ internal sealed class MapFetcher(MonitorSession monitors)
         CancellationToken stopping
     )
     {
-        var all = new List<OsdMap>();
+        var fetched = new List<OsdMap>();
         var request = new GetMapsRequest { FirstEpoch = first.Value, LastEpoch = last.Value };
         while (true)
         {
-            OsdMap? baseMap = all.LastOrDefault();
+            OsdMap? baseMap = fetched.LastOrDefault();
             (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, baseMap, local, stopping);
             if (maps.Count == 0)
             {
-                return all;
+                return fetched;
             }
 
-            all.AddRange(maps);
-            Epoch reached = all[^1].Epoch;
-            if (reached >= last || reached.Value >= update.NewestEpoch)
+            fetched.AddRange(maps);
+            Epoch reached = fetched[^1].Epoch;
+            bool hasReachedMonitorsNewest = reached.Value >= update.NewestEpoch;
+            if (reached >= last || hasReachedMonitorsNewest)
             {
-                return all;
+                return fetched;
             }
 
+            // The next reply needs no full map, because its incrementals are applied to the last map fetched.
             request = new GetMapsRequest
             {
                 FirstEpoch = reached.Next.Value,
@@ -63,8 +68,9 @@ internal sealed class MapFetcher(MonitorSession monitors)
     }
 
     /// <summary>
-    /// Sends one request and decodes the maps in the reply. Incrementals without a full map are applied to
-    /// <paramref name="baseMap"/>.
+    /// Sends one request and decodes the maps in the reply. Incrementals without a full map are applied to <paramref
+    /// name="baseMap"/>. The maps must descend from <paramref name="local"/>, the newest map that this OSD has seen, if
+    /// it has seen any.
     /// </summary>
     private async Task<(List<OsdMap> Maps, MapUpdate Update)> FetchAsync(
         GetMapsRequest request,
@@ -88,10 +94,10 @@ internal sealed class MapFetcher(MonitorSession monitors)
 
         // Each later map identifies its parent, so it is enough to check the first map at or after the local epoch.
         bool wasCheckedEarlier = baseMap is not null && baseMap.Epoch >= local.Epoch;
-        OsdMap? later = collected.Maps.Find(map => map.Epoch >= local.Epoch);
-        if (later is not null && !wasCheckedEarlier)
+        OsdMap? mapToCheck = collected.Maps.Find(map => map.Epoch >= local.Epoch);
+        if (mapToCheck is not null && !wasCheckedEarlier)
         {
-            ValidateAncestry(local, later, update.Ancestor.ToMapVersion());
+            ValidateAncestry(local, mapToCheck, update.Ancestor.ToMapVersion());
         }
 
         return (collected.Maps, update);

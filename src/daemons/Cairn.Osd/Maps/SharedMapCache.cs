@@ -61,9 +61,13 @@ internal sealed class SharedMapCache
         }
     }
 
-    /// <summary>Encodes the cached maps, omitting the oldest ones if they do not all fit in a message.</summary>
+    /// <summary>
+    /// Encodes the cached maps as one full map followed by incrementals. The oldest maps are omitted if they do not all
+    /// fit in a message.
+    /// </summary>
     public MapUpdate ToMapUpdate()
     {
+        // The loop walks backward from the newest map, so it collects the incrementals in reverse order.
         OsdMap oldest = Newest;
         List<ByteString> incrementals = [];
         long bytes = 0;

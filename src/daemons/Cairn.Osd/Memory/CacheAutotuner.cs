@@ -63,9 +63,11 @@ internal sealed class CacheAutotuner
         RemoveExpiredSamples(timestamp);
         _nonCacheSamples.Enqueue(new NonCacheSample(timestamp, nonCacheBytes));
 
+        // The cache gets what the recent peak of all other memory use leaves of the target.
         long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
         long cacheLimit = Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
 
+        // A full collection that the runtime started itself also postpones the next one.
         if (now.FullCollections != _fullCollections)
         {
             _fullCollections = now.FullCollections;

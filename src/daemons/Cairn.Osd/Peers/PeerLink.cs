@@ -28,8 +28,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
     /// <summary>The connection that <see cref="RetireIfOutdated"/> last took out of use.</summary>
     private DataConnection? _retired;
     private long _waitingBytes;
-    private bool _connecting;
-    private bool _closed;
+    private bool _isConnecting;
+    private bool _isClosed;
 
     /// <summary>
     /// Sends a frame, or queues it until there is a connection. The frame is dropped if the link is closed or the queue
@@ -48,7 +48,7 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
                 return;
             }
 
-            if (_closed || !HasRoomInQueue(frame))
+            if (_isClosed || !HasRoomInQueue(frame))
             {
                 release?.Dispose();
                 return;
@@ -56,10 +56,13 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
 
             _waiting.Enqueue(new QueuedFrame(frame, release));
             _waitingBytes += frame.PayloadLength;
-            if (!_connecting)
+
+            // One background task connects and then sends the queued frames. It first waits for a retired connection to
+            // close, so that messages stay in order.
+            if (!_isConnecting)
             {
-                _connecting = true;
-                _ = ConnectAsync(_retired);
+                _isConnecting = true;
+                _ = ConnectAsync(previous: _retired);
             }
         }
     }
@@ -85,7 +88,7 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
     {
         lock (_lock)
         {
-            _closed = true;
+            _isClosed = true;
             DropQueuedFrames();
         }
 
@@ -145,10 +148,7 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
             catch (Exception e) when (e is IOException or TimeoutException)
             {
                 logger.PeerUnreachable(peer, e.Message);
-
-                // The empty continuation keeps a canceled delay from throwing. The loop's condition then ends the loop.
-                Task delay = Task.Delay(RetryDelay, connector.Time, _stopping.Token);
-                await delay.ContinueWith(static _ => { }, TaskScheduler.Default);
+                await WaitForRetryOrCloseAsync();
             }
             catch (OperationCanceledException)
             {
@@ -157,13 +157,21 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
         }
     }
 
+    /// <summary>Completes after the retry delay, or as soon as the link is closed. It never throws.</summary>
+    private Task WaitForRetryOrCloseAsync()
+    {
+        // The empty continuation keeps a canceled delay from throwing.
+        Task delay = Task.Delay(RetryDelay, connector.Time, _stopping.Token);
+        return delay.ContinueWith(static _ => { }, TaskScheduler.Default);
+    }
+
     /// <summary>Starts to use a new connection, and sends the queued frames on it.</summary>
     private void OnConnected(DataConnection connection)
     {
         lock (_lock)
         {
             _connection = connection;
-            _connecting = false;
+            _isConnecting = false;
             while (_waiting.TryDequeue(out QueuedFrame next))
             {
                 connection.Send(next.Frame, next.Release);
@@ -172,7 +180,7 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
             _waitingBytes = 0;
 
             // The link may have been closed while this connection was being established.
-            if (_closed)
+            if (_isClosed)
             {
                 connection.Close();
             }

@@ -33,12 +33,13 @@ internal sealed class PeerLinkManager(
         {
             _map = map;
             Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
-            bool isNewIncarnation = ownUpFrom != _upFrom;
+            bool hasOwnIncarnationChanged = ownUpFrom != _upFrom;
             _upFrom = ownUpFrom;
 
             foreach ((OsdId peer, LinkEntry entry) in _links.ToList())
             {
-                if (isNewIncarnation || GetUpFrom(map, peer) != entry.UpFrom)
+                bool isPeerDownOrRestarted = GetUpFrom(map, peer) != entry.UpFrom;
+                if (hasOwnIncarnationChanged || isPeerDownOrRestarted)
                 {
                     stale.Add(entry.Link);
                     _links.Remove(peer);

@@ -61,6 +61,7 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
         }
     }
 
+    /// <summary>Takes all pending requests, and sends them to the monitors: first up_thru, and then pg_temp.</summary>
     private async Task SendAsync(CancellationToken stopping)
     {
         Epoch upThru;
@@ -74,7 +75,8 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
             _pgTemps.Clear();
         }
 
-        if (upThru > Epoch.None)
+        bool isUpThruRequested = upThru > Epoch.None;
+        if (isUpThruRequested)
         {
             var request = new OsdAliveRequest
             {

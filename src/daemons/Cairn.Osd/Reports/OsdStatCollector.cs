@@ -33,11 +33,7 @@ internal sealed class OsdStatCollector(
     /// <summary>Returns the current statistics, and resets the slowest heartbeat for the next report.</summary>
     public OsdStat Collect()
     {
-        string? shortage = network.RequestBudget.GetStarvationWarning(ShortageThresholdMs);
-        if (shortage is not null)
-        {
-            network.RejectionLog.Record(shortage);
-        }
+        RecordMemoryShortageIfAny();
 
         IReadOnlyList<Shard> shards = services.Shards.All;
         StoreUsage usage = services.Space.Usage;
@@ -69,19 +65,34 @@ internal sealed class OsdStatCollector(
             Disk = disk,
         };
 
-        int stalledSeconds = watchdog.StalledSeconds;
-        if (stalledSeconds >= ReportedStallSeconds)
-        {
-            // A shard that is stuck cannot count its operations, so the stall is reported as at least one slow
-            // operation.
-            stat.SlowOps = Math.Max(stat.SlowOps, 1);
-            stat.OldestOpMs = Math.Max(stat.OldestOpMs, (ulong)stalledSeconds * 1000);
-        }
-
+        AddStallAsSlowOp(stat);
         diskLatency.PopulateOsdStat(stat);
         stat.DiskIo = services.Shards.DiskIo;
         stat.SlowPeers.AddRange(network.Heartbeats.ListSlowPeers());
         stat.HeartbeatPeers.AddRange(network.Heartbeats.Peers.Select(static osd => osd.Value));
         return stat;
+    }
+
+    /// <summary>Adds a warning to the reported rejection reasons if requests have waited long for memory.</summary>
+    private void RecordMemoryShortageIfAny()
+    {
+        string? shortage = network.RequestBudget.GetStarvationWarning(ShortageThresholdMs);
+        if (shortage is not null)
+        {
+            network.RejectionLog.Record(shortage);
+        }
+    }
+
+    /// <summary>
+    /// Reports a long stall as at least one slow operation, because a shard that is stuck cannot count its operations.
+    /// </summary>
+    private void AddStallAsSlowOp(OsdStat stat)
+    {
+        int stalledSeconds = watchdog.StalledSeconds;
+        if (stalledSeconds >= ReportedStallSeconds)
+        {
+            stat.SlowOps = Math.Max(stat.SlowOps, 1);
+            stat.OldestOpMs = Math.Max(stat.OldestOpMs, (ulong)stalledSeconds * 1000);
+        }
     }
 }

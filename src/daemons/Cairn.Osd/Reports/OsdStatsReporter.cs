@@ -14,7 +14,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Osd.Reports;
 
 /// <summary>Reports OSD and PG statistics to the monitors, periodically and shortly after a PG changes state.</summary>
-/// <param name="onOptions">Receives the digest of the central configuration from each reply.</param>
+/// <param name="onConfigDigest">Receives the digest of the central configuration from each reply.</param>
 internal sealed class OsdStatsReporter(
     OsdId whoami,
     PgStatsTable pgStats,
@@ -24,7 +24,7 @@ internal sealed class OsdStatsReporter(
     OsdClock clock,
     Func<OsdStat> describeOsd,
     Func<TimeSpan> interval,
-    Func<ulong, CancellationToken, Task> onOptions,
+    Func<ulong, CancellationToken, Task> onConfigDigest,
     ILogger logger
 )
 {
@@ -91,6 +91,10 @@ internal sealed class OsdStatsReporter(
         }
     }
 
+    /// <summary>
+    /// Sends one report and applies the reply. It contains the PGs that have changed, or all of them if the monitors
+    /// have asked for that.
+    /// </summary>
     private async Task ReportAsync(CancellationToken stopping)
     {
         OsdMap map = maps.Newest;
@@ -103,8 +107,9 @@ internal sealed class OsdStatsReporter(
             _clockAheadMs = EstimateClockAheadMs(sentMs, reply.UnixMs);
             _leaderTerm = reply.LeaderTerm;
 
-            await onOptions(reply.ConfigDigest, stopping);
+            await onConfigDigest(reply.ConfigDigest, stopping);
 
+            // If the monitors ask for all PGs, the next report follows without waiting for the interval.
             _resendAll = reply.ResendAll;
             if (reply.ResendAll)
             {
@@ -113,11 +118,15 @@ internal sealed class OsdStatsReporter(
         }
         catch (MonitorException e)
         {
+            // The next report must include these PGs again.
             pgStats.MarkUnreported(stats);
             logger.ReportFailed(e.Message);
         }
     }
 
+    /// <summary>
+    /// Builds a report of the OSD, its busiest clients, and those of the PGs whose pool still exists.
+    /// </summary>
     private ReportStatsRequest CreateReport(OsdMap map, IReadOnlyList<PgStats> stats)
     {
         var request = new ReportStatsRequest

@@ -29,13 +29,13 @@ internal sealed class CommitDelayPolicy
     private int _delayable;
 
     /// <summary>The current number of eligible iterations from one delay to the next.</summary>
-    private int _interval = 1;
+    private int _iterationsPerDelay = 1;
 
     /// <summary>The number of eligible iterations that remain until the next delay.</summary>
-    private int _untilNext = 1;
+    private int _iterationsUntilDelay = 1;
 
     /// <summary>Whether the previous iteration delayed its commit.</summary>
-    private bool _isDelaying;
+    private bool _isCommitDelayed;
 
     /// <summary>Records that a transaction was submitted to the store.</summary>
     public void OnSubmitted() => _submitted++;
@@ -51,7 +51,9 @@ internal sealed class CommitDelayPolicy
         }
     }
 
-    /// <summary>Decides whether to delay the commit. The shard calls this at the end of each iteration.</summary>
+    /// <summary>
+    /// Ends the shard's current iteration, and decides whether to delay its commit until the next one.
+    /// </summary>
     public bool ShouldDelay()
     {
         int submitted = _submitted;
@@ -59,24 +61,34 @@ internal sealed class CommitDelayPolicy
         _submitted = 0;
         _delayable = 0;
 
-        if (_isDelaying)
+        if (_isCommitDelayed)
         {
-            // The delay was useful only if more transactions have arrived to share the commit.
-            bool wasUseful = submitted > 0;
-            _isDelaying = false;
-            _interval = wasUseful ? 1 : Math.Min(_interval * 2, MaxInterval);
-            _untilNext = _interval;
+            // The previous iteration delayed its commit, and a commit is never delayed twice. The delay was useful only
+            // if more transactions have arrived to share the commit.
+            EndDelay(wasUseful: submitted > 0);
             return false;
         }
 
+        // An iteration is eligible if it submitted several transactions, and all were small client writes.
         bool isEligible = submitted >= MinWrites && submitted == delayable;
         if (!isEligible)
         {
             return false;
         }
 
-        _untilNext--;
-        _isDelaying = _untilNext <= 0;
-        return _isDelaying;
+        // After useless delays, some eligible iterations are skipped before the next attempt.
+        _iterationsUntilDelay--;
+        _isCommitDelayed = _iterationsUntilDelay <= 0;
+        return _isCommitDelayed;
+    }
+
+    /// <summary>
+    /// Schedules the next delay: at the next opportunity after a useful one, otherwise half as often.
+    /// </summary>
+    private void EndDelay(bool wasUseful)
+    {
+        _isCommitDelayed = false;
+        _iterationsPerDelay = wasUseful ? 1 : Math.Min(_iterationsPerDelay * 2, MaxInterval);
+        _iterationsUntilDelay = _iterationsPerDelay;
     }
 }

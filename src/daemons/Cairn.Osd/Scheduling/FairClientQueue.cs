@@ -30,24 +30,24 @@ internal sealed class FairClientQueue<T>
     /// </summary>
     private const long MinPauseUs = 4_000;
 
-    private readonly Dictionary<EntityName, ClientState> _accounts = [];
+    private readonly Dictionary<EntityName, ClientState> _clients = [];
 
     /// <summary>The clients that have queued requests.</summary>
-    private readonly List<ClientState> _waiting = [];
+    private readonly List<ClientState> _waitingClients = [];
 
     /// <summary>The client that sent the latest request.</summary>
-    private ClientState? _last;
+    private ClientState? _latestClient;
     private long _contendedUntilUs = long.MinValue;
     private long _round;
 
     /// <summary>The queued requests.</summary>
-    public IEnumerable<T> Waiting => _waiting.SelectMany(static client => client.Requests);
+    public IEnumerable<T> Waiting => _waitingClients.SelectMany(static client => client.Requests);
 
     /// <summary>Whether any request is waiting.</summary>
-    public bool HasWaiting => _waiting.Count > 0;
+    public bool HasWaiting => _waitingClients.Count > 0;
 
     /// <summary>The earliest time at which a queued request may start, in a new round.</summary>
-    public long NextAtUs => _waiting.Min(static client => client.BusyUntilUs) - MinPauseUs;
+    public long NextAtUs => _waitingClients.Min(static client => client.BusyUntilUs) - MinPauseUs;
 
     /// <summary>Begins a round. The shard accepts new requests between rounds.</summary>
     public void BeginRound() => _round++;
@@ -69,6 +69,7 @@ internal sealed class FairClientQueue<T>
             return false;
         }
 
+        // Quotas apply only while several clients compete for the shard.
         if (!IsContended(nowUs))
         {
             return true;
@@ -79,7 +80,7 @@ internal sealed class FairClientQueue<T>
             return true;
         }
 
-        _waiting.Add(clientState);
+        _waitingClients.Add(clientState);
         clientState.Requests.Enqueue(request);
         return false;
     }
@@ -87,15 +88,15 @@ internal sealed class FairClientQueue<T>
     /// <summary>Dequeues a request that may start now.</summary>
     public bool TryDequeue(long nowUs, [MaybeNullWhen(false)] out T request)
     {
-        for (int i = 0; i < _waiting.Count; i++)
+        for (int i = 0; i < _waitingClients.Count; i++)
         {
-            ClientState clientState = _waiting[i];
+            ClientState clientState = _waitingClients[i];
             if (TryConsumeQuota(clientState, nowUs))
             {
                 request = clientState.Requests.Dequeue();
                 if (clientState.Requests.Count == 0)
                 {
-                    _waiting.RemoveAt(i);
+                    _waitingClients.RemoveAt(i);
                 }
 
                 return true;
@@ -109,7 +110,7 @@ internal sealed class FairClientQueue<T>
     /// <summary>Charges a client for the time that its request kept the shard busy.</summary>
     public void Charge(EntityName client, long fromUs, long toUs)
     {
-        if (_accounts.TryGetValue(client, out ClientState? clientState))
+        if (_clients.TryGetValue(client, out ClientState? clientState))
         {
             long pauseUs = PauseFactor * (toUs - fromUs);
             clientState.BusyUntilUs = Math.Max(clientState.BusyUntilUs, fromUs) + pauseUs;
@@ -120,23 +121,23 @@ internal sealed class FairClientQueue<T>
     /// <returns>The state of the client, which is created for its first request.</returns>
     private ClientState RecordArrival(EntityName client, long nowUs)
     {
-        if (_last is not null)
+        if (_latestClient is not null)
         {
-            if (_last.Client == client)
+            if (_latestClient.Client == client)
             {
-                return _last;
+                return _latestClient;
             }
 
             _contendedUntilUs = nowUs + ContentionWindowUs;
         }
 
-        if (!_accounts.TryGetValue(client, out ClientState? clientState))
+        if (!_clients.TryGetValue(client, out ClientState? clientState))
         {
             clientState = new ClientState(client);
-            _accounts.Add(client, clientState);
+            _clients.Add(client, clientState);
         }
 
-        _last = clientState;
+        _latestClient = clientState;
         return clientState;
     }
 

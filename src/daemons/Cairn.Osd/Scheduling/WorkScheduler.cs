@@ -144,24 +144,26 @@ internal sealed class WorkScheduler<T>
     /// <summary>Returns the time at which to retry if nothing may run now, or null if nothing is queued.</summary>
     public long? GetNextEligibleTimeUs(long nowUs)
     {
-        double earliest = double.PositiveInfinity;
+        // A class with queued work may run as soon as either its reservation or its limit allows it.
+        double earliestUs = double.PositiveInfinity;
         foreach (ClassQueue queue in _classes)
         {
             if (queue.Waiting.Count > 0)
             {
-                double eligibleAt = Math.Min(queue.ReservationTag, queue.LimitTag);
-                earliest = Math.Min(earliest, eligibleAt);
+                double eligibleAtUs = Math.Min(queue.ReservationTag, queue.LimitTag);
+                earliestUs = Math.Min(earliestUs, eligibleAtUs);
             }
         }
 
-        if (double.IsPositiveInfinity(earliest))
+        bool isNothingQueued = double.IsPositiveInfinity(earliestUs);
+        if (isNothingQueued)
         {
             return null;
         }
 
         // The limits no longer apply once the clients are idle, which may be sooner.
         long clientsIdleAtUs = _lastClientUs + _clientIdleTimeoutUs;
-        long retryAtUs = Math.Min((long)Math.Ceiling(earliest), clientsIdleAtUs);
+        long retryAtUs = Math.Min((long)Math.Ceiling(earliestUs), clientsIdleAtUs);
         return Math.Max(nowUs, retryAtUs);
     }
 
@@ -212,7 +214,10 @@ internal sealed class WorkScheduler<T>
         return best;
     }
 
-    /// <summary>Removes the first item of a class, and computes the tags of the item after it.</summary>
+    /// <summary>
+    /// Removes the first item of a class, and computes the tags of the item after it. A tag is the real or virtual time
+    /// at which the class's reservation, limit or weight next allows it to run.
+    /// </summary>
     private T DequeueFrom(ClassQueue queue, bool byReservation, long nowUs)
     {
         QueuedItem taken = queue.Waiting.Dequeue();
@@ -220,7 +225,7 @@ internal sealed class WorkScheduler<T>
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
         if (!byReservation)
         {
-            // Work served by weight does not count toward the reservation.
+            // Work served by weight does not count toward the reservation, so its advance of that tag is undone.
             queue.ReservationTag -= queue.GetReservationTagIncrement(taken.Cost);
         }
 

@@ -34,18 +34,22 @@ internal sealed class BackoffTracker
     /// <returns>The backoff that rejects the request, or null if the request is admitted.</returns>
     public BackoffNotice? CheckRequest(OsdOp op)
     {
-        if (op.Backoff < _pgBackoff)
+        // Backoffs are numbered, and a request carries the number of the latest one that its client has received.
+        bool predatesPgBackoff = op.Backoff < _pgBackoff;
+        if (predatesPgBackoff)
         {
             return Issue(op, isPerObject: false);
         }
 
+        // The client has received any backoff for the entire PG, so only one for its object can still apply.
         _pgBackoff = 0;
         if (op.Object is null || !_objectBackoffs.TryGetValue(op.Object, out uint objectBackoff))
         {
             return null;
         }
 
-        if (op.Backoff < objectBackoff)
+        bool predatesObjectBackoff = op.Backoff < objectBackoff;
+        if (predatesObjectBackoff)
         {
             return Issue(op, isPerObject: true);
         }

@@ -56,6 +56,7 @@ internal sealed class BufferRegistry
 
     /// <summary>Retains the buffers that contain the slices until the returned object is disposed.</summary>
     /// <param name="slices">The slices. Those that belong to no buffer are ignored.</param>
+    /// <returns>Null if no buffer was retained.</returns>
     public IDisposable? Retain(IReadOnlyList<ReadOnlyMemory<byte>> slices)
     {
         // A single buffer is returned as it is, so the group is allocated only for a second one.

@@ -18,7 +18,7 @@ internal sealed class ClientReplySender(
 )
 {
     /// <summary>The memory of the current reply. The list is reused to avoid an allocation.</summary>
-    private readonly List<ReadOnlyMemory<byte>> _data = [];
+    private readonly List<ReadOnlyMemory<byte>> _replyData = [];
 
     /// <summary>The operations that wait for other clients. See <see cref="ParkClientOp"/>.</summary>
     private readonly Dictionary<long, ParkedRequest> _parked = [];
@@ -28,6 +28,7 @@ internal sealed class ClientReplySender(
     {
         if (!requestTable.TryRemove(token, out ClientRequest? request))
         {
+            // A parked request has already been released, and only its connection is left.
             if (_parked.Remove(token, out ParkedRequest parked))
             {
                 parked.Connection.Send(new OsdOpReplyFrame(reply));
@@ -36,19 +37,20 @@ internal sealed class ClientReplySender(
             return;
         }
 
-        _data.Clear();
-        CollectReplyBuffers(reply, _data);
-        long bytes = ReplySizeEstimator.GetActualSize(reply);
+        // The frame keeps the reply's buffers and the request's memory budget until it has been sent.
+        _replyData.Clear();
+        CollectReplyBuffers(reply, _replyData);
+        long replyBytes = ReplySizeEstimator.GetActualSize(reply);
         var frame = new OsdOpReplyFrame(reply);
-        IDisposable? dataOwners = buffers.Retain(_data);
-        IDisposable? budgetOwner = RetainBudgetUntilSent(request, bytes);
+        IDisposable? dataOwners = buffers.Retain(_replyData);
+        IDisposable? budgetOwner = RetainBudgetUntilSent(request, replyBytes);
         request.Connection.Send(frame, CombineOwners(dataOwners, budgetOwner));
 
-        long now = services.Clock.MonotonicUs;
-        RecordStats(request, bytes, now - request.ArrivedUs);
-        services.SlowOps.Record(request, reply.Status, now, services.Clock);
+        long nowUs = services.Clock.MonotonicUs;
+        RecordStats(request, replyBytes, latencyUs: nowUs - request.ArrivedUs);
+        services.SlowOps.Record(request, reply.Status, nowUs, services.Clock);
         tracer.OnFinished(request, reply.Status);
-        disk.OnReplied(request, bytes, now);
+        disk.OnReplied(request, replyBytes, nowUs);
         requestTable.Release(request);
     }
 

@@ -118,9 +118,10 @@ internal sealed class DiskScheduler(
     }
 
     /// <summary>
-    /// Dequeues the next request from the scheduler, starting any reads that precede it. The shard calls this after it
-    /// has drained its queue.
+    /// Dequeues the next client request that may start. Recovery and scrub reads that are ahead of it are started along
+    /// the way. The shard calls this after it has drained its queue.
     /// </summary>
+    /// <returns>False if no request may start now. The shard then runs again when queued work may start.</returns>
     public bool TryDequeue([NotNullWhen(true)] out ClientRequest? request)
     {
         request = null;
@@ -129,13 +130,15 @@ internal sealed class DiskScheduler(
             return false;
         }
 
-        long now = services.Clock.MonotonicUs;
+        long nowUs = services.Clock.MonotonicUs;
+
+        // Recovery gets less of its limit while it slows down clients.
         if (_scheduler.GetCount(WorkClass.Recovery) > 0)
         {
-            _scheduler.SetLimitFactor(WorkClass.Recovery, _recoveryThrottle.GetShare(now));
+            _scheduler.SetLimitFactor(WorkClass.Recovery, _recoveryThrottle.GetShare(nowUs));
         }
 
-        while (HasCapacity && _scheduler.TryDequeue(now, out ScheduledWork work))
+        while (HasCapacity && _scheduler.TryDequeue(nowUs, out ScheduledWork work))
         {
             if (work.Request is not null)
             {
@@ -146,18 +149,7 @@ internal sealed class DiskScheduler(
             StartRead(work.Pg, work.Read!);
         }
 
-        // A busy store needs no timer, because its next completion makes the shard call this method again.
-        if (!HasCapacity)
-        {
-            return false;
-        }
-
-        long? nextEligibleUs = _scheduler.GetNextEligibleTimeUs(now);
-        if (nextEligibleUs is not null)
-        {
-            shard.ScheduleWakeupAfter(nextEligibleUs.Value);
-        }
-
+        ScheduleWakeupForQueuedWork(nowUs);
         return false;
     }
 
@@ -174,6 +166,22 @@ internal sealed class DiskScheduler(
         else if (request.Payload.Length == 0 && replyBytes is > 0 and <= SmallBytes)
         {
             _recoveryThrottle.OnRead(latencyUs, nowUs);
+        }
+    }
+
+    /// <summary>Wakes the shard when the scheduler will allow queued work to start, if there is any.</summary>
+    private void ScheduleWakeupForQueuedWork(long nowUs)
+    {
+        // A busy store needs no timer, because its next completion makes the shard run again.
+        if (!HasCapacity)
+        {
+            return;
+        }
+
+        long? nextEligibleUs = _scheduler.GetNextEligibleTimeUs(nowUs);
+        if (nextEligibleUs is not null)
+        {
+            shard.ScheduleWakeupAfter(nextEligibleUs.Value);
         }
     }
 

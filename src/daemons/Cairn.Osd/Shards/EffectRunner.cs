@@ -26,7 +26,7 @@ internal sealed class EffectRunner(
     private readonly ClientReplySender _replies = new(services, requestTable, buffers, disk, opCounters, shard.Tracer);
 
     /// <summary>The data of the current transaction. The list is reused to avoid an allocation.</summary>
-    private readonly List<ReadOnlyMemory<byte>> _data = [];
+    private readonly List<ReadOnlyMemory<byte>> _transactionData = [];
 
     /// <summary>Executes a PG's effects, and clears the list.</summary>
     public void Execute(PgHost host, EffectList effects)
@@ -42,6 +42,7 @@ internal sealed class EffectRunner(
 
     public void Send(OsdId to, PgMessage message) => _messages.Send(to, message);
 
+    /// <summary>Passes one effect of a PG to the component that carries it out.</summary>
     private void Execute(PgHost host, PgEffect effect)
     {
         PgId pg = host.Group.Id;
@@ -145,8 +146,8 @@ internal sealed class EffectRunner(
     }
 
     /// <summary>
-    /// Returns the sink to notify when a transaction is durable: the shard, preceded by the owners of any buffers that
-    /// the store borrows.
+    /// Returns the sink to notify when a transaction is durable. The store borrows large data instead of copying it, so
+    /// the buffers of that data are retained here, and the sink releases them before it notifies the shard.
     /// </summary>
     private ICommitSink CreateCommitSink(StoreTransaction transaction)
     {
@@ -155,16 +156,16 @@ internal sealed class EffectRunner(
             return shard;
         }
 
-        _data.Clear();
+        _transactionData.Clear();
         foreach (StoreOp op in transaction)
         {
             if (op is WriteData write)
             {
-                _data.Add(write.Data);
+                _transactionData.Add(write.Data);
             }
         }
 
-        IDisposable? owners = buffers.Retain(_data);
+        IDisposable? owners = buffers.Retain(_transactionData);
         if (owners is null)
         {
             return shard;

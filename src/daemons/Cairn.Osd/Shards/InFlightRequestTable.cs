@@ -38,7 +38,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     private readonly Dictionary<long, ClientRequest> _requests = [];
 
     /// <summary>The requests that have a reservation, oldest reservation first.</summary>
-    private readonly List<ClientRequest> _reserving = [];
+    private readonly List<ClientRequest> _reservingRequests = [];
     private long _lastToken;
     private long _reservedBytes;
 
@@ -59,7 +59,10 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     public bool TryRemove(long token, [NotNullWhen(true)] out ClientRequest? request) =>
         _requests.Remove(token, out request);
 
-    /// <inheritdoc cref="Pg.PgEnvironment.TryReserve"/>
+    /// <summary>Reserves memory for the buffers that a request's operation is about to allocate.</summary>
+    /// <param name="token">The request's token. Nothing is reserved for a request that is not in the table.</param>
+    /// <param name="bytes">The total that the operation will allocate.</param>
+    /// <returns>False if other requests have reserved too much, so that the operation must wait.</returns>
     public bool TryReserve(long token, long bytes)
     {
         if (!_requests.TryGetValue(token, out ClientRequest? request))
@@ -67,6 +70,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
             return true;
         }
 
+        // Each request has an allowance that grows with its payload. Only the excess needs a reservation.
         long allowance = (UnreservedFactor * request.Payload.Length) + UnreservedBytes;
         long additionalBytes = bytes - allowance - request.ReservedBytes;
         if (additionalBytes <= 0)
@@ -76,16 +80,18 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
 
         ExpireReservationsBefore(request);
 
-        bool isFirst = _reserving.Count == 0 || _reserving[0] == request;
-        if (!isFirst && _reservedBytes + additionalBytes > MaxReservedBytes)
+        // The oldest reservation may exceed the limit, so that one request can always finish.
+        bool isOldest = _reservingRequests.Count == 0 || _reservingRequests[0] == request;
+        if (!isOldest && _reservedBytes + additionalBytes > MaxReservedBytes)
         {
             return false;
         }
 
-        if (request.ReservedBytes == 0)
+        bool isNewReservation = request.ReservedBytes == 0;
+        if (isNewReservation)
         {
             request.ReservedAtMs = getNowMs();
-            _reserving.Add(request);
+            _reservingRequests.Add(request);
         }
 
         _reservedBytes += additionalBytes;
@@ -139,9 +145,9 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     /// <summary>Ends the reservations that have timed out and are older than that of the given request.</summary>
     private void ExpireReservationsBefore(ClientRequest request)
     {
-        while (_reserving.Count > 0)
+        while (_reservingRequests.Count > 0)
         {
-            ClientRequest oldest = _reserving[0];
+            ClientRequest oldest = _reservingRequests[0];
             if (oldest == request || getNowMs() - oldest.ReservedAtMs < ReservationTimeoutMs)
             {
                 return;
@@ -155,7 +161,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     {
         if (request.ReservedBytes > 0)
         {
-            _reserving.Remove(request);
+            _reservingRequests.Remove(request);
             _reservedBytes -= request.ReservedBytes;
             request.ReservedBytes = 0;
         }

@@ -35,7 +35,8 @@ internal sealed class MessageDispatcher(
     /// <summary>Delivers a message to its PG, leaves it queued in the registry, or drops it.</summary>
     public void Receive(PeerMessageWorkItem work)
     {
-        if (CloseIfSuperseded(work))
+        bool isFromSupersededConnection = CloseIfSuperseded(work);
+        if (isFromSupersededConnection)
         {
             work.Payload.Dispose();
             return;
@@ -56,6 +57,7 @@ internal sealed class MessageDispatcher(
 
         if (space.ShouldDropForLackOfSpace(work))
         {
+            // The primary resends the message, because it is not acknowledged.
             work.Payload.Dispose();
             return;
         }
@@ -78,6 +80,7 @@ internal sealed class MessageDispatcher(
             return;
         }
 
+        // The buffer is registered while the PG handles the result, so that frames and transactions can retain it.
         ReadOnlyMemory<byte>? data = read.Buffer?.Memory;
         RefCountedBuffer? buffer = null;
         if (read.Buffer is not null)
@@ -89,13 +92,18 @@ internal sealed class MessageDispatcher(
         buffers.Unregister(buffer);
     }
 
+    /// <summary>
+    /// Passes a message to its PG. Its payload is registered meanwhile, so that the frames and transactions that result
+    /// from it can retain the data.
+    /// </summary>
     private void Dispatch(PeerMessageWorkItem work, PgHost host)
     {
         PgMessage message = work.Message;
         RefCountedBuffer? buffer = buffers.Register(work.Data, work.Payload);
-        ulong tokenBefore = host.LastToken;
+        ulong commitTokenBefore = host.LastToken;
         shard.HandleInput(host, new MessageReceived(work.From, message));
 
+        // A client on the primary is waiting for this object, so its read must not wait behind other recovery.
         if (message is Pull { IsUrgent: true } pull)
         {
             disk.PrioritizeRecovery(pull.Pg, pull.Object);
@@ -108,7 +116,8 @@ internal sealed class MessageDispatcher(
             space.RefreshAndAnnounceFullness();
         }
 
-        bool hasSubmittedTransaction = host.LastToken != tokenBefore;
+        // The span of a traced write lasts until the transaction that the PG submitted for it is durable.
+        bool hasSubmittedTransaction = host.LastToken != commitTokenBefore;
         if (hasSubmittedTransaction)
         {
             shard.Tracer.EndSpanOnCommit(work.Span, host.Group.Id, host.LastToken);
@@ -131,6 +140,7 @@ internal sealed class MessageDispatcher(
             return false;
         }
 
+        // Connections are numbered in ascending order, so a lower number means an older connection.
         long newest = _newestConnections.GetValueOrDefault(work.From);
         if (connection.Number < newest)
         {

@@ -22,8 +22,9 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     public bool WasBlockingClients { get; set; }
 
     /// <summary>
-    /// Issues a backoff for the PG, or for an unfound object, if blocked requests use much of the OSD's memory. If they
-    /// used all of it, requests for other PGs could not be received either.
+    /// Issues a backoff, which makes the client hold the request and resend it later, if the request would block on its
+    /// PG or on an unfound object while half of the OSD's request memory is in use. If blocked requests used all of it,
+    /// requests for other PGs could not be received either.
     /// </summary>
     /// <returns>The backoff, or null if the request is admitted.</returns>
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)

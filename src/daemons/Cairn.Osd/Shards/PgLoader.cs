@@ -29,16 +29,19 @@ internal sealed class PgLoader(
     private readonly LogThrottle _logThrottle = new();
 
     /// <summary>
-    /// Waits, without a timeout, until the monitors have the maps that this OSD has seen and continue that history.
+    /// Finds the stored PGs, and fetches the maps that they need. It retries, without a timeout, until the monitors
+    /// have the maps that this OSD has seen and continue that history.
     /// </summary>
-    /// <param name="known">The newest map that this OSD had.</param>
-    public async Task<LoadResult> LoadPgsAndMapsAsync(OsdMap? known, CancellationToken stopping)
+    /// <param name="storedMap">The map in the store, or null if the OSD has never had one.</param>
+    public async Task<LoadResult> LoadPgsAndMapsAsync(OsdMap? storedMap, CancellationToken stopping)
     {
         StoredPgIndex pgs = StoredPgIndex.Load(store);
-        Epoch needed = pgs.Newest;
-        if (known is not null && known.Epoch > needed)
+
+        // The monitors must have reached the epoch of every stored PG, and that of the stored map.
+        Epoch newestSeenEpoch = pgs.Newest;
+        if (storedMap is not null && storedMap.Epoch > newestSeenEpoch)
         {
-            needed = known.Epoch;
+            newestSeenEpoch = storedMap.Epoch;
         }
 
         while (true)
@@ -47,15 +50,15 @@ internal sealed class PgLoader(
             {
                 await VerifyHistoryWithLeaderAsync(stopping);
 
-                (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(known, stopping);
-                if (newest.Epoch >= needed)
+                (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(storedMap, stopping);
+                if (newest.Epoch >= newestSeenEpoch)
                 {
-                    return await FetchRequiredMapsAsync(pgs, known, newest, oldestAvailable, stopping);
+                    return await FetchRequiredMapsAsync(pgs, storedMap, newest, oldestAvailable, stopping);
                 }
 
                 // A monitor that has just started does not know yet how much of its log is committed. If it stays
                 // behind, it has lost data.
-                LogThrottled(() => logger.MonitorMapsOutdated(newest.Epoch, needed));
+                LogThrottled(() => logger.MonitorMapsOutdated(newest.Epoch, newestSeenEpoch));
             }
             catch (DivergentMapException e)
             {
@@ -95,12 +98,13 @@ internal sealed class PgLoader(
     /// <summary>Fetches the maps from the epoch of the oldest PG to the newest, and finds the map of each PG.</summary>
     private async Task<LoadResult> FetchRequiredMapsAsync(
         StoredPgIndex pgs,
-        OsdMap? known,
+        OsdMap? storedMap,
         OsdMap newest,
         Epoch oldestAvailable,
         CancellationToken stopping
     )
     {
+        // A PG whose map has been trimmed continues from the oldest map that is still available.
         Epoch first = pgs.GetFirstNeededEpoch(newest.Epoch);
         if (first < oldestAvailable)
         {
@@ -111,29 +115,37 @@ internal sealed class PgLoader(
         IReadOnlyList<OsdMap> maps = [newest];
         if (first < newest.Epoch)
         {
-            maps = await fetcher.FetchRangeAsync(first, newest.Epoch, known, stopping);
+            maps = await fetcher.FetchRangeAsync(first, newest.Epoch, storedMap, stopping);
         }
 
-        var byEpoch = maps.ToDictionary(static map => map.Epoch);
+        var mapsByEpoch = maps.ToDictionary(static map => map.Epoch);
+        ThrowIfPoolIsMissing(pgs, mapsByEpoch, first);
+
+        List<(PgId Pg, OsdMap Map)> stored = [];
         foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
         {
-            // The stored map cannot reveal this mismatch if the PG was imported into a new store.
+            stored.Add((pg, mapsByEpoch[epoch]));
+        }
+
+        return new LoadResult(maps, stored);
+    }
+
+    /// <summary>
+    /// Checks that the monitors' map of each PG's epoch contains the PG's pool. The OSD's stored map cannot reveal a
+    /// divergent history if the PG was imported into a new store.
+    /// </summary>
+    private static void ThrowIfPoolIsMissing(StoredPgIndex pgs, Dictionary<Epoch, OsdMap> mapsByEpoch, Epoch first)
+    {
+        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
+        {
             bool isStoredEpochAvailable = pgs[pg] >= first;
-            if (isStoredEpochAvailable && !byEpoch[epoch].Pools.ContainsKey(pg.Pool))
+            if (isStoredEpochAvailable && !mapsByEpoch[epoch].Pools.ContainsKey(pg.Pool))
             {
                 throw new DivergentMapException(
                     $"pg {pg} was stored at epoch {epoch}, but the monitors' map {epoch} has no pool {pg.Pool}"
                 );
             }
         }
-
-        List<(PgId Pg, OsdMap Map)> stored = [];
-        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
-        {
-            stored.Add((pg, byEpoch[epoch]));
-        }
-
-        return new LoadResult(maps, stored);
     }
 
     /// <summary>The maps and PGs with which an OSD starts.</summary>

@@ -53,7 +53,10 @@ internal sealed class PrefetchQueue(IObjectStore store, Shard shard)
         return true;
     }
 
-    /// <summary>Returns the PG's next item that no longer has to wait, or null.</summary>
+    /// <summary>
+    /// Removes and returns the PG's first held item. Returns null if there is none, or if its metadata is still being
+    /// read.
+    /// </summary>
     public ShardWorkItem? Release(PgId pg)
     {
         if (!_byPg.TryGetValue(pg, out Queue<HeldItem>? queue))

@@ -34,7 +34,7 @@ internal sealed class RequestDispatcher(
     private static readonly BackoffRequested ShedRequestsInput = new();
 
     private readonly RecentReadTracker _recentReadTracker = new();
-    private int _slowOps;
+    private int _previousSlowOps;
 
     /// <summary>The client requests in flight, each with its current state.</summary>
     public IEnumerable<(ClientRequest Request, string Where)> InFlight =>
@@ -80,16 +80,19 @@ internal sealed class RequestDispatcher(
         }
         else if (refusal is not null)
         {
+            // The client is not authorized.
             request.Connection.Reject(new OsdOpReplyFrame(refusal), request.Payload);
         }
         else
         {
+            // The PG is not here or cannot take the request, so the client has to resend it.
             ReturnToClient(request);
         }
     }
 
     /// <summary>
-    /// Rejects requests for a map epoch that the monitors do not have. They would otherwise hold memory forever.
+    /// Rejects requests that wait for a map epoch that the monitors do not have, since they would otherwise hold memory
+    /// forever. Those that have timed out fail, and the others are returned to their clients if memory is short.
     /// </summary>
     public void RejectRequestsWithFutureEpoch()
     {
@@ -101,7 +104,7 @@ internal sealed class RequestDispatcher(
             string reason =
                 $"the request requires map epoch {request.Op.RequiredEpoch}, "
                 + $"but the monitors' latest epoch is {pgs.Map!.Epoch}";
-            var reply = new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, default, [], reason);
+            var reply = new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, Version: default, Results: [], reason);
             request.Connection.Reject(new OsdOpReplyFrame(reply), request.Payload);
         }
 
@@ -159,12 +162,12 @@ internal sealed class RequestDispatcher(
             }
         }
 
-        if (slowOps > 0 && _slowOps == 0)
+        if (slowOps > 0 && _previousSlowOps == 0)
         {
             services.Logger.SlowOps(slowOps, oldestOpMs);
         }
 
-        _slowOps = slowOps;
+        _previousSlowOps = slowOps;
         return new ShardStats
         {
             SlowOps = slowOps,
@@ -261,11 +264,14 @@ internal sealed class RequestDispatcher(
         }
 
         long requestToken = inFlightRequests.Add(request);
+
+        // The zero-copy setting applies to the reads that the PG starts for this request, and is reset afterward.
         disk.UseZeroCopyReads = TryClaimZeroCopyRead(request);
         ulong commitTokenBefore = host.LastToken;
         request.StartedUs = services.Clock.MonotonicUs;
         shard.Tracer.OnStarted(request);
 
+        // The time that the request was queued on this OSD is added to its age.
         long queuedMs = (request.StartedUs / TimeSpan.MicrosecondsPerMillisecond) - request.ArrivedMs;
         shard.HandleInput(host, new ClientOp(op.WithDelay(queuedMs), requestToken, caps));
 
@@ -308,8 +314,8 @@ internal sealed class RequestDispatcher(
         OsdOp op = request.Op;
         if (op.IsWrite && submittedTransactions > 0)
         {
-            // A full store logs a rejection instead of the data. If that counted, clients that retry would keep it
-            // full.
+            // A full store logs only a rejection instead of the data. If the data were counted anyway, clients that
+            // retry would keep the store full.
             int storedBytes = space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op);
             space.AccountForWrite(storedBytes);
             shard.Tracer.OnSubmitted(request, host.Group.Id, host.LastToken);
@@ -317,11 +323,12 @@ internal sealed class RequestDispatcher(
 
         if (submittedTransactions == 1)
         {
+            // The commit of this transaction may be delayed, so that later writes can share it.
             commitDelay.OnWrite(host.Group.Interval.ActingCount, request.Payload.Length);
         }
         else if (op.IsWrite)
         {
-            // The write may be waiting for its object to be recovered.
+            // The write may be waiting for its object to be recovered, so that recovery goes first.
             disk.PrioritizeRecovery(op.Pg, op.Object);
         }
     }

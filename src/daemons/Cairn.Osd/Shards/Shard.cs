@@ -43,7 +43,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private readonly ShardServices _services;
     private readonly EventLoop _loop;
     private readonly Action<Exception> _onFatalError;
-    private readonly ITimer _wake;
+    private readonly ITimer _wakeupTimer;
     private readonly EffectList _effects = new();
     private readonly CommitDelayPolicy _commitDelay = new();
     private readonly BufferRegistry _buffers = new();
@@ -65,6 +65,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private int _scheduled;
     private bool _stopped;
 
+    /// <summary>
+    /// Creates the shard's components. The shard has no PGs and does not run until work is posted to it.
+    /// </summary>
     /// <param name="services">The services shared by all shards of the OSD.</param>
     /// <param name="number">The index of this shard.</param>
     /// <param name="loop">The shard's home loop. It runs the work that the posting loop does not run inline.</param>
@@ -74,11 +77,11 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _services = services;
         _loop = loop;
         _onFatalError = onFatalError;
-        _wake = services.Clock.Time.CreateTimer(
+        _wakeupTimer = services.Clock.Time.CreateTimer(
             _ => Post(TickWorkItem.ExpiredTimers),
-            null,
-            Timeout.InfiniteTimeSpan,
-            Timeout.InfiniteTimeSpan
+            state: null,
+            dueTime: Timeout.InfiniteTimeSpan,
+            period: Timeout.InfiniteTimeSpan
         );
 
         var requestTable = new InFlightRequestTable(_buffers, () => services.Clock.MonotonicMs);
@@ -184,7 +187,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
         _wakeAtMs = atMs;
         long delayMs = Math.Max(0, atMs - _services.Clock.MonotonicMs);
-        _wake.Change(TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
+        _wakeupTimer.Change(TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Schedules a tick for the first millisecond after a time that is given in microseconds.</summary>
@@ -230,8 +233,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             LoopIteration.End();
         }
 
-        // This is a full memory barrier: either a concurrent poster sees that no thread is running, or the check below
-        // sees its work.
+        // The shard is now marked as idle, with a full memory barrier: either a concurrent Post sees that and schedules
+        // the shard, or the check below sees its work.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty && TryMarkScheduled())
         {
@@ -244,10 +247,11 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// </summary>
     private void RunRound()
     {
-        Progress++;
+        Progress++; // The watchdog kills the process if this counter stands still.
         _requests.FairQueue.BeginRound();
         RunPostedWork();
 
+        // A request may be queued twice: first for fairness among clients, and then for its turn at the disk.
         if (!_stopped && _requests.FairQueue.HasWaiting)
         {
             RunFairQueue();
@@ -259,6 +263,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             AdvancePgs();
         }
 
+        // The transactions of this round are committed now, unless they should wait for those of the next round.
         bool shouldDelayCommit = _commitDelay.ShouldDelay();
         if (!shouldDelayCommit || _stopped)
         {
@@ -292,6 +297,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         FairClientQueue<ClientRequest> fairQueue = _requests.FairQueue;
         while (fairQueue.TryDequeue(_services.Clock.MonotonicUs, out ClientRequest? request))
         {
+            // A request that the disk scheduler does not admit now stays in its queue.
             if (_disk.TryAdmit(request))
             {
                 _requests.StartRequest(request);
@@ -304,7 +310,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             return;
         }
 
-        if (fairQueue.NextAtUs <= _services.Clock.MonotonicUs)
+        // The remaining clients have used up their quota for this round, or are paused after expensive requests.
+        bool canContinueInNextRound = fairQueue.NextAtUs <= _services.Clock.MonotonicUs;
+        if (canContinueInNextRound)
         {
             _queue.Enqueue(NextRound);
         }
@@ -314,6 +322,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
+    /// <summary>Passes a work item to its handler.</summary>
     private void HandleWork(ShardWorkItem work)
     {
         switch (work)
@@ -420,6 +429,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
+    /// <summary>Handles the work items that deliver maps, or add PGs to this shard.</summary>
     private void HandlePgLifecycleWork(ShardWorkItem work)
     {
         switch (work)
@@ -468,6 +478,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
+    /// <summary>Carries out an effect that the PG registry has requested, as opposed to one of a PG.</summary>
     private void ExecuteEffect(HostingEffect effect)
     {
         switch (effect)
@@ -492,6 +503,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
                 childShard.Post(new SplitChildWorkItem(transfer.Child));
                 break;
             case ScheduleRecheck:
+                // The registry's waiting items are retried at the next tick, which is scheduled for the next
+                // millisecond.
                 _recheckPending = true;
                 ScheduleWakeup(_services.Clock.MonotonicMs + 1);
                 break;

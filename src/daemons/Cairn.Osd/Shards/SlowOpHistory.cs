@@ -37,6 +37,7 @@ internal sealed class SlowOpHistory
 
         lock (_lock)
         {
+            // An operation that drops out of the newest ones is kept only while it is among the slowest.
             _newest.Enqueue(op);
             if (_newest.Count > MaxNewest)
             {
@@ -46,7 +47,7 @@ internal sealed class SlowOpHistory
 
             if (_slowest.Count > MaxSlowest)
             {
-                _slowest.Dequeue();
+                _slowest.Dequeue(); // The queue yields its fastest operation.
             }
         }
     }

@@ -47,6 +47,7 @@ internal sealed class TraceExporter(OsdId whoami, Guid fsid, ILogger logger) : I
         _provider?.Dispose();
     }
 
+    /// <summary>Creates the OpenTelemetry pipeline that exports the shards' spans to the endpoint in batches.</summary>
     private TracerProvider CreateTracerProvider(Uri endpoint)
     {
         OtlpExporterOptions options = new()
