@@ -13,11 +13,12 @@ internal sealed class AdminCommandHandler(
     Scrubber scrubber
 )
 {
+    /// <summary>Executes a command, or logs a warning if this OSD is not the active primary.</summary>
     public void OnCommand(AdminCommand command)
     {
         // A scrub waits until the PG is clean anyway, so a primary accepts it even before it is active.
-        bool canWait = command is ScrubCommand && pg.IsPrimary;
-        if (!pg.IsActive && !canWait)
+        bool isScrubOnPrimary = command is ScrubCommand && pg.IsPrimary;
+        if (!pg.IsActive && !isScrubOnPrimary)
         {
             pg.LogEvent(
                 PgEventLevel.Warning,

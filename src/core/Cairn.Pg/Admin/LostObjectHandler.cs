@@ -98,6 +98,7 @@ internal sealed class LostObjectHandler(
             return;
         }
 
+        // Any peer that has been up during the revert may have the newest surviving version, so all must still be up.
         _expectedPeers.UnionWith(pg.Peers.All.Select(static peer => peer.Id));
         bool areAllPeersUp = _expectedPeers.All(pg.Peers.Contains);
         if (!areAllPeersUp)
@@ -113,19 +114,10 @@ internal sealed class LostObjectHandler(
             return;
         }
 
-        // An object that needs no read is finished at once, which makes room for the next.
-        List<MissingItem> ready = SelectReadyObjects();
-        while (ready.Count > 0)
-        {
-            foreach (MissingItem item in ready)
-            {
-                TakeNextStep(item);
-            }
+        AdvanceUnfoundObjects();
 
-            ready = SelectReadyObjects();
-        }
-
-        if (_lostVersions.Count == 0)
+        bool isRevertComplete = _lostVersions.Count == 0;
+        if (isRevertComplete)
         {
             ForgetRevert();
         }
@@ -134,41 +126,65 @@ internal sealed class LostObjectHandler(
     }
 
     /// <summary>
-    /// Selects the next unfound objects, so that no more are being read than may be recovered at once. Forgets the
-    /// objects that it passes if they no longer need their lost version.
+    /// Takes the next step for batches of objects until no further one can start. An object that needs no read is
+    /// finished at once, which makes room for another batch.
     /// </summary>
-    private List<MissingItem> SelectReadyObjects()
+    private void AdvanceUnfoundObjects()
     {
-        List<MissingItem> ready = [];
-        List<ObjectId> finished = [];
-        int busyCount = 0;
+        RevertBatch batch;
+        do
+        {
+            batch = SelectNextBatch();
+            foreach (ObjectId id in batch.Resolved)
+            {
+                _lostVersions.Remove(id);
+            }
+
+            foreach (MissingItem item in batch.StillUnfound)
+            {
+                TakeNextStep(item);
+            }
+        } while (batch.StillUnfound.Count > 0);
+    }
+
+    /// <summary>
+    /// Selects the next objects to revert, so that no more are being read than may be recovered at once. Also reports
+    /// the objects that it passes which no longer need a revert.
+    /// </summary>
+    private RevertBatch SelectNextBatch()
+    {
+        List<MissingItem> stillUnfound = [];
+        List<ObjectId> resolved = [];
+        int runningTransfers = 0;
         foreach ((ObjectId id, Eversion lostVersion) in _lostVersions)
         {
-            if (ready.Count + busyCount >= pg.Options.RecoveryMaxActive)
+            if (stillUnfound.Count + runningTransfers >= pg.Options.RecoveryMaxActive)
             {
                 break;
             }
 
-            if (!pg.Missing.TryGet(id, out MissingItem item) || item.Need != lostVersion)
+            bool needsLostVersion = pg.Missing.TryGet(id, out MissingItem item) && item.Need == lostVersion;
+            if (!needsLostVersion)
             {
-                finished.Add(id);
+                resolved.Add(id);
+                continue;
             }
-            else if (recoveryManager.IsActive(id))
+
+            if (recoveryManager.IsActive(id))
             {
-                busyCount++;
+                runningTransfers++;
+                continue;
             }
-            else if (missingLocator.FindSource(id, lostVersion) is null)
+
+            // If a peer may have the lost version after all, the object is left to ordinary recovery.
+            bool isUnfound = missingLocator.FindSource(id, lostVersion) is null;
+            if (isUnfound)
             {
-                ready.Add(item);
+                stillUnfound.Add(item);
             }
         }
 
-        foreach (ObjectId id in finished)
-        {
-            _lostVersions.Remove(id);
-        }
-
-        return ready;
+        return new RevertBatch(stillUnfound, resolved);
     }
 
     private void CancelRevert(string reason)
@@ -205,23 +221,24 @@ internal sealed class LostObjectHandler(
             return;
         }
 
-        OlderCopy? best = copies.Where(MayBeReadable).MaxBy(static copy => copy.Version);
-        if (best is null)
+        OlderCopy? newestCopy = copies.Where(MayBeReadable).MaxBy(static copy => copy.Version);
+        if (newestCopy is null)
         {
             LeaveUnfound(item.Object, "none of its older copies is readable");
             return;
         }
 
-        bool hasBeenRead = _isReadable.ContainsKey(best);
+        // The copy is read completely before anything is overwritten. If that fails, the next step tries an older one.
+        bool hasBeenRead = _isReadable.ContainsKey(newestCopy);
         if (!hasBeenRead)
         {
-            recoveryManager.StartCheck(best.Object, best.Version, best.Holder, isReadable =>
-                OnCopyRead(best, isReadable)
+            recoveryManager.StartCheck(newestCopy.Object, newestCopy.Version, newestCopy.Holder, isReadable =>
+                OnCopyRead(newestCopy, isReadable)
             );
             return;
         }
 
-        if (best.Holder == pg.Whoami)
+        if (newestCopy.Holder == pg.Whoami)
         {
             RevertToLocalCopy(item);
             return;
@@ -233,8 +250,11 @@ internal sealed class LostObjectHandler(
             return;
         }
 
-        var wholeCopy = new MissingItem(best.Object, Need: best.Version, Have: Eversion.Zero);
-        recoveryManager.StartPull(wholeCopy, best.Holder, isUrgent: false, succeeded => OnPulled(best, succeeded));
+        // A peer has the copy. Once it has been pulled, the next step finds it on the primary and reverts to it.
+        var wholeCopy = new MissingItem(newestCopy.Object, Need: newestCopy.Version, Have: Eversion.Zero);
+        recoveryManager.StartPull(wholeCopy, newestCopy.Holder, isUrgent: false, succeeded =>
+            OnPulled(newestCopy, succeeded)
+        );
     }
 
     private void LeaveUnfound(ObjectId id, string reason)
@@ -333,6 +353,11 @@ internal sealed class LostObjectHandler(
         writeReplicator.DeferCleanUntilCommitted(entry.Version);
         locks.RetryWaiting(entry.Object);
     }
+
+    /// <summary>The objects that a revert deals with next.</summary>
+    /// <param name="StillUnfound">The objects whose next step can start now.</param>
+    /// <param name="Resolved">The objects that no longer need their lost version.</param>
+    private readonly record struct RevertBatch(List<MissingItem> StillUnfound, List<ObjectId> Resolved);
 
     /// <summary>An OSD's copy of an unfound object, at a version before the lost one.</summary>
     private sealed record OlderCopy(ObjectId Object, Eversion Version, PeerId Holder);

@@ -61,12 +61,15 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
                 continue;
             }
 
+            // An object that is missing on a replica whose backfill has not finished must be recovered first.
             if (peer.Info.IsIncomplete)
             {
                 return false;
             }
 
             isDegraded = true;
+
+            // A backfill target is not in the acting set, so its copy was never counted.
             if (!pg.BackfillTargets.Contains(osd))
             {
                 completeCopies--;
@@ -76,6 +79,10 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         return !isDegraded || completeCopies >= Math.Max(MinCopiesForDegradedWrite, pg.Pool.MinSize);
     }
 
+    /// <summary>
+    /// Reads all extents from the local store concurrently. When the last read returns, the callback receives the first
+    /// error, or null, and the data of each extent.
+    /// </summary>
     [Borrows(Until.RequestEnds)]
     public override void Read(
         WaitingOp op,
@@ -84,8 +91,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
-        // The buffer of a store read is borrowed for one input. A write replies later than that, and so does an
-        // operation with more reads to wait for.
+        // The shell may defer filling a buffer only if it goes straight into the reply. That rules out a write or an
+        // operation with several reads, which reply in a later input, and steps that look at the bytes.
         bool repliesLater = op.IsWrite || extents.Count > 1;
         ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
 
@@ -104,6 +111,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             firstError ??= GetError(read);
             readsLeft--;
 
+            // The buffer of a store read is borrowed for this input only, so it is copied if the reply comes later.
             ReadOnlyMemory<byte> bytes = read.Data.GetValueOrDefault();
             bool isNeededLater = op.IsWrite || readsLeft > 0;
             data[index] = isNeededLater ? CopyForRequest(op, bytes) : bytes;

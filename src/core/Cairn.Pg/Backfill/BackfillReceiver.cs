@@ -57,6 +57,7 @@ internal sealed class BackfillReceiver(PgContext pg)
             return;
         }
 
+        // A repeated or late report must not move the position back, but it is still answered.
         if (message.LastBackfill.CompareTo(pg.LastBackfill) > 0)
         {
             pg.LastBackfill = message.LastBackfill;

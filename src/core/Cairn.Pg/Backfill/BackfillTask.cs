@@ -54,7 +54,7 @@ internal sealed class BackfillTask
     private ObjectId? _digestUpTo;
 
     /// <summary>Whether the target has been asked for its next batch and has not answered yet.</summary>
-    private bool _isScanning;
+    private bool _isAwaitingDigest;
     private long _scanSentAtMs;
 
     /// <summary>The position up to which the target has all objects.</summary>
@@ -64,7 +64,7 @@ internal sealed class BackfillTask
     private long _progressSentAtMs;
 
     /// <summary>Whether the target has been sent the report that backfill is complete.</summary>
-    private bool _isFinishing;
+    private bool _hasReportedCompletion;
 
     /// <summary>The object that the scan is waiting for. New writes to it are blocked.</summary>
     private ObjectId? _blockedOn;
@@ -97,6 +97,19 @@ internal sealed class BackfillTask
         _digestUpTo = _completedUpTo.Last;
     }
 
+    /// <summary>The result of an attempt to move the scan past one object.</summary>
+    private enum ScanStep
+    {
+        /// <summary>The scan has passed the object, and can continue with the next.</summary>
+        Passed,
+
+        /// <summary>The scan must wait, and then try the same object again.</summary>
+        MustWait,
+
+        /// <summary>Neither side has any more objects.</summary>
+        ReachedEnd,
+    }
+
     public PeerId Osd => _target.Id;
 
     public bool IsFinished { get; private set; }
@@ -107,25 +120,31 @@ internal sealed class BackfillTask
     /// <summary>Continues the scan until it must wait, or as many objects as allowed are in flight.</summary>
     public void Advance()
     {
-        if (IsFinished || _isFinishing || _isScanning || _isPushingClones || !_manager.CanContinue)
+        bool hasEnded = IsFinished || _hasReportedCompletion;
+        bool isWaiting = _isAwaitingDigest || _isPushingClones;
+        if (hasEnded || isWaiting || !_manager.CanContinue)
         {
             return;
         }
 
-        if (_target.LastBackfillStarted.IsComplete)
+        bool hasScannedEverything = _target.LastBackfillStarted.IsComplete;
+        if (hasScannedEverything)
         {
             // An object that could not be sent during the scan may have been recovered since.
             UpdateProgress();
             return;
         }
 
-        if (_writeReplicator.LastWriteInput == _pg.InputSerial)
+        bool hasWrittenInThisInput = _writeReplicator.LastWriteInput == _pg.InputSerial;
+        if (hasWrittenInThisInput)
         {
             // A write of this input is not visible in the catalog yet, so the scan continues in the next input.
             _pg.WakeAt(_pg.NowMs);
             return;
         }
 
+        // The scan blocks writes to the object that it stops at. If that is no longer the same object, the writes to
+        // the previous one can resume.
         ObjectId? wasBlockedOn = _blockedOn;
         _blockedOn = null;
         AdvanceScan();
@@ -138,10 +157,10 @@ internal sealed class BackfillTask
     /// <summary>Merges the sorted lists of the local objects and the target's objects, one object at a time.</summary>
     private void AdvanceScan()
     {
-        var localObjects = ListNextLocalObjects();
-        int localIndex = 0;
+        LocalBatch localBatch = ListNextLocalObjects();
         while (_outstanding.Count < _pg.Options.RecoveryMaxActive)
         {
+            // The target lists its objects in batches (digests). The scan continues when the next one arrives.
             bool needsNextDigest = _digestIndex == _digest.Count && !_digestAtEnd;
             if (needsNextDigest)
             {
@@ -149,21 +168,13 @@ internal sealed class BackfillTask
                 return;
             }
 
-            bool needsNextLocalBatch = localIndex == localObjects.Count && localObjects.Count >= ListBatch;
-            if (needsNextLocalBatch)
+            if (localBatch.NeedsNextBatch)
             {
-                localObjects = ListNextLocalObjects();
-                localIndex = 0;
+                localBatch = ListNextLocalObjects();
             }
 
-            ObjectVersion? local = null;
-            if (localIndex < localObjects.Count)
-            {
-                (ObjectId id, ObjectStat stat) = localObjects[localIndex];
-                local = new ObjectVersion(id, stat.Version);
-            }
-
-            if (!TryScanNextObject(local, ref localIndex))
+            ScanStep step = ScanNextObject(localBatch);
+            if (step != ScanStep.Passed)
             {
                 break;
             }
@@ -172,58 +183,55 @@ internal sealed class BackfillTask
         UpdateProgress();
     }
 
-    private IReadOnlyList<(ObjectId Id, ObjectStat Stat)> ListNextLocalObjects() =>
-        _pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch);
+    private LocalBatch ListNextLocalObjects() =>
+        new(_pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch));
 
-    /// <summary>Handles the next local object or the target's next object, whichever comes first.</summary>
-    /// <param name="local">The next local object, or null if there are no more.</param>
-    /// <param name="localIndex">Incremented if the local object was handled.</param>
-    /// <returns>False if the scan must wait or has reached the end.</returns>
-    private bool TryScanNextObject(ObjectVersion? local, ref int localIndex)
+    /// <summary>
+    /// Handles the next local object or the target's next object, whichever comes first. A local object is backfilled,
+    /// and one that only the target has is removed there. On success, the lists that have the object move past it.
+    /// </summary>
+    private ScanStep ScanNextObject(LocalBatch localBatch)
     {
+        // Null stands for the end of a list.
+        ObjectVersion? local = localBatch.Current;
         ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
         int order = CompareInScanOrder(local?.Object, remote?.Object);
-        bool isOnlyOnTarget = order > 0;
-        ObjectId? next = isOnlyOnTarget ? remote?.Object : local?.Object;
+        bool isOnPrimary = order <= 0;
+        bool isOnTarget = order >= 0;
+        ObjectId? next = isOnPrimary ? local?.Object : remote?.Object;
 
+        // The scan must not pass an object whose removal may still be rolled back, although neither side lists it.
         ObjectId? beingRemoved = FindUncommittedRemoval(next);
         if (beingRemoved is not null)
         {
             _blockedOn = beingRemoved;
-            return false;
+            return ScanStep.MustWait;
         }
 
         if (next is null)
         {
             MarkScanned(BackfillCursor.Complete);
-            return false;
+            return ScanStep.ReachedEnd;
         }
 
-        if (isOnlyOnTarget)
+        Eversion? targetVersion = isOnTarget ? remote?.Version : null;
+        ScanStep step = isOnPrimary ? BackfillObject(local!.Value, targetVersion) : RemoveOnTarget(next);
+        if (step != ScanStep.Passed)
         {
-            if (!TryRemoveOnTarget(next))
-            {
-                return false;
-            }
-
-            _digestIndex++;
-            return true;
+            return step;
         }
 
-        bool isOnBoth = order == 0;
-        Eversion? targetVersion = isOnBoth ? remote?.Version : null;
-        if (!TryBackfillObject(local!.Value, targetVersion))
+        if (isOnPrimary)
         {
-            return false;
+            localBatch.MoveNext();
         }
 
-        localIndex++;
-        if (isOnBoth)
+        if (isOnTarget)
         {
             _digestIndex++;
         }
 
-        return true;
+        return ScanStep.Passed;
     }
 
     /// <summary>Orders two objects. Null stands for the end of a list, which is after all objects.</summary>
@@ -282,12 +290,12 @@ internal sealed class BackfillTask
 
     public void OnDigest(BackfillDigest message)
     {
-        if (!_isScanning || !Equals(message.After, _digestUpTo))
+        if (!_isAwaitingDigest || !Equals(message.After, _digestUpTo))
         {
             return;
         }
 
-        _isScanning = false;
+        _isAwaitingDigest = false;
         _digest = message.Objects;
         _digestIndex = 0;
         _digestAtEnd = message.AtEnd;
@@ -331,12 +339,12 @@ internal sealed class BackfillTask
 
     public void OnTick()
     {
-        if (_isScanning && IsOverdue(_scanSentAtMs))
+        if (_isAwaitingDigest && IsOverdue(_scanSentAtMs))
         {
             RequestScan();
         }
 
-        if (_isFinishing && IsOverdue(_progressSentAtMs))
+        if (_hasReportedCompletion && IsOverdue(_progressSentAtMs))
         {
             SendProgress();
         }
@@ -352,43 +360,57 @@ internal sealed class BackfillTask
 
     private bool IsOverdue(long sentAtMs) => _pg.NowMs - sentAtMs >= _pg.Options.ResendMs;
 
-    /// <summary>Pushes a local object, unless the target already has the same version.</summary>
+    /// <summary>Starts pushing a local object, unless the target has the same version or the scan must wait.</summary>
+    /// <param name="local">The object, with its version on the primary.</param>
     /// <param name="targetVersion">The version that the target has, or null if it does not have the object.</param>
-    /// <returns>False if backfill must wait for writes to the object, for its recovery, or for its clones.</returns>
-    private bool TryBackfillObject(ObjectVersion local, Eversion? targetVersion)
+    private ScanStep BackfillObject(ObjectVersion local, Eversion? targetVersion)
     {
         ObjectId id = local.Object;
+
+        // Pushing the object's clones to another replica may take a long time, so writes are not blocked meanwhile.
         if (_recoveryManager.IsPushingClones(id))
         {
-            // The object's clones are being pushed to another replica. That may take a long time, so writes to the
-            // object are not blocked.
-            return false;
+            return ScanStep.MustWait;
         }
 
+        // While the object is being written or recovered, new writes are blocked, or it might never become idle.
         bool isBusy = !_locks.IsQuiesced(id) || _recoveryManager.IsActive(id) || _pg.Missing.Contains(id);
         if (isBusy)
         {
             _blockedOn = id;
-            return false;
+            return ScanStep.MustWait;
         }
 
         if (targetVersion == local.Version)
         {
-            MarkScanned(BackfillCursor.FromObject(id));
-            BackfilledCount++;
-            return true;
+            PassIdenticalObject(id);
+            return ScanStep.Passed;
         }
 
+        // If there are many clones, they are pushed first. The scan then returns to the object to push its head.
         Eversion since = targetVersion ?? Eversion.Zero;
-        if (TryPushClones(id, since))
+        bool hasStartedClonePush = TryStartClonePush(id, since);
+        if (hasStartedClonePush)
         {
-            return false;
+            return ScanStep.MustWait;
         }
 
+        PassAndPushObject(local, since);
+        return ScanStep.Passed;
+    }
+
+    private void PassIdenticalObject(ObjectId id)
+    {
+        MarkScanned(BackfillCursor.FromObject(id));
+        BackfilledCount++;
+    }
+
+    private void PassAndPushObject(ObjectVersion local, Eversion since)
+    {
+        ObjectId id = local.Object;
         MarkScanned(BackfillCursor.FromObject(id));
         _outstanding.Add(id);
         _recoveryManager.StartPush(id, since, [_target.Id], succeeded => OnPushed(local, succeeded));
-        return true;
     }
 
     private void OnPushed(ObjectVersion local, bool succeeded)
@@ -416,7 +438,7 @@ internal sealed class BackfillTask
     /// writes to it.
     /// </summary>
     /// <returns>False if the clones are to be sent together with the head instead.</returns>
-    private bool TryPushClones(ObjectId id, Eversion since)
+    private bool TryStartClonePush(ObjectId id, Eversion since)
     {
         // The flag is set first, because the push may end, and clear it, before the call returns.
         _isPushingClones = true;
@@ -452,21 +474,21 @@ internal sealed class BackfillTask
 
     /// <summary>Removes an object from the target that the primary does not have.</summary>
     /// <returns>
-    /// False if backfill must wait, because the local removal is not committed yet and may still be rolled back.
+    /// <see cref="ScanStep.MustWait"/> if the local removal is not committed yet, and may still be rolled back.
     /// </returns>
-    private bool TryRemoveOnTarget(ObjectId id)
+    private ScanStep RemoveOnTarget(ObjectId id)
     {
         if (!_locks.IsQuiesced(id))
         {
             _blockedOn = id;
-            return false;
+            return ScanStep.MustWait;
         }
 
         MarkScanned(BackfillCursor.FromObject(id));
         _outstanding.Add(id);
         _removalSequence++;
         SendRemoval(_removalSequence, [id]);
-        return true;
+        return ScanStep.Passed;
     }
 
     private void SendRemoval(ulong sequence, IReadOnlyList<ObjectId> objects)
@@ -477,7 +499,7 @@ internal sealed class BackfillTask
 
     private void RequestScan()
     {
-        _isScanning = true;
+        _isAwaitingDigest = true;
         _scanSentAtMs = _pg.NowMs;
         var scan = new BackfillScan(_digestUpTo, _pg.Options.MaxBackfillScan) { Pg = _pg.Id, Epoch = _pg.Map.Epoch };
         _pg.Send(_target.Id, scan);
@@ -512,14 +534,15 @@ internal sealed class BackfillTask
         }
 
         bool isEverythingComplete = _target.LastBackfillStarted.IsComplete && _scanned.Count == 0;
-        if (isEverythingComplete && !_isFinishing)
+        if (isEverythingComplete && !_hasReportedCompletion)
         {
-            _isFinishing = true;
+            _hasReportedCompletion = true;
             _completedUpTo = BackfillCursor.Complete;
             SendProgress();
             return;
         }
 
+        // The target stores each reported position, so that an interrupted backfill can resume from it.
         bool isCheckpointDue = _completedSinceReport >= _pg.Options.BackfillCheckpointObjects;
         if (isCheckpointDue && _completedUpTo.CompareTo(_reportedUpTo) > 0)
         {
@@ -543,4 +566,19 @@ internal sealed class BackfillTask
     }
 
     private readonly record struct PendingRemoval(IReadOnlyList<ObjectId> Objects, long SentAtMs);
+
+    /// <summary>A batch of the local objects, in order, and the scan's position in it.</summary>
+    private sealed class LocalBatch(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)
+    {
+        private int _index;
+
+        /// <summary>The next object to scan, or null at the end of the batch.</summary>
+        public ObjectVersion? Current =>
+            _index < objects.Count ? new ObjectVersion(objects[_index].Id, objects[_index].Stat.Version) : null;
+
+        /// <summary>Whether the batch is used up and was full, so that more objects may follow it.</summary>
+        public bool NeedsNextBatch => _index == objects.Count && objects.Count >= ListBatch;
+
+        public void MoveNext() => _index++;
+    }
 }

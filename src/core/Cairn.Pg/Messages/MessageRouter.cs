@@ -18,6 +18,7 @@ internal sealed class MessageRouter(PgCore pg)
 
     private readonly Queue<WaitingMessage> _waiting = [];
 
+    /// <summary>Passes a message from a peer to its handler, queues it for later, or drops it if it is stale.</summary>
     /// <param name="canAct">
     /// False if the interval has not begun locally. The message then waits for <see cref="OnActMap"/>.
     /// </param>
@@ -30,6 +31,7 @@ internal sealed class MessageRouter(PgCore pg)
 
         if (!canAct)
         {
+            // If the queue is full, the message is dropped, and the peer resends it.
             if (_waiting.Count < MaxWaiting)
             {
                 _waiting.Enqueue(new WaitingMessage(from, Owned.Copy(message)));
@@ -44,6 +46,7 @@ internal sealed class MessageRouter(PgCore pg)
             return;
         }
 
+        // The pool's backend sees the message first. It may handle the message itself, or route it later.
         bool isIntercepted = pg.Backend.TryIntercept(from, message);
         if (!isIntercepted)
         {
@@ -66,6 +69,7 @@ internal sealed class MessageRouter(PgCore pg)
     public bool IsFromCurrentIncarnation(PeerId from, PgMessage message) =>
         pg.Map.GetOsd(from.Osd) is { Up: true } sender && sender.UpFrom <= message.Epoch;
 
+    /// <summary>Passes a message of the current interval to the part of the PG that handles its type.</summary>
     public void Route(PeerId from, PgMessage message)
     {
         switch (message)

@@ -18,6 +18,9 @@ public static class PgMessageCodec
 {
     private const byte Version = 2;
 
+    /// <summary>
+    /// Writes a message's fields to the header, and adds the buffers of its object data to the payload.
+    /// </summary>
     public static void Encode(PgMessage message, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
     {
         var writer = new ByteWriter(header);
@@ -25,6 +28,8 @@ public static class PgMessageCodec
         writer.WriteByte((byte)PgMessageEncoder.GetTag(message));
         writer.WriteVarInt(message.Pg.Pool);
         writer.WriteVarUInt(message.Pg.ShardedSeed);
+
+        // Only erasure-coded PGs have shards, and they add fields to every message.
         if (message.Pg.Shard.IsValid)
         {
             ShardMessageCodec.WriteHeader(writer, message);
@@ -32,6 +37,7 @@ public static class PgMessageCodec
 
         writer.WriteVarUInt(message.Epoch.Value);
 
+        // Erasure-coded PGs have some messages of their own, and share the others with replicated PGs.
         bool isEncoded = ShardMessageCodec.TryEncode(message, writer, payload);
         if (!isEncoded)
         {
@@ -44,6 +50,7 @@ public static class PgMessageCodec
         }
     }
 
+    /// <summary>Decodes a message that <see cref="Encode"/> has written.</summary>
     /// <param name="payload">The contiguous data after the header. The message's data are slices of it.</param>
     /// <exception cref="MalformedDataException">
     /// The header or payload is truncated, too long, or otherwise invalid.
@@ -61,6 +68,8 @@ public static class PgMessageCodec
 
         var tag = (PgMessageTag)reader.ReadByte();
         PgId pg = PgCodec.ReadPgId(ref reader);
+
+        // Only erasure-coded PGs have shards, and they add fields to every message. Those are filled in at the end.
         ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
         Epoch epoch = PgCodec.ReadEpoch(ref reader);
 

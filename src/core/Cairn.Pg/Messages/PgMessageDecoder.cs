@@ -228,7 +228,12 @@ internal static class PgMessageDecoder
 
         Eversion since = PgCodec.ReadEversion(ref reader);
         List<PayloadExtent> extents = ReadList(ref reader, ReadPayloadExtent);
+
+        // Only a push with clones may send everything in this format. Any other must name the version that it builds
+        // on.
         bool lacksBaseVersion = !isClonePush && since == Eversion.Zero;
+
+        // The payload is the data of the extents, concatenated.
         long declaredBytes = extents.Sum(static extent => (long)extent.Length);
         if (lacksBaseVersion || declaredBytes != payload.Length)
         {

@@ -53,6 +53,7 @@ internal static class PgMessageEncoder
             _ => throw new ArgumentException($"cannot encode PG message {message.GetType().Name}", nameof(message)),
         };
 
+    /// <summary>Writes the fields of a write, lease or peering message, and passes any other message on.</summary>
     public static void Encode(
         PgMessage message,
         ByteWriter writer,
@@ -104,6 +105,7 @@ internal static class PgMessageEncoder
         }
     }
 
+    /// <summary>Writes the fields of a recovery or scrub message, and passes any other message on.</summary>
     private static void EncodeRecovery(PgMessage message, ByteWriter writer, ICollection<ReadOnlyMemory<byte>> payload)
     {
         switch (message)
@@ -144,6 +146,7 @@ internal static class PgMessageEncoder
         }
     }
 
+    /// <summary>Writes the fields of a backfill or reservation message.</summary>
     private static void EncodeBackfill(PgMessage message, ByteWriter writer)
     {
         switch (message)
@@ -270,6 +273,10 @@ internal static class PgMessageEncoder
         return push.Since == Eversion.Zero ? PgMessageTag.Push : PgMessageTag.PushChanges;
     }
 
+    /// <summary>
+    /// Writes a push in the format of its tag: a chunk with clone info, a delta in one message, or a chunk of an entire
+    /// object. All formats begin and end with the same fields, and their data goes into the payload.
+    /// </summary>
     private static void WritePush(ByteWriter writer, Push push, ICollection<ReadOnlyMemory<byte>> payload)
     {
         WriteObjectIdAndVersion(writer, push.Object, push.Version);

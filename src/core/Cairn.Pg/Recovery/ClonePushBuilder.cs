@@ -94,6 +94,7 @@ internal static class ClonePushBuilder
         ulong newest = ObjectId.Head
     )
     {
+        // The transfer sends the clones oldest first, and ends with the state that becomes the receiver's head.
         IEnumerable<HeadOrClone> newestFirst = ListCloneChain(pg, id.AtSnapshot(newest));
         HeadOrClone[] states = [.. newestFirst.Reverse()];
         if (states.Length == 0 || !pg.Missing.IsCopyComplete(id, states[^1].Stat.Version))
@@ -104,25 +105,41 @@ internal static class ClonePushBuilder
 
         bool isStarting = from.Snapshot == 0;
         int index = FindCurrentState(states, from, since);
-        if (index < 0 && !isStarting)
+        bool wasCurrentCloneRemoved = index < 0 && !isStarting;
+        if (wasCurrentCloneRemoved)
         {
             callback(null, $"clone {from.Snapshot:x} of {id} no longer exists");
             return;
         }
 
-        // If the log does not lead from the receiver's version to one of the states, everything is sent. That version
-        // may also come from a write that was rolled back, and then be newer than the head and all clones.
-        if (isStarting && since != Eversion.Zero)
+        var position = new TransferPosition(id, since, newest, states, index, from);
+
+        // If the changes since the receiver's version are unknown, everything is sent, starting with the oldest clone.
+        bool startsFromOlderVersion = isStarting && since != Eversion.Zero;
+        if (startsFromOlderVersion && !DoesLogLeadTo(pg, position))
         {
-            bool areChangesKnown = index >= 0 && !pg.Log.GetChangesBetween(id, since, states[index].Stat.Version).IsAll;
-            if (!areChangesKnown)
-            {
-                since = Eversion.Zero;
-                index = 0;
-            }
+            position = position with { Since = Eversion.Zero, Index = 0 };
         }
 
-        var position = new TransferPosition(id, since, newest, states, index, from);
+        ReadChunk(pg, position, callback);
+    }
+
+    /// <summary>Whether the log has all changes from the receiver's version to the first state to be sent.</summary>
+    private static bool DoesLogLeadTo(PgContext pg, TransferPosition start)
+    {
+        // The receiver's version may come from a write that was rolled back, and then be newer than all states.
+        if (start.Index < 0)
+        {
+            return false;
+        }
+
+        return !pg.Log.GetChangesBetween(start.Object, start.Since, start.Current.Stat.Version).IsAll;
+    }
+
+    /// <summary>Reads the changed data of the chunk at a position, and passes its push to the callback.</summary>
+    private static void ReadChunk(PgContext pg, TransferPosition position, Action<Push?, string> callback)
+    {
+        TransferCursor from = position.From;
         ObjectChanges changes = GetChanges(pg, position);
         (DataRange[] ranges, ulong dataEnd) = GetNextChunkRanges(pg, changes, position.Current.Stat.Size, from);
         DeltaPushBuilder.ReadRanges(pg, position.Current.Id, ranges, (data, error) =>
@@ -211,6 +228,7 @@ internal static class ClonePushBuilder
         ulong remainingBytes = (ulong)pg.Options.RecoveryChunkBytes;
         foreach (DataRange changed in changes.Data)
         {
+            // Earlier chunks have sent the data before the cursor, and there is none beyond the size.
             ulong start = Math.Max(changed.From, from.DataOffset);
             ulong end = Math.Min(changed.To, size);
             if (start >= end)
@@ -224,6 +242,7 @@ internal static class ClonePushBuilder
                 return ([.. ranges], start);
             }
 
+            // If only a part of the range fits, the next chunk begins with the rest.
             var taken = new DataRange(start, Math.Min(end, start + remainingBytes));
             ranges.Add(taken);
             remainingBytes -= taken.Length;
@@ -236,6 +255,10 @@ internal static class ClonePushBuilder
         return ([.. ranges], size);
     }
 
+    /// <summary>
+    /// Builds the push for a chunk whose data has been read. The first chunk of a clone or head also carries its
+    /// xattrs, and its omap starts in the chunk that ends the data.
+    /// </summary>
     /// <param name="dataEnd">The offset up to which the data has been sent, including this chunk.</param>
     private static Push CreatePush(
         PgContext pg,
@@ -251,20 +274,22 @@ internal static class ClonePushBuilder
         var xattrs = isFirstChunk && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
 
         bool isDataDone = dataEnd == state.Stat.Size;
-        var reached = new TransferCursor(dataEnd, isDataDone, from.OmapAfter)
+        var afterData = new TransferCursor(dataEnd, isDataDone, from.OmapAfter)
         {
             Snapshot = position.CurrentSnapshotId,
             OmapKeysDone = from.OmapKeysDone,
         };
 
-        // After the data of a state comes its omap, and then the next state.
+        // Once the data is complete, each chunk carries one batch of the omap, if that has changed.
         OmapBatch? omap = null;
         if (isDataDone && changes.HasOmap)
         {
-            omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, reached, basis: position.PreviousSent?.Id);
+            omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, afterData, basis: position.PreviousSent?.Id);
         }
 
-        TransferCursor? next = reached;
+        // The next chunk continues the data, or else the omap, or else starts the next state. After the last state,
+        // there is none.
+        TransferCursor? next = afterData;
         if (isDataDone)
         {
             next = omap?.Next ?? position.GetStartOfNextState();

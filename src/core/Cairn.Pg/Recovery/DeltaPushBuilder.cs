@@ -31,6 +31,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        // A delta needs a version to build on, and cannot carry new clones.
         if (since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, stat, since))
         {
             return false;
@@ -44,6 +45,7 @@ internal static class DeltaPushBuilder
 
         ReadRanges(pg, id, ranges, (data, _) =>
         {
+            // The data is only borrowed, and must last until the push is built.
             ReadAhead? ahead = data is null ? null : new ReadAhead(stat.Version, stat.Size, Owned.Copy(data));
             callback(ahead);
         });
@@ -55,7 +57,9 @@ internal static class DeltaPushBuilder
     /// The data that was read ahead. Only later changes are read now, and the receiver applies them on top.
     /// </param>
     /// <param name="callback">Receives the push, or null and the reason why the data cannot be read.</param>
-    /// <returns>False if the changes are unknown or too large.</returns>
+    /// <returns>
+    /// False if the changes are unknown or too large for one push. The callback is then never called.
+    /// </returns>
     public static bool TryBuild(
         PgContext pg,
         ObjectId id,
@@ -65,6 +69,7 @@ internal static class DeltaPushBuilder
         Action<Push?, string> callback
     )
     {
+        // A delta cannot carry new clones.
         if (ClonePushBuilder.HasClonesSince(pg, id, stat, since))
         {
             return false;
@@ -76,6 +81,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        // If data was read ahead, only what has changed since then remains to be read.
         Eversion unreadSince = ahead?.Version ?? since;
         ulong readTo = ahead?.Size ?? DataRange.Unbounded;
         DataRange[]? ranges = FindChangedRanges(pg, id, stat, unreadSince, readTo);
@@ -84,6 +90,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        // The xattrs and the omap are sent only if they have changed, and must fit in this one push.
         var xattrs = changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, id) : null;
         OmapBatch? omap = changes.HasOmap
             ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start)
@@ -94,41 +101,46 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        var delta = new Delta(id, stat, since, ahead, xattrs, omap);
         ReadRanges(pg, id, ranges, (data, error) =>
         {
-            Push? push = data is null ? null : CreatePush(data);
+            Push? push = data is null ? null : CreatePush(pg, delta, data);
             callback(push, error);
         });
         return true;
+    }
 
-        Push CreatePush(IReadOnlyList<DataPart> laterParts)
+    /// <summary>Creates the push for a delta, once the data that was not read ahead has been read too.</summary>
+    private static Push CreatePush(PgContext pg, Delta delta, IReadOnlyList<DataPart> laterParts)
+    {
+        // The receiver writes the parts in order, so the later ones overwrite those that were read ahead.
+        IReadOnlyList<DataPart> earlierParts = delta.Ahead?.Data.Value ?? [];
+        IReadOnlyList<DataPart> parts = [.. earlierParts, .. laterParts];
+
+        ObjectStat stat = delta.Stat;
+        PushedClone? cloneInfo = stat.HasSnapshotHistory
+            ? ClonePushBuilder.GetCloneInfo(pg, (delta.Object, stat), ObjectId.Head, isLast: true)
+            : null;
+
+        return new Push(
+            delta.Object,
+            stat.Version,
+            stat.ModifiedUnixMs,
+            stat.Size,
+            From: TransferCursor.Start,
+            Next: null,
+            parts,
+            delta.Xattrs,
+            delta.Omap?.Entries
+        )
         {
-            IReadOnlyList<DataPart> earlierParts = ahead?.Data.Value ?? [];
-            IReadOnlyList<DataPart> parts = [.. earlierParts, .. laterParts];
-            PushedClone? cloneInfo = stat.HasSnapshotHistory
-                ? ClonePushBuilder.GetCloneInfo(pg, (id, stat), ObjectId.Head, isLast: true)
-                : null;
-
-            return new Push(
-                id,
-                stat.Version,
-                stat.ModifiedUnixMs,
-                stat.Size,
-                From: TransferCursor.Start,
-                Next: null,
-                parts,
-                xattrs,
-                omap?.Entries
-            )
-            {
-                Pg = pg.Id,
-                Epoch = pg.Map.Epoch,
-                Since = since,
-                RemovedOmapKeys = omap?.RemovedKeys,
-                CloneInfo = cloneInfo,
-                Extents = PushExtentMapper.FindDataExtents(pg, id, parts),
-            };
-        }
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            Since = delta.Since,
+            RemovedOmapKeys = delta.Omap?.RemovedKeys,
+            CloneInfo = cloneInfo,
+            Extents = PushExtentMapper.FindDataExtents(pg, delta.Object, parts),
+        };
     }
 
     /// <param name="readTo">
@@ -171,6 +183,7 @@ internal static class DeltaPushBuilder
         Action<IReadOnlyList<DataPart>?, string> callback
     )
     {
+        // Neighboring ranges are read together, and cut apart again when their read returns.
         List<CoalescedRead> reads = CoalesceReads(ranges, (ulong)pg.Options.RecoveryChunkBytes);
         var parts = new DataPart[ranges.Length];
         if (reads.Count == 0)
@@ -179,6 +192,7 @@ internal static class DeltaPushBuilder
             return;
         }
 
+        // The reads run concurrently, and the last one to return calls the callback.
         string? firstError = null;
         int pendingReads = reads.Count;
         foreach (CoalescedRead read in reads)
@@ -253,6 +267,22 @@ internal static class DeltaPushBuilder
         ulong extendedLength = next.To - span.From;
         return gap <= MaxGap && extendedLength <= maxBytes;
     }
+
+    /// <summary>Everything that a delta contains, except the data that is still being read.</summary>
+    /// <param name="Object">The object's head.</param>
+    /// <param name="Stat">The head's version and size, which the receiver has afterward.</param>
+    /// <param name="Since">The version that the receiver has.</param>
+    /// <param name="Ahead">The data that was read ahead, if any.</param>
+    /// <param name="Xattrs">All xattrs, or null if they are unchanged.</param>
+    /// <param name="Omap">The only batch of the omap, or null if it is unchanged.</param>
+    private readonly record struct Delta(
+        ObjectId Object,
+        ObjectStat Stat,
+        Eversion Since,
+        ReadAhead? Ahead,
+        IReadOnlyList<KeyValuePair<string, byte[]>>? Xattrs,
+        OmapBatch? Omap
+    );
 
     /// <summary>One read from the store that covers several neighboring ranges.</summary>
     /// <param name="Span">The bytes that are read, including the gaps between the ranges.</param>

@@ -40,19 +40,23 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     )
     {
         xattrs ??= [];
-        bool mustScan = changedKeys is null || start.OmapAfter is not null;
-        bool canSendDelta = !mustScan || basis is not null;
+
+        // A delta comes from the list of changed keys, or from a comparison with the older clone. A transfer that has
+        // begun to scan the omap in key order must continue that way.
+        bool isScanInProgress = start.OmapAfter is not null;
+        bool canUseChangedKeys = changedKeys is not null && !isScanInProgress;
+        bool canSendDelta = canUseChangedKeys || basis is not null;
         if (!canSendDelta || FitsInOneBatch(pg, id))
         {
             return ReadAllEntries(pg, id, xattrs, start);
         }
 
-        if (mustScan)
+        if (canUseChangedKeys)
         {
-            return ReadDifferences(pg, id, basis!, xattrs, start);
+            return ReadChangedKeys(pg, id, changedKeys!, xattrs, start);
         }
 
-        return ReadChangedKeys(pg, id, changedKeys!, xattrs, start);
+        return ReadDifferences(pg, id, basis!, xattrs, start);
     }
 
     private static bool FitsInOneBatch(PgContext pg, ObjectId id)
@@ -146,17 +150,21 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
         using IEnumerator<Entry> olderEntries = older.GetEnumerator();
         Entry? newEntry = ReadNext(newerEntries);
         Entry? oldEntry = ReadNext(olderEntries);
+
+        // Both omaps are sorted, so each step takes the smaller of the two current keys. Null marks the end of an omap.
         while (newEntry is not null || oldEntry is not null)
         {
             int order = CompareKeys(newEntry, oldEntry);
-            if (order < 0)
+            bool isOnlyInNewer = order < 0;
+            if (isOnlyInNewer)
             {
                 yield return newEntry!.Value;
                 newEntry = ReadNext(newerEntries);
                 continue;
             }
 
-            if (order > 0)
+            bool isOnlyInOlder = order > 0;
+            if (isOnlyInOlder)
             {
                 yield return new Entry(oldEntry!.Value.Key, Absent);
                 oldEntry = ReadNext(olderEntries);

@@ -34,6 +34,7 @@ internal static class PushBuilder
             return;
         }
 
+        // At the start of a transfer, a single push with only the changes may be enough.
         if (from == TransferCursor.Start)
         {
             bool isSentAsDelta = DeltaPushBuilder.TryBuild(pg, id, stat, since, ahead, callback);
@@ -88,6 +89,7 @@ internal static class PushBuilder
         int length = (int)Math.Min((ulong)pg.Options.RecoveryChunkBytes, remainingBytes);
         if (length == 0)
         {
+            // No data is left, so the chunk carries only metadata and needs no read.
             callback(CreatePush(pg, id, stat, from, data: default), "");
             return;
         }
@@ -105,6 +107,10 @@ internal static class PushBuilder
         });
     }
 
+    /// <summary>
+    /// Creates the push for a chunk whose data has been read, with the cursor of the next chunk. Only the first chunk
+    /// carries the xattrs.
+    /// </summary>
     private static Push CreatePush(
         PgContext pg,
         ObjectId id,

@@ -26,22 +26,25 @@ internal static class PushExtentMapper
     public static void AddWrites(StoreTransaction transaction, Push push, DataPart part, bool isOverwrite)
     {
         IReadOnlyList<DataRange> extents = push.Extents;
-        ulong position = part.Offset;
-        ulong end = part.Offset + (ulong)part.Bytes.Length;
-        int firstExtent = FindFirstEndingAfter(extents, position);
-        for (int i = firstExtent; i < extents.Count && extents[i].From < end; i++)
+        ulong writtenUpTo = part.Offset;
+        ulong partEnd = part.Offset + (ulong)part.Bytes.Length;
+
+        // The extents are the sorted ranges in which the sender has data. Each one that overlaps the part is written,
+        // after the gap before it.
+        int firstExtent = FindFirstEndingAfter(extents, writtenUpTo);
+        for (int i = firstExtent; i < extents.Count && extents[i].From < partEnd; i++)
         {
-            ulong dataFrom = Math.Max(position, extents[i].From);
-            ulong dataTo = Math.Min(end, extents[i].To);
-            AddGap(position, dataFrom);
+            ulong dataFrom = Math.Max(writtenUpTo, extents[i].From);
+            ulong dataTo = Math.Min(partEnd, extents[i].To);
+            AddGap(writtenUpTo, dataFrom);
             transaction.Add(new WriteData(push.Object, dataFrom, Slice(dataFrom, dataTo)));
-            position = dataTo;
+            writtenUpTo = dataTo;
         }
 
-        AddGap(position, end);
+        AddGap(writtenUpTo, partEnd);
 
-        // Outside the extents, non-zero bytes are still written. They may have been read before the range was zeroed,
-        // and in that case a later part of the push zeroes them.
+        // A gap is a hole on the sender, but it is still written if its bytes are not all zero. They may have been read
+        // before the range was zeroed, and in that case a later part of the push zeroes them.
         void AddGap(ulong from, ulong to)
         {
             ReadOnlyMemory<byte> bytes = Slice(from, to);

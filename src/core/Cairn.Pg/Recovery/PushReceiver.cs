@@ -44,8 +44,13 @@ internal sealed class PushReceiver(PgContext pg)
         }
     }
 
-    /// <summary>Writes a chunk to the store.</summary>
-    /// <returns>False if this is not the expected chunk.</returns>
+    /// <summary>
+    /// Writes a chunk to the store in one transaction. The first chunk also prepares the local copy, and the last one
+    /// completes it.
+    /// </summary>
+    /// <returns>
+    /// False if this is not the expected chunk. Nothing is written then, and the callback is not called.
+    /// </returns>
     public bool TryApply(Push push, Action onDurable)
     {
         if (!CanApply(push))
@@ -73,6 +78,7 @@ internal sealed class PushReceiver(PgContext pg)
         }
         else
         {
+            // The transfer continues, and only the chunk that this one announces is accepted next.
             _partial[push.Object] = new ChunkId(push.Version, push.Next);
         }
 
@@ -243,6 +249,7 @@ internal sealed class PushReceiver(PgContext pg)
             return;
         }
 
+        // The clone's contents have been written to the head, so the head takes the clone's version and is cloned.
         transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
         transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
 
@@ -269,12 +276,15 @@ internal sealed class PushReceiver(PgContext pg)
         transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
 
         bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);
+        bool isOnlyClones = push.Newest != Eversion.Zero;
+
+        // The object is recovered only if it now has exactly the version that the log requires.
         if (isMissing && item.Need == push.Version)
         {
             pg.Missing.Remove(push.Object);
             PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
         }
-        else if (push.Newest != Eversion.Zero)
+        else if (isOnlyClones)
         {
             // The clones were pushed ahead of the head, so a small delta remains to be recovered.
             MarkMissing(push, have: push.Version, transaction);

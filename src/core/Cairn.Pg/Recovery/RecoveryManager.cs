@@ -39,7 +39,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <summary>
     /// The objects that have an unreadable clone. Their clones are no longer pushed ahead of the head.
     /// </summary>
-    private readonly HashSet<ObjectId> _unreadable = [];
+    private readonly HashSet<ObjectId> _objectsWithUnreadableClones = [];
 
     /// <summary>The number of running transfers.</summary>
     public int Count => _active.Count;
@@ -52,7 +52,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     {
         _active.Clear();
         _pullsInProgress.Clear();
-        _unreadable.Clear();
+        _objectsWithUnreadableClones.Clear();
     }
 
     public bool IsActive(ObjectId id) => _active.ContainsKey(id);
@@ -192,21 +192,22 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        if (!pg.Backend.HasWholeCopies || _unreadable.Contains(id))
+        // Clones are pushed ahead only in replicated pools, and not again once such a push has failed.
+        if (!pg.Backend.HasWholeCopies || _objectsWithUnreadableClones.Contains(id))
         {
             return false;
         }
 
-        if (ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newest)
+        if (ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newestClone)
         {
             return false;
         }
 
-        var clonePush = new RecoveryOp(id, newest.Stat.Version)
+        var clonePush = new RecoveryOp(id, newestClone.Stat.Version)
         {
             Since = since,
             Targets = targets,
-            NewestClone = newest.Id.Snapshot,
+            NewestClone = newestClone.Id.Snapshot,
             OnComplete = OnClonesSent,
         };
         _active.Add(id, clonePush);
@@ -217,10 +218,10 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         {
             if (!succeeded)
             {
-                _unreadable.Add(id);
+                _objectsWithUnreadableClones.Add(id);
             }
 
-            onComplete(succeeded ? newest.Stat.Version : Eversion.Zero);
+            onComplete(succeeded ? newestClone.Stat.Version : Eversion.Zero);
         }
     }
 
@@ -236,12 +237,15 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <summary>Answers the primary's request for a chunk of an object that this OSD has.</summary>
     public void OnPull(PeerId from, Pull pull)
     {
+        // Only the primary may pull. An active replica is a Stray too, so it also serves pulls.
         if (from != pg.Interval.Primary || pg.State is not Stray)
         {
             return;
         }
 
-        if (!_pullsInProgress.Add((pull.Object, pull.From)))
+        // The primary repeats a pull that is not answered in time, which must not start a second read of the chunk.
+        bool isNewRequest = _pullsInProgress.Add((pull.Object, pull.From));
+        if (!isNewRequest)
         {
             return;
         }
@@ -267,18 +271,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        // A late chunk is ignored, and so is a duplicate of the one that is being completed.
         bool isRequestedChunk = pull.Source == from && pull.Version == push.Version && pull.From == push.From;
         if (!isRequestedChunk || pull.IsCompleting)
         {
             return;
         }
 
+        // A check only proves that the copy is readable, so its chunks are not stored.
         if (pull.IsCheck)
         {
             OnChunkChecked(pull, push);
             return;
         }
 
+        // In an erasure-coded pool, the chunk has no data yet. The backend completes it by decoding this OSD's shard.
         pull.IsCompleting = true;
         pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) => OnPulledChunkCompleted(pull, chunk, error));
     }
@@ -308,17 +315,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        if (push.Version != message.Version || push.From != message.From)
+        bool isForCurrentChunk = push.Version == message.Version && push.From == message.From;
+        if (!isForCurrentChunk)
         {
             return;
         }
 
-        if (!push.AwaitingAck.Remove(from))
+        bool wasAwaited = push.AwaitingAck.Remove(from);
+        if (!wasAwaited)
         {
             return;
         }
 
-        if (push.Next is null)
+        // A target that has the last chunk is skipped if the transfer restarts for the others.
+        bool isLastChunk = push.Next is null;
+        if (isLastChunk)
         {
             push.Finished.Add(from);
         }
@@ -329,10 +340,15 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
     }
 
+    /// <summary>
+    /// Continues the transfers that wait for a tick, and repeats the requests and chunks that have timed out.
+    /// </summary>
     public void OnTick()
     {
+        // The transfers are copied, because a step may end one or start another.
         foreach (RecoveryOp recovery in _active.Values.ToArray())
         {
+            // The earlier writes that a push waits for may have been committed by now.
             if (recovery.IsWaitingForQuiesce)
             {
                 BlockWritesAndPush(recovery);
@@ -348,7 +364,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 continue;
             }
 
-            if (recovery.Source is not null)
+            bool isPull = recovery.Source is not null;
+            if (isPull)
             {
                 ResendPull(recovery);
             }
@@ -429,6 +446,9 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         ApplyPulledChunk(pull, chunk);
     }
 
+    /// <summary>
+    /// Writes a pulled chunk to the store, and requests the next one. The pull ends when its last chunk is durable.
+    /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
         // A source that cannot determine the changes sends the entire object, and the chunk's base version is zero.
@@ -436,8 +456,10 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         RecoveredBytes += chunk.DataBytes;
 
         bool isLast = chunk.Next is null;
-        if (!receiver.TryApply(chunk, () => OnPullChunkDurable(pull, isLast)))
+        bool isApplied = receiver.TryApply(chunk, onDurable: () => OnPullChunkDurable(pull, isLast));
+        if (!isApplied)
         {
+            // The chunk does not fit the local copy. The request will time out and be repeated.
             return;
         }
 
@@ -561,12 +583,16 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
         TransferCursor from = push.From;
         Action<Push?, string> onBuilt = (chunk, error) => OnChunkBuilt(push, from, chunk, error);
+
+        // A push that names a newest clone sends only the clones up to it, ahead of the head.
         if (push.NewestClone is ulong newestClone)
         {
             ClonePushBuilder.Build(pg, push.Object, push.Since, from, onBuilt, newestClone);
             return;
         }
 
+        // The backend builds the chunk from the local copy, and then completes it for the targets. They all hold the
+        // same shard, so any of them can stand for the others.
         pg.Backend.BuildPush(push.Object, push.Version, push.Since, push.ReadAhead, from, (localChunk, error) =>
         {
             if (localChunk is null)
@@ -575,7 +601,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 return;
             }
 
-            pg.Backend.CompletePush(localChunk, push.Targets.Min, onBuilt);
+            pg.Backend.CompletePush(localChunk, target: push.Targets.Min, onBuilt);
         });
     }
 

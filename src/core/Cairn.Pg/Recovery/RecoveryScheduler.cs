@@ -118,7 +118,10 @@ internal sealed class RecoveryScheduler(
         }
     }
 
-    /// <summary>Returns the objects that can be recovered now, to OSDs that are not full.</summary>
+    /// <summary>
+    /// Lists the objects that can be recovered now, to OSDs that are not full: first those that the primary must pull,
+    /// and then those that it must push to each replica.
+    /// </summary>
     private IEnumerable<ObjectId> GetCandidates()
     {
         if (pg.Fullness != StoreFullness.Full)
@@ -182,11 +185,14 @@ internal sealed class RecoveryScheduler(
         return true;
     }
 
+    /// <summary>
+    /// Starts pushing an object, or at first only its clones, to some of the replicas that are missing it.
+    /// </summary>
     /// <returns>False if no replica is to receive the object, or if it cannot be sent.</returns>
     private bool TryStartPush(ObjectId id)
     {
-        var targets = new SortedSet<PeerId>(pg.Replicas.Where(osd => NeedsPush(osd, id)));
-        if (targets.Count == 0)
+        var lackingReplicas = new SortedSet<PeerId>(pg.Replicas.Where(osd => NeedsPush(osd, id)));
+        if (lackingReplicas.Count == 0)
         {
             return false;
         }
@@ -196,22 +202,14 @@ internal sealed class RecoveryScheduler(
             return false;
         }
 
-        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the
-        // meantime, the other targets would have the only versions left to revert to. They therefore wait, and the
-        // target with the oldest version goes first.
-        bool hasOlderCopies = targets.Any(osd => GetPeerObjectVersion(osd, id) != Eversion.Zero);
-        if (hasOlderCopies && IsOnlyCopy(id, stat.Version))
-        {
-            targets = [targets.MinBy(osd => GetPeerObjectVersion(osd, id))];
-        }
+        SortedSet<PeerId> targets = SelectPushTargets(id, stat.Version, lackingReplicas);
+        Eversion since = GetPeerObjectVersion(targets.Min, id);
 
-        // A delta only serves the targets that have its base version. Targets with another version are served
-        // afterwards.
-        PeerId firstTarget = targets.Min;
-        Eversion since = GetPeerObjectVersion(firstTarget, id);
-        targets.RemoveWhere(osd => GetPeerObjectVersion(osd, id) != since || osd.Shard != firstTarget.Shard);
-
-        if (recoveryManager.TryStartClonePush(id, since, targets, version => OnClonesPushed(id, targets, version)))
+        // If there are many clones, they are pushed first, while writes continue. The head follows in a later push.
+        bool isPushingClones = recoveryManager.TryStartClonePush(id, since, targets, version =>
+            OnClonesPushed(id, targets, version)
+        );
+        if (isPushingClones)
         {
             // The targets have no usable version until the transfer ends.
             ReviseHave(id, targets, Eversion.Zero);
@@ -220,6 +218,30 @@ internal sealed class RecoveryScheduler(
 
         recoveryManager.StartPush(id, since, targets, succeeded => OnPushed(id, targets, succeeded));
         return true;
+    }
+
+    /// <summary>
+    /// Selects the replicas that the next push serves, from those that lack the object. The result is never empty, and
+    /// all of its members have the same older version and the same shard. The others are served afterward.
+    /// </summary>
+    /// <param name="id">The object.</param>
+    /// <param name="version">The version that is to be pushed.</param>
+    /// <param name="replicas">The replicas that lack the object. There is at least one.</param>
+    private SortedSet<PeerId> SelectPushTargets(ObjectId id, Eversion version, SortedSet<PeerId> replicas)
+    {
+        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the
+        // meantime, the other replicas would have the only versions left to revert to. They therefore wait, and the
+        // replica with the oldest version goes first.
+        bool hasOlderCopies = replicas.Any(osd => GetPeerObjectVersion(osd, id) != Eversion.Zero);
+        if (hasOlderCopies && IsOnlyCopy(id, version))
+        {
+            return [replicas.MinBy(osd => GetPeerObjectVersion(osd, id))];
+        }
+
+        // All targets get the same chunks, which fit only one shard and one base version.
+        PeerId first = replicas.Min;
+        Eversion since = GetPeerObjectVersion(first, id);
+        return [.. replicas.Where(osd => GetPeerObjectVersion(osd, id) == since && osd.Shard == first.Shard)];
     }
 
     private bool NeedsPush(PeerId osd, ObjectId id)

@@ -58,6 +58,10 @@ internal sealed class CleanStateTracker(
         }
     }
 
+    /// <summary>
+    /// Records that the PG is clean, and discards what only an unclean PG needs: its past intervals, a redundant
+    /// <c>pg_temp</c>, and the copies on strays.
+    /// </summary>
     private void MarkClean()
     {
         pg.Recount = null;
@@ -98,8 +102,9 @@ internal sealed class CleanStateTracker(
     /// </summary>
     private void ContinueRecount()
     {
-        // A write of this input is not visible in the catalog yet.
-        if (writeReplicator.LastWriteInput == pg.InputSerial)
+        // The catalog does not show a write that was made during this input, so the count continues in the next one.
+        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
+        if (hasWrittenInThisInput)
         {
             pg.WakeAt(pg.NowMs);
             return;
@@ -113,14 +118,22 @@ internal sealed class CleanStateTracker(
             return;
         }
 
-        // Every write carries the counts to the replicas, so one that changes nothing is enough.
+        ReplicateCounts();
+    }
+
+    /// <summary>
+    /// Sends the PG's counts to the replicas, and keeps the PG from becoming clean until they have stored them. Every
+    /// write carries the counts, so one that changes nothing is enough.
+    /// </summary>
+    private void ReplicateCounts()
+    {
         var placeholder = new ObjectId(pg.Id.Pool, "", "recount");
         var entry = new LogEntry(
             LogEntryKind.Noop,
             placeholder,
             writeReplicator.NextVersion,
-            default,
-            default,
+            PriorVersion: default,
+            Request: default,
             pg.Now.UnixMs
         );
         writeReplicator.DeferCleanUntilCommitted(entry.Version);

@@ -187,14 +187,18 @@ internal sealed class RecoveryCoordinator
             return;
         }
 
-        RecoveryPhase work = SelectNextWork();
+        bool needsRecovery = !_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects);
+        if (needsRecovery)
+        {
+            _pg.IsClean = false;
+        }
+
+        IsWaitingForUnfound = needsRecovery && IsIdleWithUnfoundObjects();
+
+        RecoveryPhase work = SelectNextWork(needsRecovery);
         if (work != Work)
         {
-            _pg.MarkStatsDirty();
-            _reservations.Release();
-            _pg.Recount = null;
-            Work = work;
-            _backfills.Pause();
+            SwitchTo(work);
         }
 
         switch (Work)
@@ -214,6 +218,16 @@ internal sealed class RecoveryCoordinator
             default:
                 break;
         }
+    }
+
+    /// <summary>Ends the previous kind of work, and releases its reservations.</summary>
+    private void SwitchTo(RecoveryPhase work)
+    {
+        _pg.MarkStatsDirty();
+        _reservations.Release();
+        _pg.Recount = null;
+        Work = work;
+        _backfills.Pause();
     }
 
     private void ContinueRecovery()
@@ -280,20 +294,24 @@ internal sealed class RecoveryCoordinator
     }
 
     /// <summary>
-    /// Determines the kind of work that comes next. It also updates <see cref="IsWaitingForUnfound"/>, and marks the PG
-    /// as not clean if objects are missing.
+    /// Whether nothing is being recovered or can be, and some objects are unfound. If recovery is idle although nothing
+    /// is unfound, it is still needed for replicas that are full.
     /// </summary>
-    private RecoveryPhase SelectNextWork()
+    private bool IsIdleWithUnfoundObjects()
+    {
+        bool isIdle = !_scheduler.HasCandidates && _recoveryManager.Count == 0;
+        return isIdle && _missingLocator.Unfound.Any();
+    }
+
+    /// <summary>
+    /// Determines the kind of work that comes next. There is none while that work is paused or stuck.
+    /// </summary>
+    /// <param name="needsRecovery">Whether the primary or any replica is missing objects.</param>
+    private RecoveryPhase SelectNextWork(bool needsRecovery)
     {
         bool isRecoveryPaused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
-        IsWaitingForUnfound = false;
-        if (!_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects))
+        if (needsRecovery)
         {
-            _pg.IsClean = false;
-
-            // If recovery is idle although nothing is unfound, it is still needed for replicas that are full.
-            bool isIdle = !_scheduler.HasCandidates && _recoveryManager.Count == 0;
-            IsWaitingForUnfound = isIdle && _missingLocator.Unfound.Any();
             return IsWaitingForUnfound || isRecoveryPaused ? RecoveryPhase.None : RecoveryPhase.Recovery;
         }
 

@@ -15,6 +15,10 @@ internal sealed class ReplicaReservation(PgContext pg)
     private bool _isHeld;
     private long _grantedAtMs;
 
+    /// <summary>
+    /// Handles the primary's request for a reservation. A new request is queued at the OSD's reserver, or rejected if
+    /// the store is too full.
+    /// </summary>
     public void OnRequest(PeerId from, ReserveRequest message)
     {
         if (from != pg.Interval.Primary || pg.State is not ReplicaActive)
@@ -29,6 +33,7 @@ internal sealed class ReplicaReservation(PgContext pg)
             return;
         }
 
+        // An earlier request is still waiting at the reserver.
         if (_isRequested)
         {
             return;

@@ -56,6 +56,8 @@ public sealed class Reserver(int maxSlots)
         _waiting.RemoveAll(e => e.Pg == pg);
     }
 
+    /// <summary>Grants waiting requests for as long as a slot is free or can be freed by preempting a grant.</summary>
+    /// <returns>The grants and revocations, in order.</returns>
     private List<ReservationChange> GrantWaiting()
     {
         var changes = new List<ReservationChange>();

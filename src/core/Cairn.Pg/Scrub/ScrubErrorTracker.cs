@@ -113,6 +113,7 @@ internal sealed class ScrubErrorTracker(
         long now = pg.Now.UnixMs;
         if (scrub.Deep)
         {
+            // A deep scrub checks everything, so its result replaces all earlier ones.
             Inconsistencies = [.. _found];
             pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
             SaveFindings(BuildDeepFindings(now));

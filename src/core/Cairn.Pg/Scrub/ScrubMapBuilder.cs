@@ -45,6 +45,9 @@ internal sealed class ScrubMapBuilder
         _onComplete = onComplete;
     }
 
+    /// <summary>Whether the current step has examined enough metadata, and must end.</summary>
+    private bool IsStepFull => _stepBytes >= StepBytes;
+
     /// <param name="onComplete">Called once, unless the interval ends first.</param>
     public static void Build(PgContext pg, ScrubRequest request, Action<IReadOnlyList<ScrubEntry>> onComplete)
     {
@@ -74,15 +77,17 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Adds the entries. This is a coroutine, which yields to end a step. A write between two steps may make an entry
-    /// wrong, but it also preempts the chunk.
+    /// Adds a scrub entry for each object of the chunk. This is a coroutine: it yields to end a step, so that a large
+    /// chunk does not hold up other work. A write between two steps may make an entry wrong, but it also preempts the
+    /// chunk.
     /// </summary>
     /// <returns>The object at the end of each step but the last.</returns>
     private IEnumerable<ObjectId> ListChunk(ObjectId? after, ObjectId? upTo)
     {
         foreach ((ObjectId id, ObjectStat stat) in ListObjectsAfter(after))
         {
-            if (upTo is not null && id.CompareTo(upTo) > 0)
+            bool isBeyondChunk = upTo is not null && id.CompareTo(upTo) > 0;
+            if (isBeyondChunk)
             {
                 yield break;
             }
@@ -127,9 +132,13 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Adds an object's entry. The digest of its xattrs also covers everything in its clones except their data. Like
-    /// <see cref="ListChunk"/>, it yields to end a step.
+    /// Adds an object's scrub entry, with the digests of its xattrs and omap. The digest of its xattrs also covers
+    /// everything in its clones except their data.
     /// </summary>
+    /// <returns>
+    /// This is a coroutine. It yields the object to pause whenever the current step has examined enough metadata, and
+    /// adds the entry when the enumeration ends.
+    /// </returns>
     private IEnumerable<ObjectId> AddEntry(ObjectId head, ObjectStat headStat)
     {
         var entry = new ScrubEntry
@@ -148,7 +157,7 @@ internal sealed class ScrubMapBuilder
             foreach (KeyValuePair<string, byte[]> omapEntry in OmapReader.Read(_pg, id, after: null))
             {
                 omapDigest = AppendToDigest(omapDigest, omapEntry);
-                if (_stepBytes >= StepBytes)
+                if (IsStepFull)
                 {
                     yield return head;
                 }
@@ -163,8 +172,9 @@ internal sealed class ScrubMapBuilder
                 entry = entry with { XattrDigest = xattrDigest, OmapDigest = omapDigest };
             }
 
+            // A head or clone counts toward the step even if it has no xattrs or omap.
             _stepBytes += EntryBytes;
-            if (_stepBytes >= StepBytes)
+            if (IsStepFull)
             {
                 yield return head;
             }
@@ -299,6 +309,8 @@ internal sealed class ScrubMapBuilder
             return isExistingClone ? entry with { ReadFailed = true } : ExcludeFromComparison(entry);
         }
 
+        // Replicas may share different data between their clones, so theirs only has to be readable. The data of shards
+        // is compared, unless the entry was excluded, which leaves it without a version.
         bool isCompared = !_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero;
         return isCompared ? _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value) : entry;
     }
@@ -324,9 +336,8 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Queues the reads of the data that each clone does not share with the next newer state. Which data is shared may
-    /// differ between replicas, so it is not compared. Shards add the same ranges of the next newer state, which yields
-    /// the signature of the difference, and that is a codeword.
+    /// Queues the reads of the data that each clone does not share with the next newer state. On a replica, they only
+    /// prove that the data is readable. A shard's reads also form a signature, which is compared with the other shards.
     /// </summary>
     private void PlanCloneReads(ScrubEntry entry, ulong seed)
     {
@@ -339,7 +350,8 @@ internal sealed class ScrubMapBuilder
 
         for (int i = 1; i < newestFirst.Length; i++)
         {
-            // With the same seed, an error in a clone would cancel out between its two differences.
+            // Each pair of states gets its own seed. A clone is in two pairs, so with one seed its errors would cancel
+            // out.
             seed++;
 
             (ObjectId clone, ObjectStat cloneStat) = newestFirst[i];
@@ -348,6 +360,9 @@ internal sealed class ScrubMapBuilder
             {
                 ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(cloneStat.Size));
                 EnqueueReads(clone, range.Offset, end, seed);
+
+                // Which data is shared may differ between shards. Adding the same range of the newer state yields the
+                // signature of the difference between the two states, which does not depend on that.
                 if (isShard)
                 {
                     EnqueueReads(newer, range.Offset, Math.Min(end, newerStat.Size), seed);

@@ -33,6 +33,10 @@ internal static class ScrubMapComparer
     }
 
     /// <summary>Compares the scrub results of all replicas of an object, which must be identical.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="primary">The primary, whose copy is preferred among equally good ones.</param>
+    /// <param name="copies">The scrub entry of each replica that has the object.</param>
+    /// <param name="all">All replicas that were scrubbed, including any that lack the object.</param>
     /// <returns>The inconsistency, or null if there is none.</returns>
     public static InconsistentObject? CompareCopies(
         ObjectId id,
@@ -45,7 +49,7 @@ internal static class ScrubMapComparer
         var errorsByOsd = ImmutableSortedDictionary.CreateBuilder<PeerId, ScrubErrors>();
 
         // The source for a repair is the primary if its copy is good, and otherwise the first OSD with a good copy.
-        PeerId? source = null;
+        PeerId? repairSource = null;
         foreach (PeerId osd in all)
         {
             ScrubErrors errors = FindErrors(osd, copies, authoritative);
@@ -53,9 +57,9 @@ internal static class ScrubMapComparer
             {
                 errorsByOsd[osd] = errors;
             }
-            else if (source is null || osd == primary)
+            else if (repairSource is null || osd == primary)
             {
-                source = osd;
+                repairSource = osd;
             }
         }
 
@@ -65,7 +69,7 @@ internal static class ScrubMapComparer
         }
 
         Eversion version = authoritative?.Version ?? Eversion.Zero;
-        return new InconsistentObject(id, source, version, errorsByOsd.ToImmutable());
+        return new InconsistentObject(id, repairSource, version, errorsByOsd.ToImmutable());
     }
 
     /// <summary>

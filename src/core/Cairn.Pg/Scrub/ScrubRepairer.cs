@@ -12,7 +12,11 @@ namespace Cairn.Pg.Scrub;
 /// </summary>
 internal static class ScrubRepairer
 {
-    /// <param name="isWritten">Whether the object was written since the inconsistency was found.</param>
+    /// <summary>
+    /// Starts repairing an inconsistent object. Bad copies are marked missing, so that recovery replaces them, and
+    /// copies that should not exist are removed.
+    /// </summary>
+    /// <param name="wasWrittenSinceScrub">Whether the object was written since the inconsistency was found.</param>
     /// <returns>
     /// Whether the object will be repaired. False if it has no authoritative copy, or if it was written since and must
     /// be scrubbed again.
@@ -22,37 +26,46 @@ internal static class ScrubRepairer
         ObjectLockTable locks,
         MissingLocator missingLocator,
         InconsistentObject found,
-        bool isWritten
+        bool wasWrittenSinceScrub
     )
     {
+        // A write that is in flight, or has left a newer version, makes the scrub's findings out of date.
         if (!locks.IsQuiesced(found.Object))
         {
             return false;
         }
 
-        bool hasNewerVersion = isWritten && pg.Catalog.TryStat(pg.Id, found.Object, out _);
+        bool hasNewerVersion = wasWrittenSinceScrub && pg.Catalog.TryStat(pg.Id, found.Object, out _);
         if (hasNewerVersion)
         {
             return false;
         }
 
-        if (found.ErrorsByOsd.Values.All(static e => e == ScrubErrors.Unexpected))
+        bool shouldNotExist = found.ErrorsByOsd.Values.All(static e => e == ScrubErrors.Unexpected);
+        if (shouldNotExist)
         {
             RemoveUnexpectedCopies(pg, found);
             return true;
         }
 
-        if (isWritten)
+        if (wasWrittenSinceScrub)
         {
-            // The object was removed after it was scrubbed, so there is nothing left to repair.
+            // The write has left no newer version, so it removed the object, and there is nothing left to repair.
             return true;
         }
 
-        if (found.AuthoritativeOsd is null || found.Version == Eversion.Zero)
+        bool hasGoodCopy = found.AuthoritativeOsd is not null && found.Version != Eversion.Zero;
+        if (!hasGoodCopy)
         {
             return false;
         }
 
+        MarkBadCopiesMissing(pg, missingLocator, found);
+        return true;
+    }
+
+    private static void MarkBadCopiesMissing(PgContext pg, MissingLocator missingLocator, InconsistentObject found)
+    {
         foreach (PeerId osd in found.ErrorsByOsd.Keys)
         {
             if (osd == pg.Whoami)
@@ -64,8 +77,6 @@ internal static class ScrubRepairer
                 pg.Peers[osd].Missing?.Set(new MissingItem(found.Object, Need: found.Version, Have: Eversion.Zero));
             }
         }
-
-        return true;
     }
 
     private static void RemoveUnexpectedCopies(PgContext pg, InconsistentObject found)

@@ -17,6 +17,10 @@ internal static class ScrubSchedule
     private const long SeedHashFactor = 0x9e3779b1;
     private const long PoolHashFactor = 31;
 
+    /// <summary>
+    /// Determines which kind of scheduled scrub should start now, if any. A scrub is due if the time window and the
+    /// flags allow it, and its interval has elapsed. A deep scrub takes precedence.
+    /// </summary>
     /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
     public static bool? IsDeepDue(
         PgId pg,

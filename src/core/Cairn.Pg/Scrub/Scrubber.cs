@@ -261,6 +261,10 @@ internal sealed class Scrubber(
         });
     }
 
+    /// <summary>
+    /// Starts a requested or scheduled scrub, if the PG is clean. Without a reservation, it only asks for one, and is
+    /// called again when that is granted.
+    /// </summary>
     private void StartIfDue()
     {
         if (IsScrubbing || !pg.IsActive || !pg.IsClean)
@@ -268,7 +272,8 @@ internal sealed class Scrubber(
             return;
         }
 
-        if (_requested is null && pg.History.LastScrubUnixMs == 0)
+        bool wasNeverScrubbed = pg.History.LastScrubUnixMs == 0;
+        if (_requested is null && wasNeverScrubbed)
         {
             // A new PG has nothing to compare, so its scrub intervals start now.
             pg.History = pg.History with { LastScrubUnixMs = pg.Now.UnixMs, LastDeepScrubUnixMs = pg.Now.UnixMs };
@@ -287,7 +292,12 @@ internal sealed class Scrubber(
             return;
         }
 
-        _running = next;
+        Start(next);
+    }
+
+    private void Start(ScrubCommand scrub)
+    {
+        _running = scrub;
         _errors.BeginScrub();
         _preemptions = 0;
         _clonesReadTo = null;
@@ -395,6 +405,10 @@ internal sealed class Scrubber(
         return objects.Count;
     }
 
+    /// <summary>
+    /// Asks the replicas for their scrub maps of the current chunk, and starts building the primary's own. This happens
+    /// once for each chunk, as soon as all earlier writes are committed.
+    /// </summary>
     private void RequestScrubMapsIfReady()
     {
         ScrubChunk? chunk = _chunk;
@@ -410,9 +424,11 @@ internal sealed class Scrubber(
             return;
         }
 
-        // A write of this input is not visible in the catalog yet. Also, with no replica to wait for, a single input
-        // would scrub the entire PG.
-        if (writeReplicator.LastWriteInput == pg.InputSerial || _requestedInInput == pg.InputSerial)
+        // The chunk waits for the next input if the catalog does not show the latest write yet. It also waits if this
+        // input has already started a chunk, or else a PG without replicas would be scrubbed entirely in one input.
+        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
+        bool hasRequestedInThisInput = _requestedInInput == pg.InputSerial;
+        if (hasWrittenInThisInput || hasRequestedInThisInput)
         {
             pg.WakeAt(pg.NowMs);
             return;
@@ -445,9 +461,14 @@ internal sealed class Scrubber(
             ClonesOnly = chunk.IsClonePass,
         };
 
+    /// <summary>
+    /// Records one OSD's scrub map of a chunk, and completes the chunk once the primary and all replicas have provided
+    /// theirs.
+    /// </summary>
     private void OnScrubMapReceived(ScrubChunk chunk, PeerId from, IReadOnlyList<ScrubEntry> entries)
     {
-        if (_chunk != chunk)
+        bool isCurrentChunk = _chunk == chunk;
+        if (!isCurrentChunk)
         {
             return;
         }
@@ -527,11 +548,13 @@ internal sealed class Scrubber(
     }
 
     /// <summary>
-    /// Compares the maps and moves on, or repeats the chunk if it was written. Then resumes its writes.
+    /// Compares the scrub maps of a chunk and moves on, or scrubs the chunk again if it was written. Then resumes the
+    /// writes that have waited for it.
     /// </summary>
     private void CompleteChunk(ScrubChunk chunk)
     {
-        // If a write preempted the chunk, the maps may show different versions.
+        // After a write, the maps may show different versions, so they cannot be compared. Each preemption halves the
+        // size of the next attempt.
         if (WasWritten(chunk))
         {
             _chunk = null;
@@ -579,6 +602,7 @@ internal sealed class Scrubber(
         }
     }
 
+    /// <summary>Ends the running scrub after its last chunk, stores its findings, and starts any repairs.</summary>
     private void Finish()
     {
         ScrubCommand finished = _running!;

@@ -67,17 +67,22 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
         pg.Effects.Add(new PersistTransaction(transaction, _lastToken, collection));
     }
 
-    /// <summary>Runs the callbacks of the transactions up to and including the one with this token.</summary>
+    /// <summary>
+    /// Called when the transaction with this token is durable, and with it all earlier ones. Runs their callbacks and
+    /// reports their writes, in the order in which they were submitted.
+    /// </summary>
     public void OnPersisted(ulong token)
     {
+        // A transaction for a split's child is not ordered with the others, so it completes only itself.
         if (_childCallbacks.Remove(token, out Action? childCallback))
         {
             childCallback();
             return;
         }
 
-        // Consecutive writes are reported together, by the version of the newest one.
-        Eversion unreported = default;
+        // Consecutive writes are reported together, by the version of the newest one. The default version stands for
+        // none, and ReportWritten ignores it.
+        Eversion newestUnreportedWrite = default;
         while (_waiting.TryPeek(out Waiting next) && next.Token <= token)
         {
             _waiting.Dequeue();
@@ -91,17 +96,18 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
             if (next.Callback is not null)
             {
                 // The earlier writes are acknowledged before the callback runs, so that the order is kept.
-                ReportWritten(unreported);
-                unreported = default;
+                ReportWritten(newestUnreportedWrite);
+                newestUnreportedWrite = default;
                 next.Callback();
             }
             else if (next.Version != default)
             {
-                unreported = next.Version;
+                // Only a write has a version. Other transactions without a callback need nothing.
+                newestUnreportedWrite = next.Version;
             }
         }
 
-        ReportWritten(unreported);
+        ReportWritten(newestUnreportedWrite);
     }
 
     private void ReportWritten(Eversion version)

@@ -16,6 +16,9 @@ internal static class OmapReader
     /// </summary>
     private const long BatchBytes = 64 << 10;
 
+    /// <summary>
+    /// Lists an object's omap entries in key order. They are fetched in batches as the caller enumerates them.
+    /// </summary>
     /// <param name="after">The key to start after; null to start at the first.</param>
     public static IEnumerable<KeyValuePair<string, byte[]>> Read(PgContext pg, ObjectId id, string? after)
     {
@@ -28,12 +31,15 @@ internal static class OmapReader
                 yield return entry;
             }
 
-            if (batch.Count < batchSize)
+            bool isLastBatch = batch.Count < batchSize;
+            if (isLastBatch)
             {
                 yield break;
             }
 
             after = batch[^1].Key;
+
+            // The number of entries in a batch doubles while their values are small, and is halved when they are large.
             long valueBytes = batch.Sum(static entry => (long)entry.Value.Length);
             batchSize = valueBytes < BatchBytes ? Math.Min(2 * batchSize, MaxBatch) : Math.Max(1, batchSize / 2);
         }

@@ -286,6 +286,7 @@ internal static class PgStorage
             $"the stored metadata of pg {pg} must be complete"
         );
 
+        // The stored info consists of the format version, the epoch of the PG's map, the info itself, and pg_num.
         var infoReader = new ByteReader(infoBytes);
         ValidateFormatVersion(infoReader.ReadByte());
         Epoch epoch = PgCodec.ReadEpoch(ref infoReader);

@@ -68,19 +68,19 @@ internal sealed class SnapshotTrimmer(
 
     /// <summary>The last head or clone that the scan has handled; null at its start.</summary>
     private ObjectId? _cursor;
-    private bool _isAtEnd;
+    private bool _isScanAtEnd;
 
     /// <summary>Whether the scan skipped objects because they were being recovered or read.</summary>
-    private bool _hasSkipped;
+    private bool _hasSkippedObjects;
 
     /// <summary>The version that must be committed before the next batch starts.</summary>
-    private Eversion _awaited;
+    private Eversion _awaitedVersion;
     private long _batchStartedAtMs;
     private long _scanStartedAtMs;
     private long _resumeAtMs;
 
     /// <summary>Whether the batch waits for the operations on a busy object.</summary>
-    private bool _isQueued;
+    private bool _isTrimQueued;
 
     /// <summary>Whether the OSD's removal reserver has a request from this PG, either waiting or granted.</summary>
     private bool _isReserving;
@@ -92,14 +92,14 @@ internal sealed class SnapshotTrimmer(
     public Epoch TrimmedThrough { get; private set; }
 
     private bool IsBatchCommitted =>
-        !_isQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaited);
+        !_isTrimQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaitedVersion);
 
     public void EndInterval()
     {
         _scanEpoch = Epoch.None;
-        _awaited = default;
+        _awaitedVersion = default;
         _resumeAtMs = 0;
-        _isQueued = false;
+        _isTrimQueued = false;
         CancelReservation();
     }
 
@@ -112,7 +112,10 @@ internal sealed class SnapshotTrimmer(
         }
     }
 
-    /// <summary>Continues the work. It is called on a new map, on a tick, and at the end of a pause.</summary>
+    /// <summary>
+    /// Continues the scan for clones to trim and objects to purge, if the map has removals that this PG has not
+    /// completed. It is called on a new map, on a tick, and at the end of a pause.
+    /// </summary>
     public void RunNextBatch()
     {
         Epoch lastTrimEpoch = pg.Map.GetLastTrimEpoch(pg.Id.Pool);
@@ -124,29 +127,39 @@ internal sealed class SnapshotTrimmer(
 
         if (!_isReserved)
         {
+            // OnReserved calls this method again when the reservation is granted.
             Reserve();
             return;
         }
 
-        // A write of this input is not visible in the catalog yet.
-        if (writeReplicator.LastWriteInput == pg.InputSerial)
+        // The catalog does not show a write that was made during this input, so the scan continues in the next one.
+        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
+        if (hasWrittenInThisInput)
         {
             pg.WakeAt(pg.NowMs);
             return;
         }
 
-        if (_scanEpoch == Epoch.None)
+        bool isScanRunning = _scanEpoch != Epoch.None;
+        if (!isScanRunning)
         {
             BeginScan(lastTrimEpoch);
+
+            // The scan must see the objects and clones that earlier writes create, so it waits for those writes.
             if (writeReplicator.Unapplied.Any())
             {
-                // The scan must see the objects and clones that earlier writes create.
-                _awaited = pg.Log.Head;
+                _awaitedVersion = pg.Log.Head;
                 return;
             }
         }
 
-        if (_isAtEnd)
+        ContinueScan();
+    }
+
+    /// <summary>Runs one batch of the scan and schedules the next, or finishes a scan that is at its end.</summary>
+    private void ContinueScan()
+    {
+        if (_isScanAtEnd)
         {
             FinishScan();
             return;
@@ -160,10 +173,10 @@ internal sealed class SnapshotTrimmer(
             return;
         }
 
-        if (_isAtEnd)
+        if (_isScanAtEnd)
         {
             // Removals by other writers must be committed too before the scan is finished.
-            _awaited = pg.Log.Head;
+            _awaitedVersion = pg.Log.Head;
         }
 
         pg.WakeAt(pg.NowMs);
@@ -175,8 +188,8 @@ internal sealed class SnapshotTrimmer(
     {
         _scanEpoch = lastTrimEpoch;
         _cursor = null;
-        _isAtEnd = false;
-        _hasSkipped = false;
+        _isScanAtEnd = false;
+        _hasSkippedObjects = false;
         _scanStartedAtMs = pg.NowMs;
     }
 
@@ -185,12 +198,15 @@ internal sealed class SnapshotTrimmer(
     private int RemoveBatch()
     {
         IReadOnlyList<ObjectId> objects = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, IsInLiveGroup);
-        _isAtEnd = objects.Count < MaxScanned;
 
-        // The catalog does not list missing objects, and they may have been recovered by the end of the scan.
+        // A short list is the last one. The scan is then at its end, unless the batch stops early.
+        _isScanAtEnd = objects.Count < MaxScanned;
+
+        // The catalog does not list missing objects, so they count as skipped. This is checked in every batch, because
+        // they may have been recovered by the end of the scan.
         if (MayMissingObjectsNeedRemoval())
         {
-            _hasSkipped = true;
+            _hasSkippedObjects = true;
         }
 
         var batch = new BatchProgress();
@@ -198,7 +214,7 @@ internal sealed class SnapshotTrimmer(
         {
             if (batch.IsFull)
             {
-                _isAtEnd = false;
+                _isScanAtEnd = false;
                 break;
             }
 
@@ -226,9 +242,11 @@ internal sealed class SnapshotTrimmer(
     /// <returns>False if the batch must end at this object.</returns>
     private bool VisitObject(ObjectId listed, BatchProgress batch)
     {
+        // The scan returns to the previous position if it cannot trim all of the object's clones at once.
         ObjectId? previousCursor = _cursor;
         _cursor = listed;
 
+        // An object is listed once for each clone, but a batch changes it only once.
         ObjectId head = listed.AtSnapshot(ObjectId.Head);
         if (batch.Changed.Contains(head))
         {
@@ -259,7 +277,7 @@ internal sealed class SnapshotTrimmer(
 
         if (!CanChange(id) || !locks.IsIdle(id))
         {
-            _hasSkipped = true;
+            _hasSkippedObjects = true;
             return;
         }
 
@@ -283,7 +301,7 @@ internal sealed class SnapshotTrimmer(
         batch.ExaminedClones += examinedCount;
         if (obsolete.Length == 0)
         {
-            // Before snapshots were supported, a head did not link to its clones.
+            // The listed clone is not reachable from its head. Heads from before snapshot support have no such link.
             return true;
         }
 
@@ -295,9 +313,10 @@ internal sealed class SnapshotTrimmer(
             return false;
         }
 
+        // An object that is missing, or is being recovered or scrubbed, is left to a later scan.
         if (!CanChange(id))
         {
-            _hasSkipped = true;
+            _hasSkippedObjects = true;
             return true;
         }
 
@@ -306,9 +325,9 @@ internal sealed class SnapshotTrimmer(
         batch.TrimmedClones += trimmedCount;
         if (trimmedCount < obsolete.Length)
         {
-            // The next batch continues with this object.
+            // Obsolete clones remain, so the scan steps back, and the next batch continues with this object.
             _cursor = previousCursor;
-            _isAtEnd = false;
+            _isScanAtEnd = false;
             return false;
         }
 
@@ -319,11 +338,11 @@ internal sealed class SnapshotTrimmer(
 
     private void QueueTrim(ObjectId id, ObjectId? previousCursor)
     {
-        _isQueued = true;
-        _isAtEnd = false;
+        _isTrimQueued = true;
+        _isScanAtEnd = false;
         locks.EnqueueInternalWrite(id, () =>
         {
-            _isQueued = false;
+            _isTrimQueued = false;
             TrimQueued(id, previousCursor);
             pg.WakeAt(pg.NowMs);
         });
@@ -335,7 +354,7 @@ internal sealed class SnapshotTrimmer(
     {
         if (!CanChange(id))
         {
-            _hasSkipped = true;
+            _hasSkippedObjects = true;
             return;
         }
 
@@ -353,6 +372,7 @@ internal sealed class SnapshotTrimmer(
         int trimmedCount = TrimOldest(id, stat, obsolete);
         if (trimmedCount < obsolete.Length)
         {
+            // Obsolete clones remain, so the scan steps back to visit this object again.
             _cursor = previousCursor;
         }
     }
@@ -441,6 +461,8 @@ internal sealed class SnapshotTrimmer(
             return;
         }
 
+        // Removing clones gives the head a new version, but clients must still see the old one. An xattr preserves it,
+        // and is the only part of the head that changes. A whiteout needs none.
         var changedParts = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false);
         LogEntry entry = CreateLogEntry(LogEntryKind.Modify, id, stat) with { Changes = changedParts };
 
@@ -470,7 +492,7 @@ internal sealed class SnapshotTrimmer(
     {
         InFlightWrite write = writeReplicator.SubmitInternal(entry, changes, objectDelta, byteDelta);
         write.OnCommitted = OnRemoved;
-        _awaited = entry.Version;
+        _awaitedVersion = entry.Version;
     }
 
     /// <summary>Called when a removal is committed. After the last one of a batch, it starts the pause.</summary>
@@ -489,7 +511,7 @@ internal sealed class SnapshotTrimmer(
     {
         // The remaining objects may be unfound and waiting for an administrator. That must not block other PGs.
         CancelReservation();
-        if (!_hasSkipped)
+        if (!_hasSkippedObjects)
         {
             TrimmedThrough = _scanEpoch;
             pg.MarkStatsDirty();

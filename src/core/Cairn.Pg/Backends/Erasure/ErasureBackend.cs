@@ -108,11 +108,17 @@ internal sealed class ErasureBackend : PoolBackend
         Locator.EndInterval();
     }
 
+    /// <summary>
+    /// Continues the work that waits for a tick: a deferred message or a poll for the committed version, the running
+    /// gathers, and a write that needs memory.
+    /// </summary>
     public override void OnTick()
     {
         if (_deferred.Count > 0)
         {
             RetryDeferred();
+
+            // Only one message is retried in each tick, so the remaining ones need another.
             if (_deferred.Count > 0)
             {
                 _pg.WakeAt(_pg.NowMs);
@@ -131,9 +137,15 @@ internal sealed class ErasureBackend : PoolBackend
         }
     }
 
+    /// <summary>
+    /// Returns an outgoing message with the shards of its sender and receiver, and with what this shard knows about
+    /// committed writes.
+    /// </summary>
     public override PgMessage Address(PeerId to, PgMessage message)
     {
         PgId receiver = _pg.Id with { Shard = to.Shard };
+
+        // In peering, the primary must learn which writes this shard has applied, because those cannot be discarded.
         if (message is PgNotify notify)
         {
             return notify with
@@ -145,6 +157,8 @@ internal sealed class ErasureBackend : PoolBackend
             };
         }
 
+        // In other messages, the active primary reports the committed version, up to which the receiver may apply its
+        // pending writes.
         return message with
         {
             Pg = receiver,
@@ -153,6 +167,11 @@ internal sealed class ErasureBackend : PoolBackend
         };
     }
 
+    /// <summary>
+    /// Handles the messages that only erasure-coded PGs have, and defers a message from the primary that must not be
+    /// handled yet.
+    /// </summary>
+    /// <returns>True if the message was handled or deferred, and false if the caller must route it.</returns>
     public override bool TryIntercept(PeerId from, PgMessage message)
     {
         if (from != _pg.Interval.Primary)
@@ -167,6 +186,8 @@ internal sealed class ErasureBackend : PoolBackend
             return true;
         }
 
+        // The message may show that pending writes are committed. It must see their result, which the catalog shows
+        // only in the next input.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {
@@ -409,10 +430,11 @@ internal sealed class ErasureBackend : PoolBackend
             return;
         }
 
+        // If the message commits further writes, it stays at the front of the queue until the next input, in which the
+        // catalog shows them.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {
-            // The message stays at the front of the queue until these writes are visible too.
             _pg.WakeAt(_pg.NowMs);
             return;
         }

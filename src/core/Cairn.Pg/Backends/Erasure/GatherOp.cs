@@ -156,32 +156,44 @@ internal sealed class GatherOp
         _part = halved.GetLowerHalf();
     }
 
+    /// <summary>
+    /// Keeps the result of the whole request, and decides whether failed copies must be checked next.
+    /// </summary>
     private void EndReading(GatherResult result)
     {
         _result = result;
 
         // A gather that excludes a copy belongs to a dry run, which neither reports nor repairs further damage.
-        if (_request.Without is not null)
+        bool isDryRun = _request.Without is not null;
+        if (isDryRun)
         {
             _phase = Phase.Done;
             return;
         }
 
+        bool hasReadEverything = result.Error is null;
         foreach ((PeerId copy, string error) in _failures)
         {
-            PgEventLevel level = _pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug;
-            _pg.LogEvent(level, $"cannot read {_request.State}: {error}");
-            if (result.Error is null)
+            LogFailure(copy, error);
+            if (hasReadEverything)
             {
+                // The other shards sufficed for this request, so it may be possible to rebuild this one from them.
                 _failedCopies.Enqueue(copy);
             }
             else
             {
+                // Too few shards are readable to rebuild this one, so it is only ruled out as a source for recovery.
                 _backend.Locator.RecordUnusable(copy, _request.State.HeadId, _request.Version);
             }
         }
 
         _phase = _failedCopies.Count > 0 ? Phase.CheckingDamage : Phase.Done;
+    }
+
+    private void LogFailure(PeerId copy, string error)
+    {
+        PgEventLevel level = _pg.Interval.Acting.Contains(copy) ? PgEventLevel.Error : PgEventLevel.Debug;
+        _pg.LogEvent(level, $"cannot read {_request.State}: {error}");
     }
 
     /// <summary>Starts the dry run for the next failed copy that needs one, or finishes if there is none.</summary>
@@ -192,12 +204,14 @@ internal sealed class GatherOp
             ObjectShard shard = new(copy, _request.State.HeadId, _request.Version);
 
             // A stray is not rebuilt. Marking its shard as missing only keeps it from being asked again.
-            if (copy != _pg.Whoami && !_pg.Replicas.Contains(copy))
+            bool isStray = copy != _pg.Whoami && !_pg.Replicas.Contains(copy);
+            if (isStray)
             {
                 _backend.Locator.Repair(copy, shard.Object, shard.Version);
                 continue;
             }
 
+            // Checks run one at a time. When this one ends, it calls OnRebuildChecked, which continues with the queue.
             bool isNewDamage = _backend.Reader.RecordDamage(shard);
             if (isNewDamage)
             {

@@ -48,6 +48,7 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
             return upperResult;
         }
 
+        // Each half has one part for every requested range that reaches into it, in the order of the request.
         Queue<ReadOnlyMemory<byte>> lowerParts = new(LowerResult!.Data);
         Queue<ReadOnlyMemory<byte>> upperParts = new(upperResult.Data);
         var joined = new ReadOnlyMemory<byte>[request.Ranges.Count];
@@ -64,6 +65,7 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
             }
             else
             {
+                // The range spans the middle, so each half has read a part of it.
                 ReadOnlyMemory<byte> lowerPart = lowerParts.Dequeue();
                 ReadOnlyMemory<byte> upperPart = upperParts.Dequeue();
                 byte[] whole = [.. lowerPart.Span, .. upperPart.Span];

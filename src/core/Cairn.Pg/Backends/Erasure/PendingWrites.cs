@@ -71,29 +71,32 @@ internal sealed class PendingWrites
     /// <summary>Adds a write to the transaction that logs it, in a form that does not change the object yet.</summary>
     public void Add(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
-        StoreTransaction deferred = new();
+        StoreTransaction deferredChanges = new();
         ObjectId hiddenObject = entry.Object.PendingId;
+
+        // Large data is written to a hidden object now, and only moved into the real object when the write is applied.
+        // That way it is not written twice. All other changes are deferred as they are.
         bool usesHiddenObject = changes.DataBytes >= _pg.Options.MinPendingObjectBytes;
         foreach (StoreOp op in changes)
         {
             if (usesHiddenObject && op is WriteData data)
             {
                 transaction.Add(data with { Object = hiddenObject });
-                deferred.Add(new MoveData(data.Object, hiddenObject, data.Offset, (ulong)data.Data.Length));
+                deferredChanges.Add(new MoveData(data.Object, hiddenObject, data.Offset, (ulong)data.Data.Length));
             }
             else
             {
-                deferred.Add(op);
+                deferredChanges.Add(op);
             }
         }
 
         if (usesHiddenObject)
         {
-            deferred.Add(new RemoveObject(hiddenObject));
+            deferredChanges.Add(new RemoveObject(hiddenObject));
         }
 
         // The changes are copied, because the write outlives the client's request if the interval ends first.
-        Write write = new(entry.Version, entry.Object, Owned.Copy(deferred), _pg.NowMs);
+        Write write = new(entry.Version, entry.Object, Owned.Copy(deferredChanges), _pg.NowMs);
         _writes.Add(write);
         transaction.Add(Encode(write));
     }
@@ -106,12 +109,31 @@ internal sealed class PendingWrites
     /// <returns>Whether any write was applied or discarded.</returns>
     public bool Commit(StoreTransaction transaction, Eversion committed, bool isScanning = false)
     {
+        // Until backfill starts to scan, recovery may need the object as it was before or after a write that is older
+        // than the log. Such writes come first in the list, and are left alone.
         bool keepsOlderThanLog = _pg.LastBackfill.IsAtStart && !isScanning;
         int keptCount = keepsOlderThanLog ? CountOlderThanLog() : 0;
-        Eversion appliedBefore = LastApplied;
 
+        Eversion appliedBefore = LastApplied;
+        int finishedCount = ApplyOrDiscard(transaction, committed, firstIndex: keptCount);
+        if (LastApplied != appliedBefore)
+        {
+            transaction.Add(EncodeLastApplied());
+        }
+
+        _writes.RemoveRange(keptCount, finishedCount);
+        return finishedCount > 0;
+    }
+
+    /// <summary>
+    /// Applies or discards consecutive writes, and stops at the first one that must stay pending because it is not
+    /// committed yet. A write is discarded if it is no longer in the log or its object is missing.
+    /// </summary>
+    /// <returns>The number of writes that were applied or discarded. The caller removes them from the list.</returns>
+    private int ApplyOrDiscard(StoreTransaction transaction, Eversion committed, int firstIndex)
+    {
         int finishedCount = 0;
-        for (int i = keptCount; i < _writes.Count; i++)
+        for (int i = firstIndex; i < _writes.Count; i++)
         {
             Write write = _writes[i];
             bool isWanted = _pg.Log.Contains(write.Version) && !_pg.Missing.Contains(write.Object);
@@ -133,13 +155,7 @@ internal sealed class PendingWrites
             finishedCount++;
         }
 
-        if (LastApplied != appliedBefore)
-        {
-            transaction.Add(EncodeLastApplied());
-        }
-
-        _writes.RemoveRange(keptCount, finishedCount);
-        return finishedCount > 0;
+        return finishedCount;
     }
 
     /// <summary>Applies an object's write if it is known to be committed.</summary>

@@ -15,8 +15,13 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </param>
 internal sealed class ShardCatalog(IObjectCatalog store, ShardedOp? clientOp = null) : IObjectCatalog
 {
+    /// <summary>
+    /// Lists the parts of a range that hold data. For a client operation, they are ranges of the whole object, as the
+    /// shards have reported them. Otherwise they are those of the local shard.
+    /// </summary>
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
+        // The shards need not be asked about an object that does not exist, or about a range beyond its end.
         if (clientOp is null || !TryStat(pg, id, out ObjectStat stat) || offset >= stat.Size)
         {
             return store.ListAllocatedRanges(pg, id, offset, length);

@@ -16,6 +16,9 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </remarks>
 internal static class ShardChoice
 {
+    /// <summary>
+    /// Chooses the authoritative log, one copy of each shard for the acting set, and the backfill targets.
+    /// </summary>
     /// <param name="copies">The known copies of the PG, with their infos.</param>
     /// <param name="whoami">This copy, which is preferred among those with equal logs.</param>
     /// <param name="interval">The current interval.</param>
@@ -33,35 +36,25 @@ internal static class ShardChoice
     )
     {
         (Epoch Epoch, Epoch Interval) started = ActingChoice.GetMaxLastEpochStarted(copies);
-        List<(PeerId Osd, PgInfo Info)> current = copies
+        List<(PeerId Osd, PgInfo Info)> lastActivated = copies
             .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= started.Epoch)
             .ToList();
 
-        // A commit point counts only if it belongs to the latest activation, and is final only once that interval has
-        // ended.
-        Eversion? lastAcknowledged = null;
-        if (commitPoint is { } point && point.Interval == started.Interval && point.Interval < interval.Since)
-        {
-            lastAcknowledged = point.Version;
-        }
-
-        Eversion kept = FindNewestWriteToKeep(current, pool.MinSize, applied, lastAcknowledged);
-        List<(PeerId Osd, PgInfo Info)> eligible = current.FindAll(c => c.Info.LastUpdate >= kept);
+        // The authoritative log is the oldest one of the latest activation that has every write that must be kept.
+        Eversion? lastAcknowledged = FindLastAcknowledged(commitPoint, started.Interval, interval);
+        Eversion newestToKeep = FindNewestWriteToKeep(lastActivated, pool.MinSize, applied, lastAcknowledged);
+        List<(PeerId Osd, PgInfo Info)> eligible = lastActivated.FindAll(c => c.Info.LastUpdate >= newestToKeep);
         if (eligible.Count == 0)
         {
             return null;
         }
 
         (PeerId authority, PgInfo authoritativeInfo) = FindOldestLog(eligible, whoami);
-        List<(PeerId Osd, PgInfo Info)> usable = RankUsableCopies(copies, authoritativeInfo, interval);
-        var candidates = new PeerId[pool.Size][];
-        for (int position = 0; position < pool.Size; position++)
-        {
-            candidates[position] = ListCandidates(usable, new ShardId(position));
-        }
 
-        ImmutableArray<PeerId> acting = Spread(candidates);
-        if (acting.Count(static copy => copy.IsValid) < pool.DataShards)
+        List<(PeerId Osd, PgInfo Info)> usable = RankUsableCopies(copies, authoritativeInfo, interval);
+        ImmutableArray<PeerId> acting = ChooseActingSet(usable, pool.Size);
+        int filledPositions = acting.Count(static copy => copy.IsValid);
+        if (filledPositions < pool.DataShards)
         {
             return null;
         }
@@ -71,32 +64,63 @@ internal static class ShardChoice
     }
 
     /// <summary>
-    /// An applied write cannot be discarded. A write that min_size shards have is as durable as one that a degraded PG
-    /// acknowledges, and keeping it has the same result as if the other shards had started later. But its object then
-    /// has less redundancy until those shards are recovered, so it is kept only if it may have been acknowledged.
+    /// Returns the newest write that the latest activation can have acknowledged, or null if that is unknown. A commit
+    /// point counts only if it belongs to that activation, and is final only once its interval has ended.
     /// </summary>
+    private static Eversion? FindLastAcknowledged(CommitPoint? commitPoint, Epoch activatedInterval, Interval current)
+    {
+        if (commitPoint is { } point && point.Interval == activatedInterval && point.Interval < current.Since)
+        {
+            return point.Version;
+        }
+
+        return null;
+    }
+
+    /// <summary>Picks a copy for each position from the usable ones, which are ranked best first.</summary>
+    private static ImmutableArray<PeerId> ChooseActingSet(List<(PeerId Osd, PgInfo Info)> usable, int poolSize)
+    {
+        var candidates = new PeerId[poolSize][];
+        for (int position = 0; position < poolSize; position++)
+        {
+            candidates[position] = ListCandidates(usable, new ShardId(position));
+        }
+
+        return Spread(candidates);
+    }
+
+    /// <summary>Returns the version that the authoritative log must reach, or zero if any log will do.</summary>
+    /// <param name="copies">The complete copies of the latest activation.</param>
+    /// <param name="minSize">The pool's min_size.</param>
+    /// <param name="applied">The newest write that any shard is known to have applied.</param>
+    /// <param name="lastAcknowledged">The newest write that can have been acknowledged, or null if unknown.</param>
     private static Eversion FindNewestWriteToKeep(
-        List<(PeerId Osd, PgInfo Info)> current,
+        List<(PeerId Osd, PgInfo Info)> copies,
         int minSize,
         Eversion applied,
         Eversion? lastAcknowledged
     )
     {
+        // A write that min_size shards have is as durable as one that a degraded PG acknowledges, and keeping it has
+        // the same result as if the other shards had started later.
         Eversion kept = Eversion.Zero;
-        foreach ((_, PgInfo info) in current)
+        foreach ((_, PgInfo info) in copies)
         {
-            if (info.LastUpdate > kept && CountIndependentShards(current, info.LastUpdate) >= minSize)
+            if (info.LastUpdate > kept && CountIndependentShards(copies, info.LastUpdate) >= minSize)
             {
                 kept = info.LastUpdate;
             }
         }
 
+        // The object of such a write has less redundancy until the other shards are recovered, so the write is kept
+        // only if it may have been acknowledged.
         if (lastAcknowledged is { } limit && limit < kept)
         {
             kept = limit;
         }
 
-        if (applied > kept && current.Exists(c => c.Info.LastUpdate >= applied))
+        // An applied write cannot be discarded, so it is kept if any of these logs has it.
+        if (applied > kept && copies.Exists(c => c.Info.LastUpdate >= applied))
         {
             return applied;
         }
@@ -212,6 +236,10 @@ internal static class ShardChoice
     }
 
     /// <summary>Gives a position an OSD of its own, and moves other positions to other OSDs if necessary.</summary>
+    /// <param name="candidates">For each position, its copies, best first.</param>
+    /// <param name="position">The position to fill. It equals the number of its shard.</param>
+    /// <param name="matched">The copy that each OSD has been chosen for so far. It is updated on success.</param>
+    /// <param name="tried">The OSDs that this search has visited, which keeps it from running in circles.</param>
     /// <returns>False if that is impossible.</returns>
     private static bool TryMatch(
         PeerId[][] candidates,
@@ -227,6 +255,7 @@ internal static class ShardChoice
                 continue;
             }
 
+            // If the OSD already serves another position, it is available only if that position can move elsewhere.
             if (matched.TryGetValue(copy.Osd, out PeerId occupant))
             {
                 bool hasMoved = TryMatch(candidates, occupant.Shard.Value, matched, tried);

@@ -47,20 +47,22 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
             return;
         }
 
+        // In a notify, CommittedThrough is the newest write that the sender has applied.
         if (notify.CommittedThrough.Value > _appliedElsewhere)
         {
             _appliedElsewhere = notify.CommittedThrough.Value;
         }
 
-        CommitPoint? reported = notify.LastCommitPoint;
-        if (reported is null)
+        // Only the commit point of the latest interval is kept.
+        CommitPoint? reportedCommitPoint = notify.LastCommitPoint;
+        if (reportedCommitPoint is null)
         {
             return;
         }
 
-        if (LastCommitPoint is null || reported.Value.Interval > LastCommitPoint.Value.Interval)
+        if (LastCommitPoint is null || reportedCommitPoint.Value.Interval > LastCommitPoint.Value.Interval)
         {
-            LastCommitPoint = reported;
+            LastCommitPoint = reportedCommitPoint;
         }
     }
 
@@ -118,7 +120,7 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
         if (hasApplied)
         {
             _appliedInInput = pg.InputSerial;
-            pg.Durability.Persist(transaction, null);
+            pg.Durability.Persist(transaction, callback: null);
             pg.WakeAt(pg.NowMs);
         }
 
@@ -136,7 +138,8 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
             AdvanceCommitted(message.CommittedThrough.Value);
         }
 
-        // A write applies the committed writes in its own transaction, and a lease request does not read any object.
+        // A replicated write applies the committed writes in its own transaction, and a lease request does not read any
+        // object, so neither needs them to be applied first.
         if (message is RepOp or LeaseRequest)
         {
             return false;
@@ -149,20 +152,10 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
             hasApplied = pending.Commit(transaction, Committed.Value, isScanning: message is BackfillScan);
         }
 
-        // A stray, or a backfill target whose log does not reach back to a write, learns that the write is committed
-        // only from a request for its version.
-        if (message is ShardRead read)
-        {
-            hasApplied |= CommitRequestedVersion(transaction, read.State.HeadId, read.Version);
-        }
-        else if (message is Pull pull)
-        {
-            hasApplied |= CommitRequestedVersion(transaction, pull.Object, pull.Version);
-        }
-
+        hasApplied |= CommitVersionRequestedBy(transaction, message);
         if (hasApplied)
         {
-            pg.Durability.Persist(transaction, null);
+            pg.Durability.Persist(transaction, callback: null);
         }
 
         return hasApplied;
@@ -177,6 +170,26 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
         }
 
         return Committed.Value;
+    }
+
+    /// <summary>
+    /// Applies the pending write whose version a read or a pull asks for. A stray, or a backfill target whose log does
+    /// not reach back to a write, learns only from such a request that the write is committed.
+    /// </summary>
+    /// <returns>Whether a write was applied.</returns>
+    private bool CommitVersionRequestedBy(StoreTransaction transaction, PgMessage message)
+    {
+        if (message is ShardRead read)
+        {
+            return CommitRequestedVersion(transaction, read.State.HeadId, read.Version);
+        }
+
+        if (message is Pull pull)
+        {
+            return CommitRequestedVersion(transaction, pull.Object, pull.Version);
+        }
+
+        return false;
     }
 
     private bool CommitRequestedVersion(StoreTransaction transaction, ObjectId id, Eversion requested) =>

@@ -124,12 +124,14 @@ internal sealed class ShardGather(
             }
             else if (pg.NowMs - read.SentAtMs >= pg.Options.ResendMs)
             {
+                // The request or its reply may have been lost.
                 read.SentAtMs = pg.NowMs;
                 backend.Reader.SendRead(read.Copy, read.Message, this);
             }
             else if (pg.NowMs < read.StartedAtMs + HedgeMs)
             {
-                // The shell keeps only the earliest request for a tick, so this one must be repeated.
+                // A tick is needed when the read may become slow. The shell keeps only the earliest request for a tick,
+                // so each tick must repeat this one.
                 pg.WakeAt(read.StartedAtMs + HedgeMs);
             }
         }
@@ -137,6 +139,9 @@ internal sealed class ShardGather(
         Advance();
     }
 
+    /// <summary>
+    /// Records a shard's data or its failure, and continues the gather. A late or duplicate reply is ignored.
+    /// </summary>
     public void OnReply(ShardReadReply reply)
     {
         if (IsDone)
@@ -187,9 +192,13 @@ internal sealed class ShardGather(
         candidates.Remove(copy);
     }
 
-    /// <summary>The reply's data is only borrowed, so it is either passed to the sink now or copied.</summary>
+    /// <summary>
+    /// Marks a read as answered. The reply's data is only borrowed, so it is either copied for later or passed to the
+    /// request's sink now.
+    /// </summary>
     private void RecordReply(Read read, ShardReadReply reply)
     {
+        // The data must be kept if it is part of the result, or is needed for decoding.
         if (request.Sink is null || read.IsForDecoding)
         {
             Memory<byte> data = request.Allocate(reply.Data.Length);
@@ -213,6 +222,7 @@ internal sealed class ShardGather(
     /// <summary>Ends the gather if the replies suffice or no longer can, and asks further shards if needed.</summary>
     private void Advance()
     {
+        // If every wanted shard has answered its direct read, nothing needs to be decoded.
         List<Read> direct = _reads.FindAll(static r => !r.IsForDecoding);
         int directReplies = direct.Count(static r => r.Reply is not null);
         if (directReplies == _wantedShards.Length)
@@ -221,16 +231,15 @@ internal sealed class ShardGather(
             return;
         }
 
-        List<Read> sources = _reads
-            .Where(static r => r.IsForDecoding && r.Reply is not null)
-            .DistinctBy(static r => r.Shard)
-            .ToList();
+        // Otherwise any k different shards suffice to decode the wanted ones.
+        List<Read> sources = ListAnsweredReadsForDecoding();
         if (sources.Count >= backend.DataShards)
         {
             Complete(sources[..backend.DataShards]);
             return;
         }
 
+        // A wanted shard has no direct read if its copy is missing or has failed. Only decoding can then provide it.
         bool mustDecode = direct.Count < _wantedShards.Length;
         if (mustDecode && !backend.Locator.HasEnoughShards(candidates))
         {
@@ -245,6 +254,10 @@ internal sealed class ShardGather(
         }
     }
 
+    /// <summary>Lists the reads for decoding that have a reply, at most one for each shard.</summary>
+    private List<Read> ListAnsweredReadsForDecoding() =>
+        _reads.Where(static r => r.IsForDecoding && r.Reply is not null).DistinctBy(static r => r.Shard).ToList();
+
     private bool IsSlow(Read read)
     {
         long limitMs = request.IsRecovery ? HedgeMs * RecoveryHedgeFactor : HedgeMs;
@@ -254,20 +267,17 @@ internal sealed class ShardGather(
     /// <summary>Sends reads for decoding until k different shards are covered, or no candidate is left.</summary>
     private void RequestForDecoding()
     {
+        // Decoding needs the same offsets from every shard, so the first call merges the requested ranges into one list
+        // for all of these reads.
         if (_phase == Phase.ReadingDirectly)
         {
             _phase = Phase.ReadingForDecoding;
             _decodedRanges = ByteRange.Merge(request.Ranges.Select(static r => r.Range));
         }
 
-        // Slow copies come last. Among the others, strays come last, and the wanted shards come first.
-        List<PeerId> ranked = candidates
-            .OrderBy(HasSlowRead)
-            .ThenBy(IsStray)
-            .ThenByDescending(copy => _wantedShards.Contains(copy.Shard.Value))
-            .ToList();
-        foreach (PeerId copy in ranked)
+        foreach (PeerId copy in RankCandidates())
         {
+            // A shard is covered if it has a read for decoding that is not slow, so each read that is sent adds one.
             int coveredShards = Enumerable.Range(0, pg.Pool.Size).Count(IsCovered);
             if (coveredShards >= backend.DataShards)
             {
@@ -281,6 +291,19 @@ internal sealed class ShardGather(
         }
     }
 
+    /// <summary>
+    /// Lists the candidates, best first. Slow copies come last. Among the others, strays come last, and the wanted
+    /// shards come first.
+    /// </summary>
+    private List<PeerId> RankCandidates()
+    {
+        return candidates
+            .OrderBy(HasSlowRead)
+            .ThenBy(IsStray)
+            .ThenByDescending(copy => _wantedShards.Contains(copy.Shard.Value))
+            .ToList();
+    }
+
     private bool IsStray(PeerId copy) => copy != pg.Whoami && !pg.Replicas.Contains(copy);
 
     private bool HasSlowRead(PeerId copy) => _reads.Exists(r => r.Copy == copy && IsSlow(r));
@@ -290,6 +313,7 @@ internal sealed class ShardGather(
     /// <summary>Whether the shard has a read for decoding that is answered or not yet slow.</summary>
     private bool IsCovered(int shard) => _reads.Exists(r => r.IsForDecoding && r.Shard == shard && !IsSlow(r));
 
+    /// <summary>Asks a copy for ranges of its shard, and schedules the tick that checks whether it is slow.</summary>
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
         ulong sequence = backend.Reader.NextSequence();
@@ -315,6 +339,7 @@ internal sealed class ShardGather(
     /// <summary>Builds the result from answered reads: either all direct ones, or k reads for decoding.</summary>
     private void Complete(List<Read> reads)
     {
+        // Wanted shards that were not read are decoded from the others, unless the request only lists extents.
         List<ShardData> shards = reads.ConvertAll(static r => new ShardData(r.Shard, r.Ranges, r.Reply!.Data));
         int[] absentShards = Array.FindAll(_wantedShards, shard => !reads.Exists(r => r.Shard == shard));
         if (absentShards.Length > 0 && request.Ranges.Count > 0)
@@ -322,6 +347,7 @@ internal sealed class ShardGather(
             AddDecodedShards(shards, absentShards);
         }
 
+        // The data goes into the result, unless the request has a sink for it.
         ReadOnlyMemory<byte>[] data = [];
         if (request.Sink is null)
         {

@@ -36,6 +36,7 @@ internal sealed class ShardLocator(PgCore pg)
     /// <summary>Lists the copies that have or might have a version, best first.</summary>
     public List<PeerId> FindCopies(ObjectId id, Eversion version)
     {
+        // The best copies are those that take part in writes: this one and the replicas.
         List<PeerId> copies = pg.Missing.Contains(id) ? [] : [pg.Whoami];
         copies.AddRange(pg.Replicas.Where(copy => pg.Peers[copy].HasObject(id, version)));
 
@@ -45,6 +46,7 @@ internal sealed class ShardLocator(PgCore pg)
             return copies;
         }
 
+        // Next come the strays that are known to have the version.
         foreach (Peer peer in pg.Peers.All)
         {
             if (!copies.Contains(peer.Id) && peer.HasObject(id, version))
@@ -53,6 +55,7 @@ internal sealed class ShardLocator(PgCore pg)
             }
         }
 
+        // Last come the peers whose log does not show whether they have it.
         foreach (Peer peer in pg.Peers.All)
         {
             if (pg.MissingLocator.MightHaveObject(peer, id, version))

@@ -29,19 +29,22 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         }
 
         ObjectStat head = states[^1].Stat;
-        int index = from.Snapshot == 0 ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == from.Snapshot);
-        if (index < 0 || head.Version != version || pg.Missing.Contains(id))
+        bool isAtOldestState = from.Snapshot == 0;
+        int index = isAtOldestState ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == from.Snapshot);
+        bool hasRequestedState = index >= 0 && head.Version == version && !pg.Missing.Contains(id);
+        if (!hasRequestedState)
         {
             return null;
         }
 
+        // A delta is the only chunk of its transfer, so it is an option only at the start.
         DataRange[]? delta = from == TransferCursor.Start ? FindDelta(id, head, since) : null;
         if (delta is null)
         {
             return OutlineChunk(id, states, index, from);
         }
 
-        Push outline = CreateEmptyOutline(id, head, states[^1], from, next: null);
+        Push outline = CreateEmptyOutline(id, head, state: states[^1], from, next: null);
         return outline with { Since = since, Extents = delta, Xattrs = pg.Catalog.GetXattrs(pg.Id, id) };
     }
 
@@ -52,40 +55,53 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     private Push OutlineChunk(ObjectId id, (ObjectId Id, ObjectStat Stat)[] states, int index, TransferCursor from)
     {
         ObjectStat head = states[^1].Stat;
-        (ObjectId stateId, ObjectStat stat) = states[index];
+        ObjectId stateId = states[index].Id;
 
-        // A clone is built on the previous one, whose shards may be longer.
-        ulong previousSize = index > 0 ? states[index - 1].Stat.Size : 0;
-        ulong longestShard = backend.Layout.GetShardBytes(0, Math.Max(stat.Size, previousSize));
-        ulong dataEnd = Math.Min(stat.Size, longestShard);
+        ulong dataEnd = FindEndOfShardData(states, index);
         ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
         ulong chunkEnd = Math.Min(dataEnd, from.DataOffset + maxChunkBytes);
         DataRange[] extents = chunkEnd > from.DataOffset ? [new DataRange(from.DataOffset, chunkEnd)] : [];
 
-        Entries? unchanged = head.HasSnapshotHistory ? null : [];
+        // A push with snapshot history overwrites the previous clone. An empty list would clear its xattrs or omap,
+        // whereas null leaves them unchanged.
+        Entries? noEntries = head.HasSnapshotHistory ? null : [];
         bool isFirstChunk = from.DataOffset == 0 && !from.DataDone;
-        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : unchanged;
+        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : noEntries;
 
+        // The next chunk continues this state's data, or else its omap, or else starts the next state. After the last
+        // state, there is none.
         TransferCursor afterData = new(chunkEnd, DataDone: chunkEnd == dataEnd, from.OmapAfter)
         {
             Snapshot = head.HasSnapshotHistory ? stateId.Snapshot : 0,
         };
         TransferCursor? next = afterData;
-        Entries? omap = unchanged;
+        Entries? omap = noEntries;
         if (afterData.DataDone)
         {
-            OmapBatch batch = OmapBatch.Read(pg, stateId, null, xattrs, afterData);
+            OmapBatch batch = OmapBatch.Read(pg, stateId, changedKeys: null, xattrs, afterData);
             omap = batch.Entries;
             next = batch.Next;
         }
 
-        if (next is null && index + 1 < states.Length)
+        bool isStateComplete = next is null;
+        if (isStateComplete && index + 1 < states.Length)
         {
             next = TransferCursor.Start with { Snapshot = states[index + 1].Id.Snapshot };
         }
 
         Push outline = CreateEmptyOutline(id, head, states[index], from, next);
         return outline with { Extents = extents, Xattrs = xattrs, Omap = omap };
+    }
+
+    /// <summary>Returns the offset up to which a shard of the clone or head at an index must be rebuilt.</summary>
+    private ulong FindEndOfShardData((ObjectId Id, ObjectStat Stat)[] states, int index)
+    {
+        ulong size = states[index].Stat.Size;
+
+        // A clone is built on the previous one, whose shards may be longer. No shard is longer than the first.
+        ulong previousSize = index > 0 ? states[index - 1].Stat.Size : 0;
+        ulong longestShard = backend.Layout.GetShardBytes(shard: 0, Math.Max(size, previousSize));
+        return Math.Min(size, longestShard);
     }
 
     /// <summary>Creates a push that describes a clone or head, but has no extents, xattrs or omap yet.</summary>
@@ -131,11 +147,14 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     {
         bool needsEverything = since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, head, since);
         ObjectChanges changes = needsEverything ? ObjectChanges.All : pg.Log.GetChangesBetween(id, since, head.Version);
+
+        // Unknown changes count as changes to everything, including the omap, so they are ruled out here too.
         if (changes.HasOmap)
         {
             return null;
         }
 
+        // The object may have been truncated after a write, so the ranges are clipped to its present size.
         DataRange[] ranges = changes
             .Data.Where(r => r.From < head.Size)
             .Select(r => r with { To = Math.Min(r.To, head.Size) })
@@ -145,7 +164,8 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             return null;
         }
 
-        long shardBytes = (long)backend.Layout.GetShardBytes(0, head.Size);
+        // The delta must fit in one chunk, and must not be larger than the entire shard.
+        long shardBytes = (long)backend.Layout.GetShardBytes(shard: 0, head.Size);
         long maxBytes = Math.Min(pg.Options.RecoveryChunkBytes / 2, shardBytes);
         long changedBytes = ranges.Sum(static r => (long)r.Length);
         return changedBytes > maxBytes ? null : ranges;

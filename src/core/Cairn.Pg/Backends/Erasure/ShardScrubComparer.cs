@@ -11,27 +11,33 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </summary>
 internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
 {
-    /// <inheritdoc cref="PoolBackend.FindInconsistency"/>
+    /// <summary>Finds the shards of an object that have wrong metadata or wrong data.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="copies">The scrub entry of each copy that has the object.</param>
+    /// <param name="all">All copies that were scrubbed, including any that lack the object.</param>
+    /// <returns>The inconsistency, or null if there is none.</returns>
     public InconsistentObject? FindInconsistency(
         ObjectId id,
         SortedDictionary<PeerId, ScrubEntry> copies,
         IEnumerable<PeerId> all
     )
     {
+        // Without the signature of their data, the entries must be identical, like those of replicas.
         SortedDictionary<PeerId, ScrubEntry> metadata = [];
         foreach ((PeerId copy, ScrubEntry entry) in copies)
         {
             metadata.Add(copy, entry with { Signature = null });
         }
 
-        InconsistentObject? inMetadata = ScrubMapComparer.CompareCopies(id, pg.Whoami, metadata, all);
-        var errors = inMetadata?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
+        InconsistentObject? metadataMismatch = ScrubMapComparer.CompareCopies(id, pg.Whoami, metadata, all);
+        var errors = metadataMismatch?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
 
-        List<PeerId> good = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
-        foreach (PeerId suspect in FindDataMismatches(good, copies))
+        // The data is checked only among the shards whose metadata is right.
+        List<PeerId> goodShards = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
+        foreach (PeerId suspect in FindDataMismatches(goodShards, copies))
         {
             errors = errors.Add(suspect, ScrubErrors.DataMismatch);
-            good.Remove(suspect);
+            goodShards.Remove(suspect);
         }
 
         if (errors.IsEmpty)
@@ -39,11 +45,11 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
             return null;
         }
 
-        // The primary must not break a tie. Rebuilt shards get their attributes from it, so its damage is the most
-        // likely to spread.
-        bool canRepair = backend.Locator.HasEnoughShards(good) && !ScrubMapComparer.IsTied(metadata.Values);
-        PeerId? authority = canRepair ? good[0] : (PeerId?)null;
-        Eversion version = inMetadata?.Version ?? copies.First().Value.Version;
+        // A repair needs k good shards and a clear majority for the metadata. The primary must not break a tie: rebuilt
+        // shards get their attributes from it, so its damage is the most likely to spread.
+        bool canRepair = backend.Locator.HasEnoughShards(goodShards) && !ScrubMapComparer.IsTied(metadata.Values);
+        PeerId? authority = canRepair ? goodShards[0] : (PeerId?)null;
+        Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
         return new InconsistentObject(id, authority, version, errors);
     }
 

@@ -123,6 +123,7 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
         }
     }
 
+    /// <summary>Ends a request, and sends its data or its error to the requester, which may be this shard.</summary>
     private void Reply(LocalRead read, ReadOnlyMemory<byte> lastRangeData)
     {
         ulong sequence = read.Request.Sequence;
@@ -130,8 +131,10 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
         _running.Remove(sequence);
 
         ReadOnlyMemory<byte> data = default;
-        if (read.Error.Length == 0)
+        bool hasSucceeded = read.Error.Length == 0;
+        if (hasSucceeded)
         {
+            // Several ranges have been joined in one buffer. A single range is sent without a copy.
             data = read.JoinedData is null ? lastRangeData : read.JoinedData;
         }
 

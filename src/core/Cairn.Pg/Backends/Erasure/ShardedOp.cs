@@ -131,14 +131,17 @@ internal sealed class ShardedOp : IGatherObserver
         bool needsExtents = _unanswered.Count > 0;
         if (needsExtents || outcome.NeedsData || changes.IsEmpty)
         {
+            // The execution was incomplete or has changed nothing, so there is no write to plan.
             _plan = null;
             _oldData = null;
         }
         else
         {
+            // An existing plan is kept, because the old data has been gathered for it.
             _plan ??= CreatePlan(changes);
         }
 
+        // NeedsMemory stays true only if the shell refuses to reserve these bytes.
         _awaitedBytes = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
         if (NeedsMemory)
         {
@@ -308,6 +311,10 @@ internal sealed class ShardedOp : IGatherObserver
         return [.. ByteRange.Merge(objectRanges).Select(static r => new StoredRange(r.From, r.To - r.From))];
     }
 
+    /// <summary>
+    /// Builds one shard's transaction from the operation's changes. It keeps the changes to metadata, and replaces
+    /// those to the object's data with the shard's own writes.
+    /// </summary>
     private StoreTransaction BuildShardTransaction(StoreTransaction changes, DataChanges data, List<RangeWrite> writes)
     {
         StoreTransaction transaction = new();
@@ -331,6 +338,9 @@ internal sealed class ShardedOp : IGatherObserver
         return transaction;
     }
 
+    /// <summary>
+    /// Adds a shard's writes to its transaction, and then sets the size. A write without bytes zeroes its range.
+    /// </summary>
     private void AddShardWrites(StoreTransaction transaction, DataChanges data, List<RangeWrite> writes)
     {
         bool writesBeyondSize = false;
@@ -349,7 +359,8 @@ internal sealed class ShardedOp : IGatherObserver
             writesBeyondSize |= range.To > data.NewSize;
         }
 
-        // Every shard records the size of the whole object.
+        // Every shard records the size of the whole object. It must be set if it has changed, or if a write has
+        // extended the shard beyond it.
         if (data.NewSize != data.OldSize || writesBeyondSize)
         {
             transaction.Add(new TruncateData(_id, data.NewSize));
@@ -365,6 +376,10 @@ internal sealed class ShardedOp : IGatherObserver
         bool IsAvailable(int shard) => copies.Exists(copy => copy.Shard.Value == shard);
     }
 
+    /// <summary>
+    /// Replays an operation's changes to find the object's new size and the ranges of its data that are overwritten. A
+    /// write without bytes stands for zeroes.
+    /// </summary>
     private DataChanges ListDataChanges(StoreTransaction changes)
     {
         ulong oldSize = Head?.Size ?? 0;
@@ -397,6 +412,7 @@ internal sealed class ShardedOp : IGatherObserver
 
             if (size == 0)
             {
+                // The object is empty at this point, so neither its old data nor the earlier writes matter.
                 oldSize = 0;
                 writes.Clear();
             }
