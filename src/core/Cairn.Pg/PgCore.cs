@@ -32,6 +32,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
 {
     private PeeringState _state;
 
+    /// <summary>Creates the PG's components, each after those that it depends on.</summary>
     /// <param name="isStored">Whether the PG is being loaded from the store.</param>
     public PgCore(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored, bool isStored = false)
         : base(id, environment, tracker, stored)

@@ -31,10 +31,10 @@ public sealed class PlacementGroup
     /// <summary>
     /// Whether the start of the current interval was requested. Peering may still be waiting for the store.
     /// </summary>
-    private bool _intervalStarting;
+    private bool _isIntervalStartRequested;
 
     /// <summary>Whether peering has begun in the current interval.</summary>
-    private bool _intervalStarted;
+    private bool _hasPeeringBegun;
 
     /// <summary>
     /// The newest map if it does not contain the PG's pool, or else null. The core never receives such a map.
@@ -118,7 +118,10 @@ public sealed class PlacementGroup
     )
     {
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
-        if (history.SameIntervalSince > Epoch.None && history.SameIntervalSince <= map.Epoch)
+
+        // The tracker assumes that the interval begins with this map, unless the history knows its real start.
+        bool knowsIntervalStart = history.SameIntervalSince > Epoch.None && history.SameIntervalSince <= map.Epoch;
+        if (knowsIntervalStart)
         {
             tracker.Restore(history);
         }
@@ -269,6 +272,7 @@ public sealed class PlacementGroup
         return _mapWithoutPool is null || input is MapAdvanced or ActMap;
     }
 
+    /// <summary>Passes an input to the component that handles it.</summary>
     private void Dispatch(PgInput input)
     {
         switch (input)
@@ -278,7 +282,7 @@ public sealed class PlacementGroup
                 break;
             case MessageReceived received:
                 var sender = new PeerId(received.From, received.Message.FromShard);
-                _core.Router.OnMessage(sender, received.Message, canAct: _intervalStarted);
+                _core.Router.OnMessage(sender, received.Message, canAct: _hasPeeringBegun);
                 break;
             case Persisted persisted:
                 _core.Durability.OnPersisted(persisted.Token);
@@ -315,6 +319,7 @@ public sealed class PlacementGroup
         }
     }
 
+    /// <summary>Passes a granted or revoked reservation to the component that requested it.</summary>
     private void OnReservation(PgInput input)
     {
         switch (input)
@@ -342,11 +347,17 @@ public sealed class PlacementGroup
         }
     }
 
+    /// <summary>
+    /// Moves to the next epoch, and ends the current interval if that epoch changes it. The next interval does not
+    /// start until <see cref="ActMap"/>.
+    /// </summary>
     private void OnMapAdvanced(OsdMap map)
     {
         Invariant.Require(map.Epoch == Map.Epoch.Next, $"pg {Id} must receive every epoch in order");
         if (!map.Pools.ContainsKey(Id.Pool))
         {
+            // The core cannot use a map without its pool. The next ActMap decides whether the PG is removed or
+            // orphaned.
             _mapWithoutPool = map;
             return;
         }
@@ -355,15 +366,15 @@ public sealed class PlacementGroup
         IsOrphan = false;
 
         uint oldPgNum = _core.Pool.PgNum;
-        PastInterval? ended = _core.Tracker.Advance(map, _core.History.LastEpochClean);
-        if (ended is null)
+        PastInterval? endedInterval = _core.Tracker.Advance(map, _core.History.LastEpochClean);
+        if (endedInterval is null)
         {
             return;
         }
 
-        _core.EndInterval(ended);
-        _intervalStarting = false;
-        _intervalStarted = false;
+        _core.EndInterval(endedInterval);
+        _isIntervalStartRequested = false;
+        _hasPeeringBegun = false;
         SplitIfNeeded(oldPgNum);
     }
 
@@ -383,6 +394,7 @@ public sealed class PlacementGroup
         _core.Effects.Add(new PgsSplit(children));
     }
 
+    /// <summary>Acts on the newest map: continues the current interval, or starts a new one.</summary>
     private void OnActMap()
     {
         if (_mapWithoutPool is not null)
@@ -391,23 +403,24 @@ public sealed class PlacementGroup
             return;
         }
 
-        if (_intervalStarted)
+        if (_hasPeeringBegun)
         {
             _core.Peers.RemoveStale(Map);
             _core.State.OnActMap();
             _core.SaveIfStale();
             ResumeWaitingWork();
         }
-        else if (!_intervalStarting)
+        else if (!_isIntervalStartRequested)
         {
-            _intervalStarting = true;
+            // Peering may have to wait for the store, and further maps must not start the interval again meanwhile.
+            _isIntervalStartRequested = true;
             _core.StartInterval(OnIntervalStarted);
         }
     }
 
     private void OnIntervalStarted()
     {
-        _intervalStarted = true;
+        _hasPeeringBegun = true;
         ResumeWaitingWork();
     }
 
@@ -449,7 +462,7 @@ public sealed class PlacementGroup
 
     private void OnTick()
     {
-        if (!_intervalStarted)
+        if (!_hasPeeringBegun)
         {
             return;
         }

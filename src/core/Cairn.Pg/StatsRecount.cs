@@ -30,10 +30,12 @@ internal sealed class StatsRecount(PgContext pg)
 
     /// <summary>Counts one batch, and after the last one replaces the PG's counts.</summary>
     /// <param name="unapplied">All writes that are not visible in the catalog.</param>
-    /// <returns><see cref="IsDone"/>.</returns>
+    /// <returns>True if the recount is done.</returns>
     public bool Step(IEnumerable<InFlightWrite> unapplied)
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _lastCounted, BatchSize);
+
+        // The catalog does not show the unapplied writes yet, so their effect on this batch is added separately.
         foreach (InFlightWrite write in unapplied)
         {
             if (IsInRangeOfBatch(write.Entry.Object, batch))
@@ -45,7 +47,9 @@ internal sealed class StatsRecount(PgContext pg)
 
         _objects += batch.Count(static o => !o.Stat.IsWhiteout);
         _bytes += batch.Sum(static o => (long)o.Stat.Size);
-        if (batch.Count == BatchSize)
+
+        bool mayHaveMoreObjects = batch.Count == BatchSize;
+        if (mayHaveMoreObjects)
         {
             _lastCounted = batch[^1].Id;
             return false;

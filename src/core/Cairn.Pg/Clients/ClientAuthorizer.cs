@@ -15,6 +15,9 @@ namespace Cairn.Pg.Clients;
 /// </summary>
 public static class ClientAuthorizer
 {
+    /// <summary>
+    /// Checks the blocklist, the client's certificate, its capabilities and the fences, in that order.
+    /// </summary>
     /// <returns>The error reply, or null if the operation is allowed.</returns>
     public static OsdOpReply? Authorize(OsdMap map, ClientPermissions client, OsdOp op)
     {
@@ -75,7 +78,8 @@ public static class ClientAuthorizer
     /// </remarks>
     private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op)
     {
-        if (client.Entity.StartsWith("mon.", StringComparison.Ordinal))
+        bool isMonitor = client.Entity.StartsWith("mon.", StringComparison.Ordinal);
+        if (isMonitor)
         {
             return false;
         }
@@ -90,11 +94,13 @@ public static class ClientAuthorizer
             return true;
         }
 
+        // There are no fences until the monitors own the volume catalog. Until then, the name is not reserved.
         if (map.VolumeFences is null)
         {
             return false;
         }
 
+        // A similar name without a special meaning shows whether the client may write ordinary objects in this pool.
         string ordinaryName = VolumeDirectory.ObjectName + "~";
         bool mayWriteOrdinaryObjects = client.GetCaps(map).Allows(Access.Write, pool.Name, "", ordinaryName);
         return !mayWriteOrdinaryObjects || SetsVolumeRecord(op);
@@ -188,13 +194,15 @@ public static class ClientAuthorizer
         ulong snapshot = op.Object?.Snapshot ?? ObjectId.Head;
         if (snapshot != ObjectId.Head)
         {
+            // The ID 0 is not a snapshot, and would find the publication of the volume itself.
             return needed == Access.Read && snapshot != 0 && state.FindPublication(entity, snapshot) is not null;
         }
 
         // A rollback is not allowed, because it would reveal the data of a snapshot.
         if (needed != Access.Read)
         {
-            return state.FindPublication(entity) is { ReadOnly: false } && !HasRollback(op);
+            bool isPublishedWritable = state.FindPublication(entity) is { ReadOnly: false };
+            return isPublishedWritable && !HasRollback(op);
         }
 
         // A PG operation reveals only which objects exist, so the publication of any snapshot allows it.

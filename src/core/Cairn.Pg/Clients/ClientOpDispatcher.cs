@@ -67,6 +67,8 @@ internal sealed class ClientOpDispatcher
         _coordinator = coordinator;
 
         _replies = new OpReplySender(pg, writeReplicator);
+
+        // The clock of locks and watches is the interval's first epoch together with the primary's monotonic time.
         _objectLeases = new LeaseTable(
             clock: () => new Eversion(pg.Interval.Since, (ulong)pg.NowMs),
             pg.Environment.LeaseBudget
@@ -145,17 +147,7 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     public void EndInterval()
     {
-        // The operations that were already waiting for the PG go last, because they arrived last. During a cluster
-        // pause, for example, earlier operations are still running.
-        _waitingForActive =
-        [
-            .. _requeued,
-            .. _locks.All.Select(static entry => entry.Value.Exclusive).OfType<WaitingOp>(),
-            .. _reads.TakeInProgressReads(),
-            .. _locks.All.SelectMany(static entry => entry.Value.Waiting),
-            .. _reads.TakePendingListOps(),
-            .. _waitingForActive,
-        ];
+        _waitingForActive = CollectUnfinishedOps();
 
         _requeued.Clear();
         _reads.ClearLeaseWaiters();
@@ -269,6 +261,7 @@ internal sealed class ClientOpDispatcher
             return false;
         }
 
+        // The operation must see the object's last write, which the catalog shows only from the next input on.
         if (_locks.TryDeferUntilWriteVisible(id, lockState))
         {
             return false;
@@ -277,8 +270,8 @@ internal sealed class ClientOpDispatcher
         if (NeedsRecovery(op, id))
         {
             // A write that will be rejected does not need its object to be recovered, especially not to a full OSD.
-            bool willBeRejected = op.IsWrite && _space.Check(op, id) is not null;
-            if (!willBeRejected)
+            bool willBeRejectedAsFull = op.IsWrite && _space.Check(op, id) is not null;
+            if (!willBeRejectedAsFull)
             {
                 _recovery.PrioritizeObject(id);
                 return false;
@@ -294,6 +287,23 @@ internal sealed class ClientOpDispatcher
     }
 
     private static bool SupportsBackoff(WaitingOp op) => op.Op.Backoff > 0;
+
+    /// <summary>
+    /// Returns every operation that must start over, and takes the reads and listings among them from their handler.
+    /// </summary>
+    private List<WaitingOp> CollectUnfinishedOps()
+    {
+        List<WaitingOp> ops = [.. _requeued];
+        ops.AddRange(_locks.All.Select(static entry => entry.Value.Exclusive).OfType<WaitingOp>());
+        ops.AddRange(_reads.TakeInProgressReads());
+        ops.AddRange(_locks.All.SelectMany(static entry => entry.Value.Waiting));
+        ops.AddRange(_reads.TakePendingListOps());
+
+        // The operations that were already waiting for the PG go last, because they arrived last. During a cluster
+        // pause, for example, earlier operations are still running.
+        ops.AddRange(_waitingForActive);
+        return ops;
+    }
 
     private List<WaitingOp> TakeWaitingOps()
     {

@@ -40,7 +40,10 @@ internal sealed class ClientReadHandler(
     /// Executes a read of an object. If the read needs data, it is executed again when that data has arrived.
     /// </summary>
     /// <param name="fetched">The data that a previous execution requested, or null.</param>
-    /// <returns>False if the operation must wait.</returns>
+    /// <returns>
+    /// False if the operation must stay in its object's queue until the read lease is valid. True if it has been
+    /// answered or is now running.
+    /// </returns>
     [Borrows(Until.RequestEnds)]
     public bool TryRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -49,7 +52,9 @@ internal sealed class ClientReadHandler(
             return true;
         }
 
-        if (fetched is null)
+        // A read that has fetched its data already passed the lease check when it started.
+        bool needsLease = fetched is null;
+        if (needsLease)
         {
             lease.RenewIfNeeded();
             if (!lease.IsReadable)
@@ -65,25 +70,16 @@ internal sealed class ClientReadHandler(
         }
 
         ObjectId target = FindObjectToRead(op.Op.Object!, id);
-        IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
-        OpOutcome outcome = executor.Execute(
-            target,
-            op.Op.Steps,
-            Eversion.Zero,
-            nowUnixMs: 0,
-            _emptyTransaction,
-            fetched,
-            caller: op.Caller,
-            extentCatalog: extentCatalog
-        );
-
+        OpOutcome outcome = Execute(op, id, target, fetched);
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
+            // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
             uint failuresBeforeRead = BeginRead(op, lockState);
             pg.Backend.Gather(op, error => OnFetched(op, id, lockState, failuresBeforeRead, error, fetched));
         }
         else if (outcome.NeedsData)
         {
+            // The execution has only determined which of the object's data must be read.
             uint failuresBeforeRead = BeginRead(op, lockState);
             fetcher.Fetch(op, target, outcome, (error, data) =>
                 OnFetched(op, id, lockState, failuresBeforeRead, error, data)
@@ -110,6 +106,9 @@ internal sealed class ClientReadHandler(
         }
 
         lease.RenewIfNeeded();
+
+        // A waiting listing comes through here again. It waits only for the writes that were logged before its first
+        // attempt.
         op.LogHeadAtArrival ??= pg.Log.Head;
         if (!lease.IsReadable || HasUncommittedWritesUpTo(op.LogHeadAtArrival.Value))
         {
@@ -123,7 +122,7 @@ internal sealed class ClientReadHandler(
         }
 
         StepResult[] results = [.. op.Op.Steps.Select(ExecuteListingStep)];
-        replies.Send(op, OpStatus.Ok, pg.Log.Head, results, "");
+        replies.Send(op, OpStatus.Ok, pg.Log.Head, results, message: "");
     }
 
     /// <summary>Retries the reads and listings that were waiting for the read lease.</summary>
@@ -153,6 +152,24 @@ internal sealed class ClientReadHandler(
     public IReadOnlyList<WaitingOp> TakeInProgressReads() => TakeAll(_inProgress);
 
     public IReadOnlyList<WaitingOp> TakePendingListOps() => TakeAll(_listingsWaiting);
+
+    /// <summary>Executes the operation's steps on the head or on one of its clones.</summary>
+    private OpOutcome Execute(WaitingOp op, ObjectId head, ObjectId target, FetchedData? fetched)
+    {
+        IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, head);
+
+        // A read changes nothing, so it needs neither a new version nor a modification time.
+        return executor.Execute(
+            target,
+            op.Op.Steps,
+            version: Eversion.Zero,
+            nowUnixMs: 0,
+            _emptyTransaction,
+            fetched,
+            caller: op.Caller,
+            extentCatalog: extentCatalog
+        );
+    }
 
     /// <summary>
     /// Finds the clone that serves the requested snapshot. If the object has not changed since the snapshot, that is
@@ -220,6 +237,10 @@ internal sealed class ClientReadHandler(
         return lockState.LocalCopyFailures;
     }
 
+    /// <summary>
+    /// Continues a read whose fetch has ended, with data or with an error, and then runs the operations that were
+    /// waiting for its range.
+    /// </summary>
     private void OnFetched(
         WaitingOp op,
         ObjectId id,
@@ -232,9 +253,10 @@ internal sealed class ClientReadHandler(
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
 
-        if (failuresBeforeRead != lockState.LocalCopyFailures)
+        bool wasCopyFoundCorruptMeanwhile = failuresBeforeRead != lockState.LocalCopyFailures;
+        if (wasCopyFoundCorruptMeanwhile)
         {
-            // The local copy was found to be corrupt during the read, so the read is retried with its replacement.
+            // The data may come from a partly replaced copy, so the read starts over.
             ObjectLockTable.RequeueAtFront(op, lockState);
         }
         else if (error is not null)
@@ -308,6 +330,7 @@ internal sealed class ClientReadHandler(
         };
     }
 
+    /// <summary>Finds a snapshot that a step reads or compares with, but that the current map does not have.</summary>
     /// <returns>Null if all snapshots that the step uses exist.</returns>
     private ulong? FindMissingSnapshot(long pool, SnapshotUse use)
     {

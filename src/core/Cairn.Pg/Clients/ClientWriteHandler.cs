@@ -45,7 +45,7 @@ internal sealed class ClientWriteHandler(
     /// that data has arrived.
     /// </summary>
     /// <param name="fetched">The data that a previous execution requested, or null.</param>
-    /// <returns>False if the operation must wait.</returns>
+    /// <returns>Always true: the operation has been answered or is now running, so it leaves the queue.</returns>
     [Borrows(Until.RequestEnds)]
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -64,9 +64,39 @@ internal sealed class ClientWriteHandler(
 
         Eversion version = writeReplicator.NextVersion;
         var changes = new StoreTransaction();
+        OpOutcome outcome = Execute(op, id, version, changes, fetched);
+        if (pg.Backend.NeedsGather(op, outcome, changes))
+        {
+            // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
+            lockState.Exclusive = op;
+            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, error, fetched));
+        }
+        else if (outcome.NeedsData)
+        {
+            // The execution has only determined which of the object's data must be read.
+            lockState.Exclusive = op;
+            fetcher.Fetch(op, id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
+        }
+        else
+        {
+            Submit(op, id, lockState, outcome, version, changes);
+        }
+
+        return true;
+    }
+
+    /// <summary>Executes the operation's steps. If they succeed, their changes are added to the transaction.</summary>
+    private OpOutcome Execute(
+        WaitingOp op,
+        ObjectId id,
+        Eversion version,
+        StoreTransaction changes,
+        FetchedData? fetched
+    )
+    {
         SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
         IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
-        OpOutcome outcome = executor.Execute(
+        return executor.Execute(
             id,
             op.Op.Steps,
             version,
@@ -77,23 +107,6 @@ internal sealed class ClientWriteHandler(
             op.Caller,
             extentCatalog
         );
-
-        if (pg.Backend.NeedsGather(op, outcome, changes))
-        {
-            lockState.Exclusive = op;
-            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, error, fetched));
-        }
-        else if (outcome.NeedsData)
-        {
-            lockState.Exclusive = op;
-            fetcher.Fetch(op, id, outcome, (error, data) => OnFetched(op, id, lockState, error, data));
-        }
-        else
-        {
-            Submit(op, id, lockState, outcome, version, changes);
-        }
-
-        return true;
     }
 
     /// <returns>True if the operation is a resend of a request that has already been logged.</returns>
@@ -108,9 +121,11 @@ internal sealed class ClientWriteHandler(
         return pg.Log.TryFindRequest(op.Id, out original);
     }
 
+    /// <summary>Checks whether a write that is not in the log must be rejected without being executed.</summary>
     /// <returns>Null if the write may be executed.</returns>
     private OpError? FindRejectionReason(WaitingOp op, ObjectId id)
     {
+        // The request may have been applied and then trimmed from the log, so executing it could apply it twice.
         if (op.InDoubtSinceMs is not null)
         {
             return OutcomeUnknownError;
@@ -150,6 +165,7 @@ internal sealed class ClientWriteHandler(
         StoreTransaction changes
     )
     {
+        // Only an erasure-coded pool has shards. There, even a write that frees space may have to store new parity.
         StoreTransaction[]? shards = pg.Backend.Encode(op, changes);
         if (space.IsOsdFull && WritesData(shards))
         {
@@ -159,19 +175,16 @@ internal sealed class ClientWriteHandler(
 
         // The last shard is a parity shard, which changes wherever any other shard does.
         StoreTransaction loggedChanges = shards is null ? changes : shards[^1];
-        LogEntryKind kind = GetEntryKind(outcome);
-        bool isModify = kind == LogEntryKind.Modify;
-        var entry = new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
-        {
-            Changes = isModify ? ObjectChanges.FromTransaction(loggedChanges) : ObjectChanges.All,
-            Results = LoggedResultCodec.TryEncode(outcome.Results),
-        };
+        LogEntry entry = CreateLogEntry(op, id, outcome, version, loggedChanges);
 
+        // An object's locks and watches end when it is removed.
         if (outcome.WasRemoved)
         {
             leases.EndAll(id);
         }
 
+        // Reads of the written range must wait until the write is committed.
+        bool isModify = entry.Kind == LogEntryKind.Modify;
         DataRange written = isModify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
         Eversion priorUserVersion = outcome.Before?.Version ?? Eversion.Zero;
         locks.RecordWrite(lockState, written, priorUserVersion);
@@ -183,6 +196,22 @@ internal sealed class ClientWriteHandler(
 
         counters.RecordWrite(changes.DataBytes);
         MarkWaitingResends(op, lockState);
+    }
+
+    private LogEntry CreateLogEntry(
+        WaitingOp op,
+        ObjectId id,
+        OpOutcome outcome,
+        Eversion version,
+        StoreTransaction changes
+    )
+    {
+        LogEntryKind kind = GetEntryKind(outcome);
+        return new LogEntry(kind, id, version, outcome.Prior, op.Id, pg.Now.UnixMs, outcome.Status)
+        {
+            Changes = kind == LogEntryKind.Modify ? ObjectChanges.FromTransaction(changes) : ObjectChanges.All,
+            Results = LoggedResultCodec.TryEncode(outcome.Results),
+        };
     }
 
     private static bool WritesData(StoreTransaction[]? shards) =>

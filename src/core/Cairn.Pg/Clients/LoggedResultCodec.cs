@@ -23,6 +23,8 @@ internal static class LoggedResultCodec
     /// <returns>Null if no step has a result, or if the results are too large.</returns>
     public static ByteString? TryEncode(IReadOnlyList<StepResult> results)
     {
+        // A lower bound on the size rules out large results before they are encoded. The exact size is checked at the
+        // end.
         if (!HasAnyResult(results) || results.Sum(GetMinEncodedBytes) > MaxBytes)
         {
             return null;
@@ -75,6 +77,7 @@ internal static class LoggedResultCodec
     private static long GetMinEncodedBytes(StepResult result) =>
         result.Data.Length + result.Values.Sum(static entry => 1L + entry.Key.Length + entry.Value.Length);
 
+    /// <summary>Writes one step's result: flags, data, key-value pairs, and the stat if there is one.</summary>
     private static void WriteResult(ByteWriter writer, StepResult result)
     {
         int statFlag = result.Stat is null ? 0 : HasStat;
@@ -97,6 +100,7 @@ internal static class LoggedResultCodec
         }
     }
 
+    /// <summary>Reads what <see cref="WriteResult"/> has written.</summary>
     private static StepResult ReadResult(ref ByteReader reader)
     {
         byte flags = reader.ReadByte();

@@ -80,12 +80,13 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
         }
     }
 
+    /// <summary>Rebuilds the reply to the original request from what the log has kept of it.</summary>
     private OsdOpReply CreateDuplicateReply(WaitingOp op, DupEntry original)
     {
         if (original.Status != OpStatus.Ok)
         {
             const string Message = "duplicate request; returning the original result";
-            return CreateReply(op, original.Status, Eversion.Zero, [], Message);
+            return CreateReply(op, original.Status, Eversion.Zero, results: [], Message);
         }
 
         if (original.Results is not null)

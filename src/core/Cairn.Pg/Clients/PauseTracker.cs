@@ -23,6 +23,9 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
     /// <summary>The number of the newest pause.</summary>
     public ulong Newest { get; private set; }
 
+    /// <summary>
+    /// Begins a pause of the step's namespaces. The reply's version is the pause's ID, with which the client ends it.
+    /// </summary>
     public void HandlePause(WaitingOp op, PauseOp step)
     {
         if (replies.TryReject(op))
@@ -30,10 +33,11 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
             return;
         }
 
+        // A resent request gets the ID of the pause that it has already begun.
         Pause? original = _active.Find(pause => pause.Request == op.Id);
         if (original is not null)
         {
-            replies.Send(op, OpStatus.Ok, original.Id, [StepResult.Done], "");
+            replies.Send(op, OpStatus.Ok, original.Id, [StepResult.Done], message: "");
             return;
         }
 
@@ -48,8 +52,9 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
         // The ID is unique: no other primary uses this epoch, and neither does this OSD after a restart.
         Newest++;
         var id = new Eversion(pg.Map.Epoch, Newest);
-        _active.Add(new Pause(id, op.Id, entity, [.. step.PausedNamespaces], pg.NowMs + PauseOp.TimeoutMs));
-        replies.Send(op, OpStatus.Ok, id, [StepResult.Done], "");
+        long untilMs = pg.NowMs + PauseOp.TimeoutMs;
+        _active.Add(new Pause(id, op.Id, entity, [.. step.PausedNamespaces], untilMs));
+        replies.Send(op, OpStatus.Ok, id, [StepResult.Done], message: "");
     }
 
     public void HandleResume(WaitingOp op, ResumeOp step)

@@ -73,8 +73,11 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         }
 
         Lease[] watches = [.. live.Leases.Where(static lease => lease.Kind == LeaseKind.Watch)];
-        long bytes =
-            LeaseBudget.LeaseBytes + notify.Payload.Length + (watches.Length * ObjectLimits.MaxNotifyReplyBytes);
+
+        // Until the notification is complete, its payload and the largest possible replies count against the sender's
+        // memory budget.
+        int maxReplyBytes = watches.Length * ObjectLimits.MaxNotifyReplyBytes;
+        long bytes = LeaseBudget.LeaseBytes + notify.Payload.Length + maxReplyBytes;
         if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(entity, bytes))
         {
             replies.SendError(op, OpStatus.TooLarge, $"{entity} has too many notifications in progress on this OSD");
@@ -92,6 +95,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
             Deliver(notification, id, watch);
         }
 
+        // Without watchers, there is no acknowledgement to wait for.
         if (watches.Length == 0)
         {
             Complete(notification);
@@ -281,14 +285,17 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
 
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications = [];
         ulong coveredSequence = CollectNotifications(watcher, poll, notifications);
+
+        // The client may have lost its access while the poll was waiting.
         if (replies.TryReject(op))
         {
             return;
         }
 
+        // The reply's version is the position from which the client's next poll continues.
         var version = new Eversion(pg.Interval.Since, coveredSequence);
         var result = new StepResult(OpStatus.Ok) { Values = notifications };
-        replies.Send(op, OpStatus.Ok, version, [result], "");
+        replies.Send(op, OpStatus.Ok, version, [result], message: "");
     }
 
     /// <summary>
@@ -308,7 +315,8 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         long bytes = 0;
         foreach ((ulong sequence, Notification notification) in watcher.Queue)
         {
-            if (sequence <= coveredSequence)
+            bool wasReceived = sequence <= coveredSequence;
+            if (wasReceived)
             {
                 continue;
             }
@@ -325,6 +333,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
             coveredSequence = sequence;
         }
 
+        // The reply has all remaining notifications, so it also covers the numbers that have left the queue.
         return watcher.Sequence;
     }
 

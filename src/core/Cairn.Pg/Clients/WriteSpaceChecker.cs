@@ -90,6 +90,7 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
 
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.IsWhiteout)
         {
+            // The object does not exist, so the operation needs space only if it creates the object.
             bool createsObject = step is WriteFullOp || steps.Any(static other => other is OmapSetOp);
             return !createsObject;
         }
@@ -97,10 +98,14 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         return step switch
         {
             TruncateOp truncate => truncate.Size <= stat.Size,
-            ZeroOp zero => !IsOsdFull || zero.Length >= MinReclaimBytes || zero.Offset + zero.Length >= stat.Size,
+            ZeroOp zero => !IsOsdFull || FreesSpace(zero, stat.Size),
             _ => true,
         };
     }
+
+    /// <summary>Whether the zeroed range is large enough to free a block, or reaches the end of the object.</summary>
+    private static bool FreesSpace(ZeroOp zero, ulong objectSize) =>
+        zero.Length >= MinReclaimBytes || zero.Offset + zero.Length >= objectSize;
 
     private bool IsMissingAnywhere(ObjectId id) =>
         pg.Missing.Contains(id) || pg.Replicas.Any(replica => pg.Peers[replica].Missing?.Contains(id) == true);
@@ -126,15 +131,19 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         IEnumerable<ObjectOp> replacingSteps = steps.Where(static step => step is OmapSetOp or OmapRemoveKeysOp);
         HashSet<string> uncountedKeys = [.. replacingSteps.SelectMany(static step => step.OmapKeys)];
 
+        IEnumerable<ObjectOp> stepsBeforeFirstWrite = steps.TakeWhile(static step => !step.IsWrite);
+
         long bytes = 0;
-        foreach (OmapCompareOp condition in steps.TakeWhile(static step => !step.IsWrite).OfType<OmapCompareOp>())
+        foreach (OmapCompareOp condition in stepsBeforeFirstWrite.OfType<OmapCompareOp>())
         {
+            // An absent key also compares as equal to an empty value, so that comparison proves nothing.
             bool provesValue = condition.Comparison == Comparison.Equal && !condition.Value.IsEmpty;
             if (!provesValue)
             {
                 continue;
             }
 
+            // Each key is counted once, even if several conditions compare it.
             if (uncountedKeys.Remove(condition.Key))
             {
                 bytes += condition.Key.Length + condition.PayloadBytes;

@@ -91,6 +91,7 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
     /// </summary>
     private PgInput? TakeNextInput(THost pg, OsdMap map)
     {
+        // The PG first receives the epochs that it has not seen, one at a time.
         if (pg.DeliveredEpoch < map.Epoch)
         {
             OsdMap? next = findMap(pg.DeliveredEpoch.Next);
@@ -108,6 +109,7 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
             return new StoreFullnessChanged(Fullness);
         }
 
+        // The PG receives ActMap once for the newest map, and only after this OSD has booted.
         if (pg.ActMapEpoch == map.Epoch || !CanAct)
         {
             return null;

@@ -37,6 +37,8 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
         }
 
         PgId pg = message.Pg;
+
+        // The PG must exist both in the newest map and in the map of the message's epoch.
         Pool? poolNow = FindPoolWithPg(newest, pg);
         if (poolNow is null)
         {
@@ -78,6 +80,7 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
             return null;
         }
 
+        // Newer maps may have arrived since the fetch, so the history is completed from the cache.
         while (maps[^1].Epoch < newest.Epoch)
         {
             OsdMap? next = findMap(maps[^1].Epoch.Next);

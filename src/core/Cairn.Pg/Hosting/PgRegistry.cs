@@ -211,6 +211,8 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>Routes a client's operation.</summary>
+    /// <param name="item">What to queue if the operation has to wait.</param>
+    /// <param name="found">The PG, if the result is <see cref="RoutingResult.Deliverable"/>.</param>
     /// <param name="refusal">The reply to send if the client is not authorized.</param>
     public RoutingResult Route(
         OsdOp op,
@@ -256,6 +258,7 @@ public sealed class PgRegistry<THost>(
     /// <returns>The PG that the effects belong to, or null if no PG needs anything.</returns>
     public THost? ProcessNextPg(PgTime now, EffectList effects)
     {
+        // New PGs are created first. A PG may have been queued more than once, so those that exist are skipped.
         while (_toCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
         {
             if (!_pgs.ContainsKey(next.Pg))
@@ -265,12 +268,14 @@ public sealed class PgRegistry<THost>(
             }
         }
 
+        // Next, the PGs that are behind receive the maps that they have not seen.
         THost? advanced = _advancer.AdvanceNextPg(now, effects);
         if (advanced is not null)
         {
             return advanced;
         }
 
+        // All PGs are up to date, so the registry does its own work, which may queue more PGs or effects.
         if (_map is not null)
         {
             ProcessDeferredWork();
@@ -423,6 +428,7 @@ public sealed class PgRegistry<THost>(
             return Defer(item);
         }
 
+        // If the message creates the PG, it waits and is delivered once the PG exists.
         PgConstructor? constructor = _factory.FromMessage(message, _map!);
         if (constructor is not null)
         {

@@ -41,6 +41,7 @@ public sealed class StoredPgIndex
     /// <param name="meta">
     /// One of the imported PG's metadata entries. Only the one that has its pg_num can lead to a result.
     /// </param>
+    /// <returns>Null if no stored PG overlaps, or if the entry is not the PG's info.</returns>
     public static PgId? FindOverlap(IObjectCatalog catalog, PgId pg, SetMeta meta)
     {
         if (meta.Key != MetaKeys.Info)
@@ -48,15 +49,17 @@ public sealed class StoredPgIndex
             return null;
         }
 
-        foreach (PgId other in Load(catalog)._epochs.Keys)
+        StoredPgIndex stored = Load(catalog);
+        foreach (PgId other in stored._epochs.Keys)
         {
-            if (Covers(pg, meta.Value.Span, other))
+            // Either of the two PGs may be the ancestor of the other.
+            if (Covers(parent: pg, parentInfo: meta.Value.Span, child: other))
             {
                 return other;
             }
 
             byte[]? otherInfo = catalog.GetMeta(other, MetaKeys.Info);
-            if (Covers(other, otherInfo, pg))
+            if (Covers(parent: other, parentInfo: otherInfo, child: pg))
             {
                 return other;
             }

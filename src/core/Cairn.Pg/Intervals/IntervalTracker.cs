@@ -73,26 +73,33 @@ internal sealed class IntervalTracker
         }
 
         Interval ended = Current;
-        Current = Interval.From(next.Epoch, mapping, _pg.Shard.IsValid);
-        if (!ended.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()))
-        {
-            SameUpSince = next.Epoch;
-        }
-
-        if (ended.Primary != Current.Primary)
-        {
-            SamePrimarySince = next.Epoch;
-        }
+        BeginInterval(next.Epoch, mapping);
 
         bool maybeWentRw = MaybeWentRw(ended, lastMap, lastPool, lastEpochClean);
         return new PastInterval(
-            ended.Since,
-            lastMap.Epoch,
+            First: ended.Since,
+            Last: lastMap.Epoch,
             ended.UpOsds,
             ended.ActingOsds,
             ended.Primary.Osd,
             maybeWentRw
         );
+    }
+
+    /// <summary>Replaces the current interval, and records whether its up set and its primary have changed.</summary>
+    private void BeginInterval(Epoch since, PgMapping mapping)
+    {
+        Interval previous = Current;
+        Current = Interval.From(since, mapping, isSharded: _pg.Shard.IsValid);
+        if (!previous.Up.AsSpan().SequenceEqual(Current.Up.AsSpan()))
+        {
+            SameUpSince = since;
+        }
+
+        if (previous.Primary != Current.Primary)
+        {
+            SamePrimarySince = since;
+        }
     }
 
     /// <summary>Whether <see cref="Map"/>, which has just replaced the last map, ends the current interval.</summary>

@@ -17,24 +17,25 @@ internal static class MapGapHandler
     /// </returns>
     public static (StoredPg Stored, OsdMap Map) SkipGap(StoredPg stored, OsdMap oldest)
     {
-        Epoch last = new(oldest.Epoch.Value - 1);
-        PastInterval gap = PastInterval.CreateUnknown(stored.Info.History.SameIntervalSince, last);
+        Epoch lastTrimmed = new(oldest.Epoch.Value - 1);
+        PastInterval gap = PastInterval.CreateUnknown(stored.Info.History.SameIntervalSince, lastTrimmed);
         PgHistory history = stored.Info.History with
         {
-            SameIntervalSince = last,
-            SameUpSince = last,
-            SamePrimarySince = last,
+            SameIntervalSince = lastTrimmed,
+            SameUpSince = lastTrimmed,
+            SamePrimarySince = lastTrimmed,
         };
         StoredPg advanced = stored with
         {
             Info = stored.Info with { History = history },
-            Epoch = last,
+            Epoch = lastTrimmed,
             Past = stored.Past.Add(gap),
         };
 
+        // The map of that epoch no longer exists, so one is derived from the oldest map, with the stored pg_num.
         Pool pool = oldest.Pools.GetValueOrDefault(stored.Info.Pg.Pool) ?? CreatePlaceholderPool(stored);
         Pool unsplitPool = pool with { PgNum = stored.PgNum };
-        OsdMap map = oldest with { Epoch = last, Pools = oldest.Pools.SetItem(pool.Id, unsplitPool) };
+        OsdMap map = oldest with { Epoch = lastTrimmed, Pools = oldest.Pools.SetItem(pool.Id, unsplitPool) };
         return (advanced, map);
     }
 

@@ -63,10 +63,14 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
                 continue;
             }
 
+            // The first map that contains the pool starts the first known interval.
             if (tracker is null)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
                 history = history with { EpochCreated = pool.CreatedIn };
+
+                // If the pool is older than that map, the maps in between have been trimmed, and nothing is known about
+                // their intervals.
                 if (pool.CreatedIn < map.Epoch)
                 {
                     var lastTrimmed = new Epoch(map.Epoch.Value - 1);

@@ -29,8 +29,12 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
 
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
+    /// <summary>
+    /// Builds the prior set from the current interval and, newest first, the past intervals back to the last
+    /// activation.
+    /// </summary>
     /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
-    /// <param name="sharded">The pool if it is erasure-coded.</param>
+    /// <param name="sharded">The pool if it is erasure-coded, or null if it is replicated.</param>
     public static PriorSet Build(
         OsdMap map,
         Interval interval,
@@ -77,7 +81,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
 
         /// <summary>
         /// Adds every OSD that existed during an unknown interval, because any of them may have accepted the last
-        /// write.
+        /// write. Those that are up are probed. Those that are down block peering, unless they were marked lost.
         /// </summary>
         public void AddAllOsds(PastInterval unknown)
         {
@@ -154,11 +158,13 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 return up.Count + markedLostCount >= sharded.DataShards;
             }
 
+            // By marking a member lost, an administrator has accepted the loss of writes that only it had.
             if (markedLostCount > 0)
             {
                 return true;
             }
 
+            // Every member stored each acknowledged write, so one member without missing objects has them all.
             if (up.Exists(member => !HasMissingObjects(member)))
             {
                 return true;

@@ -39,7 +39,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     private long _requestedAtMs = Never;
 
     /// <summary>Whether a request to renew the lease is waiting for acknowledgements.</summary>
-    private bool _isRequested;
+    private bool _isRenewalPending;
 
     /// <summary>Whether reads are waiting for an overdue acknowledgement.</summary>
     public bool IsLaggy { get; private set; }
@@ -88,7 +88,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     {
         _acknowledged.Clear();
         _readableUntilMs = 0;
-        _isRequested = false;
+        _isRenewalPending = false;
         _requestedAtMs = Never;
         IsLaggy = false;
     }
@@ -128,7 +128,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// <summary>Called for each read. Renews the lease once half of it has elapsed.</summary>
     public void RenewIfNeeded()
     {
-        if (_isRequested || IsSoleMember)
+        if (_isRenewalPending || IsSoleMember)
         {
             return;
         }
@@ -145,9 +145,9 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
     /// </summary>
     public void OnTick()
     {
-        bool isOverdue = _isRequested && pg.NowMs - _requestedAtMs >= DurationMs;
+        bool isOverdue = _isRenewalPending && pg.NowMs - _requestedAtMs >= DurationMs;
         bool areReadsBlocked = areReadsWaiting() && !IsReadable;
-        if (areReadsBlocked && (isOverdue || !_isRequested))
+        if (areReadsBlocked && (isOverdue || !_isRenewalPending))
         {
             IsLaggy = true;
             pg.MarkStatsDirty();
@@ -157,7 +157,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         {
             IsLaggy = false;
             pg.MarkStatsDirty();
-            _isRequested = false;
+            _isRenewalPending = false;
         }
     }
 
@@ -179,9 +179,12 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             return;
         }
 
+        // An acknowledgement repeats the time at which its request was sent. The latest one of each replica is kept.
         long previousMs = _acknowledged.GetValueOrDefault(from, Never);
         _acknowledged[from] = Math.Max(message.SentAtMs, previousMs);
 
+        // The lease counts from the newest request that all replicas have acknowledged. Until each of them has
+        // acknowledged one, there is no lease.
         long leaseStartMs = GetOldestAcknowledgedRequestMs();
         if (leaseStartMs == Never)
         {
@@ -190,24 +193,30 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
         Invariant.Require(leaseStartMs <= pg.NowMs, $"the read lease of pg {pg.Id} must not start in the future");
         _readableUntilMs = Math.Max(_readableUntilMs, leaseStartMs + DurationMs);
-        if (leaseStartMs >= _requestedAtMs)
+
+        bool isLatestRequestAcknowledged = leaseStartMs >= _requestedAtMs;
+        if (isLatestRequestAcknowledged)
         {
-            _isRequested = false;
+            _isRenewalPending = false;
         }
 
         if (IsReadable)
         {
-            if (IsLaggy)
-            {
-                IsLaggy = false;
-                pg.MarkStatsDirty();
-            }
-
+            ClearLaggy();
             onReadable();
         }
-        else if (!_isRequested && areReadsWaiting())
+        else if (!_isRenewalPending && areReadsWaiting())
         {
             SendLeaseRequests(); // The replicas replied, but too late for the lease to be useful.
+        }
+    }
+
+    private void ClearLaggy()
+    {
+        if (IsLaggy)
+        {
+            IsLaggy = false;
+            pg.MarkStatsDirty();
         }
     }
 
@@ -228,7 +237,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
 
     private void SendLeaseRequests()
     {
-        _isRequested = true;
+        _isRenewalPending = true;
         _requestedAtMs = pg.NowMs;
         foreach (PeerId osd in pg.Interval.Acting)
         {

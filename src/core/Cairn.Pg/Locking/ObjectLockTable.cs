@@ -76,6 +76,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     public void RunOrEnqueue(WaitingOp op, ObjectId id)
     {
         ObjectLockState lockState = GetOrCreate(id);
+
+        // Running the operation may unblock others on this object. While IsDraining is set, such a nested call of Drain
+        // only sets NeedsRedrain, and the draining is done at the end of this method.
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
 
@@ -186,7 +189,10 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// <summary>Requeues an operation that must start over at the front of the queue, to preserve ordering.</summary>
     public static void RequeueAtFront(WaitingOp op, ObjectLockState lockState) => lockState.Waiting.Insert(0, op);
 
-    /// <summary>Runs every waiting operation that can proceed.</summary>
+    /// <summary>
+    /// Runs every waiting operation that can proceed. A running operation may call this again, which makes the outer
+    /// call do another pass.
+    /// </summary>
     public void Drain(ObjectId id, ObjectLockState lockState)
     {
         lockState.NeedsRedrain = true;
@@ -201,6 +207,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         {
             lockState.NeedsRedrain = false;
             RunInternalWriteIfReady(id, lockState);
+
+            // An internal write that is still waiting holds back all client operations.
             if (lockState.InternalWrite is null)
             {
                 RunWaitingOps(id, lockState);
@@ -240,7 +248,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// </summary>
     private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
     {
-        // These ranges span the writes and the reads that have been passed over.
+        // These ranges span the writes and the reads that have been passed over. They are empty at first. Once the
+        // writes span the entire object, nothing can overtake them.
         DataRange waitingWrites = default;
         DataRange waitingReads = default;
 
@@ -249,7 +258,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         {
             // No operation can start until the newest write is visible in the catalog, so only the first one is tried.
             bool isFirst = index == 0;
-            if (!isFirst && lockState.LastWriteInput == pg.InputSerial)
+            bool wasWrittenInThisInput = lockState.LastWriteInput == pg.InputSerial;
+            if (wasWrittenInThisInput && !isFirst)
             {
                 return;
             }
@@ -260,11 +270,13 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
             {
                 if (tryRun(op, id, lockState))
                 {
+                    // The next operation moves up to this index.
                     lockState.Waiting.RemoveAt(index);
                     continue;
                 }
             }
 
+            // The operation keeps waiting, so later ones must not overtake it in its range.
             if (op.IsWrite)
             {
                 waitingWrites = waitingWrites.Union(op.Range);

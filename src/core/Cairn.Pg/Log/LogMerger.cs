@@ -42,6 +42,9 @@ internal static class LogMerger
         );
 
         LogMergeResult result = AddOlderHistory(log, authoritative);
+
+        // The local entries after the last common version are divergent. Only those that were applied have changed an
+        // object.
         Eversion common = FindCommonVersion(log, authoritative);
         result.CommonVersion = common;
         result.Divergent = log.RewindTo(common);
@@ -50,6 +53,7 @@ internal static class LogMerger
             .. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version)),
         ];
 
+        // The authoritative entries after that version take their place.
         foreach (LogEntry entry in authoritative.Entries.Where(e => e.Version > common))
         {
             log.Append(entry);
@@ -60,6 +64,7 @@ internal static class LogMerger
             }
             else if (unapplied.Contains(entry.Version) && IsCopyIntact(entry.Object, missing, appliedDivergent, result))
             {
+                // This copy has stored the write and can still apply it, so the object needs no recovery.
                 result.Restored.Add(entry.Version);
             }
             else if (entry.ChangesObject)
@@ -70,7 +75,18 @@ internal static class LogMerger
 
         log.SetHead(authoritative.Head);
         log.MergeRequestAges(authoritative);
+        RollBackDivergentObjects(appliedDivergent, lastBackfill, missing, result);
+        return result;
+    }
 
+    /// <summary>Rolls back each object that a divergent entry has changed, if backfill has reached it.</summary>
+    private static void RollBackDivergentObjects(
+        LogEntry[] appliedDivergent,
+        BackfillCursor lastBackfill,
+        MissingSet missing,
+        LogMergeResult result
+    )
+    {
         var divergentByObject = appliedDivergent.GroupBy(static e => e.Object).OrderBy(static g => g.Key);
         foreach (IGrouping<ObjectId, LogEntry> entries in divergentByObject)
         {
@@ -79,8 +95,6 @@ internal static class LogMerger
                 RollBackDivergent(entries.Key, entries.First(), missing, result);
             }
         }
-
-        return result;
     }
 
     /// <summary>
@@ -169,7 +183,8 @@ internal static class LogMerger
     /// <param name="first">The oldest of the divergent changes.</param>
     private static void RollBackDivergent(ObjectId id, LogEntry first, MissingSet missing, LogMergeResult result)
     {
-        if (result.AffectedObjects.Contains(id))
+        bool hasNewerAuthoritativeChange = result.AffectedObjects.Contains(id);
+        if (hasNewerAuthoritativeChange)
         {
             // A newer change replaces the object anyway, but it was not based on the local copy.
             result.Cases |= LogMergeCases.UndoneByNewer;
@@ -178,6 +193,8 @@ internal static class LogMerger
         }
 
         result.AffectedObjects.Add(id);
+
+        // The version before the first divergent change is the last one on which both logs agree.
         Eversion agreed = first.PriorVersion;
         if (agreed == Eversion.Zero)
         {
@@ -197,7 +214,8 @@ internal static class LogMerger
             return;
         }
 
-        // The divergent version was never recovered here, so the local copy can stay.
+        // The divergent version was never recovered here, so the local copy can stay. The object remains missing only
+        // if that copy does not have the agreed version.
         if (item.Have == agreed)
         {
             result.Cases |= LogMergeCases.UndoneMissing;

@@ -145,6 +145,7 @@ internal sealed class LogSlotQueue
             return false;
         }
 
+        // The hash table is built by the first lookup. A bucket holds the position of its newest slot.
         uint[] buckets = _buckets ?? BuildIndex(GetInitialBucketCount());
         uint position = buckets[GetBucket(request, buckets)];
 
@@ -159,6 +160,8 @@ internal sealed class LogSlotQueue
                 return true;
             }
 
+            // Each slot holds the distance to the next older one in its bucket. The chain ends if there is none, or if
+            // that slot has been dropped.
             bool isEndOfChain = slot.ChainDistance == 0 || slot.ChainDistance > index;
             if (isEndOfChain)
             {

@@ -112,6 +112,7 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
             }
         }
 
+        // The omap keys are recorded too, so that recovery can push only those.
         ObjectChanges result = union.Build(MaxLoggedRanges);
         return union.HasOmap ? result.WithOmapKeysOf(changes) : result;
     }

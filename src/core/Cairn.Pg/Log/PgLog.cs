@@ -170,7 +170,8 @@ internal sealed class PgLog
     /// </summary>
     public ObjectChanges GetChangesBetween(ObjectId id, Eversion older, Eversion newer)
     {
-        if (older == Eversion.Zero)
+        bool hasOlderCopy = older != Eversion.Zero;
+        if (!hasOlderCopy)
         {
             return ObjectChanges.All;
         }
@@ -182,6 +183,7 @@ internal sealed class PgLog
         {
             if (version < older)
             {
+                // The chain has passed the older version, so the newer one does not descend from it.
                 return ObjectChanges.All;
             }
 

@@ -59,9 +59,11 @@ internal sealed class DataOverlay
             return stored; // The common case: return the data without copying it.
         }
 
+        // Whatever lies beyond the stored part reads as zeroes.
         byte[] bytes = new byte[length];
         stored.CopyTo(bytes);
 
+        // The changes are replayed in order, each where it overlaps the range.
         ulong end = offset + (ulong)length;
         foreach (Change change in _changes)
         {
@@ -73,7 +75,8 @@ internal sealed class DataOverlay
             }
 
             Span<byte> target = bytes.AsSpan((int)(from - offset), (int)(to - from));
-            if (change.Data.IsEmpty)
+            bool isZeroing = change.Data.IsEmpty;
+            if (isZeroing)
             {
                 target.Clear();
             }

@@ -63,6 +63,7 @@ internal sealed class KeyValueOverlay
             }
         }
 
+        // The changes replace the stored entries. A null value marks a removed entry, which is filtered out below.
         foreach (var (key, value) in _changes ?? [])
         {
             if (range.Contains(key))

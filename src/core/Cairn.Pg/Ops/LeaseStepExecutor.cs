@@ -21,6 +21,7 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
 
     private ObjectId Id => context.Object.Id;
 
+    /// <summary>Executes a step if it concerns locks, watches or the primary's clock.</summary>
     /// <param name="step">The step to execute.</param>
     /// <param name="result">Receives the step's result, if it has one.</param>
     /// <param name="error">The reason why the step failed, or null if it succeeded.</param>
@@ -46,9 +47,11 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
                 error = AssertLock(assert.Id);
                 return true;
             case ListLeasesOp or NotifyOp:
+                // A notification is delivered to the watches in this list after the operation has been executed.
                 error = ListLeases(ref result);
                 return true;
             case ReadClockOp:
+                // The clock is returned as the version of a stat.
                 result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat(Size: 0, table.Now, ModifiedUnixMs: 0) };
                 return true;
             case AssertBeforeOp assert:
@@ -62,6 +65,7 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
     /// <summary>
     /// Grants a lease, or renews it if the caller already has it. The result holds the version that granted it.
     /// </summary>
+    /// <returns>Null if the caller now has the lease.</returns>
     private OpError? Acquire(Lease request, ref StepResult result)
     {
         Lease[] live = GetLiveLeases();
@@ -69,17 +73,11 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
         if (lease is null)
         {
             lease = CreateLease(request);
-
-            // The expired leases are left out of the new list, so this write also removes them.
-            LeaseList newList = new() { Leases = { live, lease } };
-            OpError? error = CheckNewLease(lease, newList);
+            OpError? error = AddLease(lease, live);
             if (error is not null)
             {
                 return error;
             }
-
-            table.End(Id, lease.Id);
-            context.Object.SetLeases(newList.ToByteArray());
         }
         else if (!IsSameRequest(lease, request))
         {
@@ -89,6 +87,24 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
         Lease token = new() { VersionEpoch = lease.VersionEpoch, Version = lease.Version };
         result = new StepResult(OpStatus.Ok) { Data = token.ToByteArray() };
         table.Renew(Id, lease);
+        return null;
+    }
+
+    /// <summary>Stores a new lease with the object, next to the live ones.</summary>
+    /// <returns>Null if the lease was granted.</returns>
+    private OpError? AddLease(Lease lease, Lease[] live)
+    {
+        // The expired leases are left out of the new list, so this write also removes them.
+        LeaseList newList = new() { Leases = { live, lease } };
+        OpError? error = CheckNewLease(lease, newList);
+        if (error is not null)
+        {
+            return error;
+        }
+
+        // The table may still track an expired lease with the same ID.
+        table.End(Id, lease.Id);
+        context.Object.SetLeases(newList.ToByteArray());
         return null;
     }
 
@@ -110,6 +126,9 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
     private bool IsSameRequest(Lease existing, Lease request) =>
         existing.Entity == context.Caller.Entity && existing.Kind == request.Kind && existing.Name == request.Name;
 
+    /// <summary>
+    /// Checks a new lease against the locks that are held, and against the limits of the object and the OSD.
+    /// </summary>
     /// <param name="lease">The new lease.</param>
     /// <param name="newList">The object's live leases, including the new one.</param>
     /// <returns>Null if the lease can be granted.</returns>
@@ -128,8 +147,9 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
 
         if (newList.Leases.Count > ObjectLimits.MaxLeases || newList.CalculateSize() > ObjectLimits.MaxLeaseBytes)
         {
-            int count = newList.Leases.Count - 1;
-            return new OpError(OpStatus.TooLarge, $"the object has {count} locks and watches, and no room for more");
+            int existingCount = newList.Leases.Count - 1;
+            string message = $"the object has {existingCount} locks and watches, and no room for more";
+            return new OpError(OpStatus.TooLarge, message);
         }
 
         if (!table.HasRoomFor(lease))

@@ -33,21 +33,31 @@ public static class ObjectLister
         Func<ObjectId, bool>? isRemoved = null
     )
     {
+        // A listing of changed objects is an ordinary listing with an additional filter.
         var changesOp = step as ListChangedObjectsOp;
         ListObjectsOp op = step as ListObjectsOp ?? ToListOp(changesOp!);
         int max = Math.Min(op.Max, limits.MaxListEntries);
 
         IEnumerable<Candidate> storedObjects = EnumerateStoredObjects(catalog, pg, op, changesOp);
         IEnumerable<Candidate> missingObjects = EnumerateMissingObjects(missing ?? [], op);
+        return CollectPage(Merge(storedObjects, missingObjects), max, isRemoved);
+    }
 
+    /// <summary>
+    /// Collects the matching candidates until the page is full or <see cref="MaxScanned"/> have been scanned. In either
+    /// case, the result says that there are more.
+    /// </summary>
+    private static StepResult CollectPage(IEnumerable<Candidate> candidates, int max, Func<ObjectId, bool>? isRemoved)
+    {
         var found = new List<ObjectId>(Math.Min(max, BatchSize));
         uint lastHash = 0;
         int scanned = 0;
-        foreach ((ObjectId id, bool isMatch) in Merge(storedObjects, missingObjects))
+        foreach ((ObjectId id, bool isMatch) in candidates)
         {
+            // A scan can stop only between two hashes, because the cursor holds only a hash. The client may not be
+            // allowed to see this object's name.
             if (scanned >= MaxScanned && id.Hash != lastHash)
             {
-                // The cursor holds only the hash, because the client may not be allowed to see this object's name.
                 return new StepResult(OpStatus.Ok)
                 {
                     Objects = found,
@@ -146,7 +156,10 @@ public static class ObjectLister
         return ObjectCloneQuery.FindAtSnapshot(catalog, pg, head, snapshot)?.Id;
     }
 
-    /// <summary>Whether a stored object belongs in the listing.</summary>
+    /// <summary>
+    /// Whether a stored object belongs in the listing. If <paramref name="changesOp"/> is null, the object must exist
+    /// in the listed snapshot. Otherwise it must have changed since the earlier snapshot of that step.
+    /// </summary>
     private static bool IsMatch(
         IObjectCatalog catalog,
         PgId pg,
@@ -169,7 +182,8 @@ public static class ObjectLister
 
         // An object is unchanged if the same head or clone serves both snapshots, or if it exists in neither.
         ObjectId? earlier = null;
-        if (changesOp.Since != 0)
+        bool hasEarlierSnapshot = changesOp.Since != 0;
+        if (hasEarlierSnapshot)
         {
             earlier = ObjectCloneQuery.FindAtSnapshot(catalog, pg, head, changesOp.Since)?.Id;
         }
@@ -177,6 +191,10 @@ public static class ObjectLister
         return !Equals(current, earlier);
     }
 
+    /// <summary>
+    /// Reads the objects after the listing's cursor from the catalog in batches, and marks those that belong in the
+    /// listing.
+    /// </summary>
     private static IEnumerable<Candidate> EnumerateStoredObjects(
         IObjectCatalog catalog,
         PgId pg,
@@ -229,6 +247,7 @@ public static class ObjectLister
             int order = stored.Current.Id.CompareTo(missing.Current.Id);
             yield return order < 0 ? stored.Current : missing.Current;
 
+            // The sequence with the smaller object advances. If the objects are equal, both do.
             if (order <= 0)
             {
                 hasStored = stored.MoveNext();
@@ -240,6 +259,7 @@ public static class ObjectLister
             }
         }
 
+        // At most one of the sequences has objects left.
         while (hasStored)
         {
             yield return stored.Current;

@@ -128,12 +128,14 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         ReadOnlyMemory<byte> storedBytes = default;
         if (stored.Length > 0)
         {
+            // The first execution has no data, and only collects the extents to fetch.
             if (_fetched is null)
             {
                 _requiredExtents.Add(stored);
                 return false;
             }
 
+            // The second execution asks for the same extents in the same order, so the next one is the right one.
             storedBytes = _fetched.Extents[_consumedExtents];
             _consumedExtents++;
             Invariant.Require(
@@ -181,7 +183,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
                 page.Add(entry);
             }
 
-            if (batch.Count < count)
+            bool isRangeExhausted = batch.Count < count;
+            if (isRangeExhausted)
             {
                 return false;
             }

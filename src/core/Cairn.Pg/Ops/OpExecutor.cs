@@ -69,28 +69,13 @@ public sealed class OpExecutor
         _object.ExtentCatalog = extentCatalog;
         _context.Start(id, version, nowUnixMs, fetched, newestSnapshot);
 
-        bool canShareResults = steps.Count == 1 && IsWriteWithoutResult(steps[0]);
-        StepResult[] results = canShareResults ? SingleOkResult : new StepResult[steps.Count];
-        for (int i = 0; i < steps.Count; i++)
+        OpError? stepError = RunSteps(steps, out StepResult[] results);
+        if (stepError is not null)
         {
-            OpError? error = RunStep(steps[i], out StepResult result);
-            if (error is not null)
-            {
-                // An earlier comparison that is still waiting for data may fail first, so this error is not final.
-                if (_context.NeedsData)
-                {
-                    break;
-                }
-
-                return CreateFailure(error.WithStep(steps, i));
-            }
-
-            if (!canShareResults)
-            {
-                results[i] = result;
-            }
+            return CreateFailure(stepError);
         }
 
+        // If a step needs data, nothing is changed yet. The caller fetches the data and executes the steps again.
         if (_context.RequiredExtents.Count > 0)
         {
             return CreateDataRequest();
@@ -105,9 +90,38 @@ public sealed class OpExecutor
         return Complete(results, transaction);
     }
 
+    /// <summary>Runs the steps in order, until one fails.</summary>
+    /// <returns>Null if all steps succeeded, or if the outcome depends on data that must be fetched first.</returns>
+    private OpError? RunSteps(IReadOnlyList<ObjectOp> steps, out StepResult[] results)
+    {
+        // A single plain write always has the same result, so it uses a shared array instead of allocating one.
+        bool canShareResults = steps.Count == 1 && IsWriteWithoutResult(steps[0]);
+        results = canShareResults ? SingleOkResult : new StepResult[steps.Count];
+
+        for (int i = 0; i < steps.Count; i++)
+        {
+            OpError? error = RunStep(steps[i], out StepResult result);
+            if (error is not null)
+            {
+                // An earlier comparison that is still waiting for data may fail first, so this error is not final then.
+                return _context.NeedsData ? null : error.WithStep(steps, i);
+            }
+
+            if (!canShareResults)
+            {
+                results[i] = result;
+            }
+        }
+
+        return null;
+    }
+
     private static bool IsWriteWithoutResult(ObjectOp step) =>
         (step.Traits & (StepTraits.Writes | StepTraits.ReturnsResult)) == StepTraits.Writes;
 
+    /// <summary>
+    /// Passes a step to the executor for its kind, unless it would access only a part of a striped object.
+    /// </summary>
     /// <returns>Null if the step succeeded or is waiting for data.</returns>
     private OpError? RunStep(ObjectOp step, out StepResult result)
     {
@@ -118,6 +132,8 @@ public sealed class OpExecutor
             return error;
         }
 
+        // The lease executor returns false for a step that it does not handle. Otherwise it sets the step's result and
+        // error.
         bool usesLeases = (step.Traits & StepTraits.UsesLeases) != 0;
         if (usesLeases && _leases is not null && _leases.TryRun(step, ref result, out error))
         {

@@ -12,10 +12,13 @@ internal static class ReadStepExecutor
 {
     public static OpError NotFoundError { get; } = new(OpStatus.NotFound, "the object does not exist");
 
+    /// <summary>Executes one step that does not modify the object.</summary>
     /// <returns>Null if the step succeeded or is waiting for data.</returns>
     public static OpError? Run(ObjectOp step, OpContext context, out StepResult result)
     {
         result = StepResult.Done;
+
+        // Only an extent comparison works on an object that does not exist, whose data counts as zeroes.
         if (!context.Object.Exists && step is not CompareExtentOp)
         {
             return NotFoundError;
@@ -57,6 +60,8 @@ internal static class ReadStepExecutor
         }
     }
 
+    /// <summary>Reads a range of the object's data, clipped to the object's size.</summary>
+    /// <returns>Null if the step succeeded or is waiting for data.</returns>
     private static OpError? Read(ReadOp step, OpContext context, ref StepResult result)
     {
         ulong size = context.Object.Size;
@@ -72,6 +77,7 @@ internal static class ReadStepExecutor
             return error;
         }
 
+        // If the data must be fetched first, there is no result yet, and the step is executed again later.
         if (context.TryRead(step.Offset, length, out ReadOnlyMemory<byte> bytes))
         {
             result = new StepResult(OpStatus.Ok) { Data = bytes };
@@ -80,6 +86,8 @@ internal static class ReadStepExecutor
         return null;
     }
 
+    /// <summary>Reads a range, and returns the checksum of each of its chunks in place of the data.</summary>
+    /// <returns>Null if the step succeeded or is waiting for data.</returns>
     private static OpError? Checksum(ChecksumOp step, OpContext context, ref StepResult result)
     {
         OpError? error = Read(new ReadOp(step.Offset, step.Length), context, ref result);
@@ -95,7 +103,7 @@ internal static class ReadStepExecutor
         if (step.ChunkBytes > 0)
         {
             chunkBytes = step.ChunkBytes;
-            chunkCount = (data.Length + (long)chunkBytes - 1) / chunkBytes;
+            chunkCount = (data.Length + (long)chunkBytes - 1) / chunkBytes; // The last chunk may be shorter.
         }
 
         if (chunkCount > ChecksumOp.MaxChunks)
@@ -148,6 +156,8 @@ internal static class ReadStepExecutor
         return context.ReserveReplyBytes(ranges.Length);
     }
 
+    /// <summary>Lists the parts of the step's range that may have changed since a snapshot.</summary>
+    /// <returns>Null if the step succeeded.</returns>
     private static OpError? ListChangedExtents(ListChangedExtentsOp step, OpContext context, ref StepResult result)
     {
         if (context.Object.Mutations.Count > 0)
@@ -164,7 +174,8 @@ internal static class ReadStepExecutor
         List<StoredRange> changed = [];
         foreach (StoredRange range in context.Object.ListChangedRanges(step.Since))
         {
-            if (range.End > step.Offset && range.Offset < end)
+            bool overlapsRequestedRange = range.End > step.Offset && range.Offset < end;
+            if (overlapsRequestedRange)
             {
                 StoredRange.Append(changed, Math.Max(range.Offset, step.Offset), Math.Min(range.End, end));
             }

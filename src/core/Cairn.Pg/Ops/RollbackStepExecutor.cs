@@ -15,6 +15,7 @@ internal static class RollbackStepExecutor
     /// </summary>
     private const int MaxRanges = 4096;
 
+    /// <summary>Gives the object the state that it had in the step's snapshot.</summary>
     /// <returns>Null if the step succeeded or is waiting for data.</returns>
     public static OpError? Apply(RollbackOp step, OpContext context)
     {
@@ -32,25 +33,35 @@ internal static class RollbackStepExecutor
         }
 
         ObjectId cloneId = clone.Value.Id;
-        ulong cloneSize = clone.Value.Stat.Size;
         if (cloneId.Equals(head.Id))
         {
             return null; // The object has not changed since the snapshot.
         }
 
-        // The other stripe units of a striped object may have been changed or removed since the snapshot.
+        return RestoreFromClone(context, step.Snapshot, cloneId, cloneSize: clone.Value.Stat.Size);
+    }
+
+    /// <summary>Replaces the head's data, xattrs and omap with those of the clone that serves the snapshot.</summary>
+    /// <returns>Null if the object was restored, or if the clone's data must be fetched first.</returns>
+    private static OpError? RestoreFromClone(OpContext context, ulong snapshot, ObjectId cloneId, ulong cloneSize)
+    {
+        WorkingObject head = context.Object;
+
+        // A striped object is rejected, because its other stripe units may have been changed or removed since the
+        // snapshot.
         IReadOnlyList<KeyValuePair<string, byte[]>> xattrs = head.GetStoredXattrs(cloneId);
         if (xattrs.Any(static xattr => xattr.Key == StripedObjectFormat.LayoutXattr))
         {
             return StripedObjectGuard.StripedError;
         }
 
-        IReadOnlyList<StoredRange> changed = FindChangedRanges(head, step.Snapshot, cloneSize);
+        // Only the ranges that have changed are restored, and only those where the clone has data are copied.
+        IReadOnlyList<StoredRange> changed = FindChangedRanges(head, snapshot, cloneSize);
         List<StoredRange> toCopy = FindRangesToCopy(head, cloneId, changed);
-        IReadOnlyList<KeyValuePair<string, byte[]>> omap = head.GetStoredOmap(
-            cloneId,
-            context.Limits.MaxOmapEntries + 1
-        );
+
+        // Reading one entry more than the limit shows whether the omap exceeds it.
+        int omapReadCount = context.Limits.MaxOmapEntries + 1;
+        IReadOnlyList<KeyValuePair<string, byte[]>> omap = head.GetStoredOmap(cloneId, omapReadCount);
         if (IsDataTooLarge(changed, toCopy, context.Limits) || IsOmapTooLarge(omap, context.Limits))
         {
             return new OpError(

@@ -65,6 +65,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
 
     public long XattrBytes => GetXattrs().Sum(static x => StepValidator.GetAttributeBytes(x.Key, x.Value.Length));
 
+    /// <summary>Loads an object's state from the catalog, and discards the changes of the previous execution.</summary>
     /// <param name="newestSnapshot">The newest snapshot of the object's namespace, or 0 if there is none.</param>
     public void Load(ObjectId id, ulong newestSnapshot)
     {
@@ -75,6 +76,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         if (catalog.TryStat(pg, id, out ObjectStat stat))
         {
             Stored = stat;
+
+            // A whiteout is what remains of a removed object that has clones. To clients, it does not exist.
             if (!stat.IsWhiteout)
             {
                 Before = stat with { Version = UserVersion.Get(catalog, pg, id, stat) };
@@ -125,6 +128,9 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _mutations.Add(new TruncateData(Id, size));
     }
 
+    /// <summary>
+    /// Removes the object. If it was created by this operation and has no clones, the store needs no change at all.
+    /// </summary>
     public void Remove()
     {
         Exists = false;
@@ -227,6 +233,7 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             transaction.Add(mutation);
         }
 
+        // If not even a whiteout remains, there is nothing to store a version with.
         bool isFullyRemoved = !Exists && !HasClones;
         if (isFullyRemoved)
         {

@@ -11,6 +11,7 @@ namespace Cairn.Pg.Ops;
 /// </remarks>
 internal static class WriteStepExecutor
 {
+    /// <summary>Executes one step that modifies the object.</summary>
     /// <returns>Null if the step succeeded.</returns>
     public static OpError? Apply(ObjectOp step, OpContext context, ref StepResult result)
     {
@@ -67,6 +68,8 @@ internal static class WriteStepExecutor
         return null;
     }
 
+    /// <summary>Writes data at an offset. Even a write without data creates the object.</summary>
+    /// <returns>Null if the step succeeded.</returns>
     private static OpError? Write(ulong offset, ReadOnlyMemory<byte> data, OpContext context)
     {
         ulong maxSize = context.Limits.MaxObjectBytes;
@@ -192,10 +195,15 @@ internal static class WriteStepExecutor
         return null;
     }
 
+    /// <summary>
+    /// Removes the omap keys in a range by listing them and removing each one. A range that exceeds the limits of one
+    /// operation is rejected.
+    /// </summary>
+    /// <returns>Null if the step succeeded.</returns>
     private static OpError? OmapRemoveRange(OmapRemoveRangeOp step, OpContext context)
     {
         var range = new OmapRange(step.From, step.To);
-        bool hasMore = context.ReadOmapPage(range, int.MaxValue, out var entries);
+        bool hasMore = context.ReadOmapPage(range, max: int.MaxValue, out var entries);
         context.RemovedKeyBytes += entries.Sum(static entry => StepValidator.GetAttributeBytes(entry.Key, 0));
 
         OpLimits limits = context.Limits;
@@ -208,6 +216,7 @@ internal static class WriteStepExecutor
             );
         }
 
+        // The values were read along with the keys, so they count toward the limit on what one operation may read.
         OpError? error = context.ReserveDiscardedValues(entries);
         if (error is not null)
         {

@@ -33,6 +33,7 @@ internal sealed record ActingChoice(
     /// <returns>Null if no replica is eligible.</returns>
     public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami)
     {
+        // Only the replicas of the last activation show which writes may have been acknowledged.
         Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
         var latestActivated = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).ToList();
         if (latestActivated.Count == 0)
@@ -40,6 +41,7 @@ internal sealed record ActingChoice(
             return null;
         }
 
+        // Each of them has every acknowledged write, so a log that ends before all of theirs may lack one.
         Eversion minLastUpdate = latestActivated.Min(static c => c.Info.LastUpdate);
         var eligible = copies.Where(c => !c.Info.IsIncomplete && c.Info.LastUpdate >= minLastUpdate).ToList();
         if (eligible.Count == 0)
@@ -80,13 +82,15 @@ internal sealed record ActingChoice(
         bool HasData(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && !info.IsEmpty;
         bool CanCatchUp(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best);
 
+        // The up primary is preferred, if it can serve.
         PgInfo? upPrimaryInfo = infos.GetValueOrDefault(interval.UpPrimary);
         PeerId primary = CanBePrimary(upPrimaryInfo, best, maxBehind) ? interval.UpPrimary : authority;
         var acting = new List<PeerId> { primary };
         var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
 
-        // Empty replicas come last. If a stray is the primary, the up set has one member too many, and an empty replica
-        // loses least by being backfilled outside the acting set.
+        // Each other member of the up set joins the acting set if the log can bring it up to date, and is otherwise
+        // backfilled. Empty replicas come last. If a stray is the primary, the up set has one member too many, and an
+        // empty replica loses least by being backfilled outside the acting set.
         IEnumerable<PeerId> upReplicas = interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(HasData);
         foreach (PeerId osd in upReplicas)
         {
@@ -100,6 +104,7 @@ internal sealed record ActingChoice(
             }
         }
 
+        // Any remaining places go to OSDs outside the up set that have a usable copy.
         foreach (PeerId osd in ListCandidatesOutsideUpSet(copies, interval))
         {
             bool isUsable = CanCatchUp(osd) && HasData(osd);

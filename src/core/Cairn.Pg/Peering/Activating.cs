@@ -141,6 +141,9 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
 
+    /// <summary>
+    /// Goes to <see cref="Active"/> once the activation is durable on the primary and on every replica.
+    /// </summary>
     private void AdvanceIfAllActive()
     {
         if (!_isDurable || GetPendingPeers().Any())
@@ -150,7 +153,8 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
         if (_isBinding)
         {
-            // If the committed writes are not visible in the catalog yet, a tick follows at once and tries again.
+            // This activation settles the log, so all of its writes are committed. If they are not visible in the
+            // catalog yet, a tick follows at once and tries again.
             bool areWritesVisible = Pg.Backend.TryCommit(Pg.Log.Head);
             if (!areWritesVisible)
             {
@@ -166,6 +170,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         Invariant.Require(Pg.HasUpThru, $"pg {Pg.Id} must not go active before up_thru reaches {Pg.Interval.Since}");
         if (_isBinding)
         {
+            // The shared history records the activation, so that later peering can ignore the earlier intervals.
             Pg.OnAllActivated(_started);
         }
 

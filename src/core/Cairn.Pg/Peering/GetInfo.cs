@@ -30,22 +30,23 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
         AdvanceIfAllReported();
     }
 
+    /// <summary>Records a peer's info, and advances once every OSD that must be queried has reported.</summary>
     public override void OnNotify(PeerId from, PgNotify message)
     {
         Pg.ProcessNotify(from, message);
 
         // The message may reveal a later activation, which makes older intervals irrelevant, or a longer history, which
         // adds intervals.
-        PriorSet prior = Pg.BuildPriorSet();
-        if (prior.IsBlocked)
+        PriorSet updatedPrior = Pg.BuildPriorSet();
+        if (updatedPrior.IsBlocked)
         {
-            Pg.TransitionTo(new Down(Pg, prior));
+            Pg.TransitionTo(new Down(Pg, updatedPrior));
             return;
         }
 
-        if (!prior.IsSameAs(Prior))
+        if (!updatedPrior.IsSameAs(Prior))
         {
-            Prior = prior;
+            Prior = updatedPrior;
             SendRequests();
         }
 

@@ -15,8 +15,11 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     private ActingChoice? _choice;
 
     /// <summary>Whether a first reply was too short, so that the log is requested back to the tail of ours.</summary>
-    private bool _needsFullLog;
+    private bool _hasRequestedFullLog;
 
+    /// <summary>
+    /// Chooses the authoritative log and the acting set, and requests that log if another OSD has it.
+    /// </summary>
     public override void Enter()
     {
         // The peers' missing sets were computed against the log that was authoritative before peering restarted.
@@ -25,10 +28,12 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         _choice = Pg.ChooseActing();
         if (_choice is null)
         {
+            // No known replica is complete and recent enough.
             Pg.TransitionTo(new Incomplete(Pg, Prior));
         }
         else if (!_choice.MatchesActingSet(Pg.Interval))
         {
+            // The monitor must change the acting set before peering can continue.
             Pg.TransitionTo(new WaitActingChange(Pg, Prior, _choice.GetPgTemp(Pg.Interval)));
         }
         else if (_choice.Authority == Pg.Whoami)
@@ -41,6 +46,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         }
     }
 
+    /// <summary>Adopts the authoritative log when it arrives, and advances to collecting the missing sets.</summary>
     public override void OnLogReply(PeerId from, PgLogReply message)
     {
         if (from != _choice!.Authority)
@@ -56,10 +62,11 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
             return;
         }
 
-        if (!_needsFullLog && !Pg.IsCommonVersion(message.Log.Tail))
+        if (!_hasRequestedFullLog && !Pg.IsCommonVersion(message.Log.Tail))
         {
-            // The reply does not reach back to where the two logs diverge.
-            _needsFullLog = true;
+            // The reply does not reach back to where the two logs diverge, so the log is requested once more, back to
+            // the tail of ours.
+            _hasRequestedFullLog = true;
             SendRequests();
             return;
         }
@@ -69,7 +76,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         Pg.CopyAuthoritativeStats(message.Info);
         Pg.Save(transaction);
 
-        Pg.Peers[from].SetMissing(message.Info, new MissingSet(message.Missing), message.Log.Head);
+        // The sender's log is the authoritative one, so the missing set that it reports needs no adjustment.
+        Pg.Peers[from].SetMissing(message.Info, new MissingSet(message.Missing), common: message.Log.Head);
         Pg.TransitionTo(new GetMissing(Pg, Prior, _choice));
     }
 
@@ -96,7 +104,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     private Eversion GetOldestNeededVersion(ActingChoice choice)
     {
         Eversion authoritativeTail = Pg.Peers[choice.Authority].Info.LogTail;
-        Eversion oldest = _needsFullLog ? Pg.Log.Tail : Pg.Log.Head;
+        Eversion oldest = _hasRequestedFullLog ? Pg.Log.Tail : Pg.Log.Head;
         foreach (PeerId osd in choice.Acting.Concat(choice.Backfill))
         {
             if (!Pg.Peers.TryGet(osd, out Peer? peer))

@@ -12,13 +12,17 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
+    /// <summary>
+    /// Determines the missing sets that follow from the replicas' infos, and queries the other replicas for theirs.
+    /// </summary>
     public override void Enter()
     {
         Pg.SetBackfillTargets(choice.Backfill);
         foreach (PeerId osd in Pg.Replicas)
         {
             Peer peer = Pg.GetOrAddPeer(osd);
-            if (peer.State != PeerState.InfoReceived)
+            bool isMissingSetKnown = peer.State != PeerState.InfoReceived;
+            if (isMissingSetKnown)
             {
                 // The authoritative OSD already sent its missing set with its log.
                 continue;
@@ -30,7 +34,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
             }
             else if (IsUpToDate(peer))
             {
-                peer.SetMissing(peer.Info, new MissingSet(), Pg.Log.Head);
+                peer.SetMissing(peer.Info, new MissingSet(), common: Pg.Log.Head);
             }
         }
 

@@ -33,6 +33,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         }
     }
 
+    /// <summary>Answers the primary's query for this replica's info, or for its log and missing set.</summary>
     public override void OnQuery(PeerId from, PgQuery message)
     {
         if (from != Pg.Interval.Primary)
@@ -68,6 +69,7 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         var transaction = new StoreTransaction();
         if (message.StartsBackfill)
         {
+            // This replica will be backfilled from the start, so its log is replaced instead of merged.
             Pg.ResetForBackfill(message.Log);
             PgStorage.AddLogRewrite(transaction, Pg.Log, Pg.Missing);
         }

@@ -37,18 +37,9 @@ internal static class PgSplitter
         long bytesPerChild = parent.Bytes / (children.Count + 1);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
-        // The parent's transaction is held back until the metadata of every child is durable.
-        parent.Durability.Hold();
-        int unstoredChildren = children.Count;
-        Action onChildStored = () =>
-        {
-            unstoredChildren--;
-            if (unstoredChildren == 0)
-            {
-                parent.Durability.Release();
-            }
-        };
+        Action onChildStored = HoldUntilChildrenAreStored(parent, children.Count);
 
+        // Each child stores its own metadata. Its objects are moved later, by the parent's transaction.
         var cores = ImmutableArray.CreateBuilder<PgCore>();
         var parentTransaction = new StoreTransaction();
         foreach (PgId child in children)
@@ -63,6 +54,7 @@ internal static class PgSplitter
             parentTransaction.Add(new SplitCollection(child, pgNum));
         }
 
+        // The parent keeps whatever no child has taken.
         var remainingMissing = new MissingSet(parent.Missing.Items.Where(m => BelongsTo(m.Object, parent.Id, pgNum)));
         long remainingObjects = parent.ObjectCount - (objectsPerChild * children.Count);
         long remainingBytes = parent.Bytes - (bytesPerChild * children.Count);
@@ -71,6 +63,22 @@ internal static class PgSplitter
         PgStorage.AddLogRewrite(parentTransaction, parent.Log, parent.Missing);
         parent.SaveAcrossIntervals(parentTransaction, () => parent.Effects.Add(new SplitCompleted([.. children])));
         return cores.ToImmutable();
+    }
+
+    /// <summary>Holds back the parent's transactions until the metadata of every child is durable.</summary>
+    /// <returns>The callback to run once for each child, when its metadata is durable.</returns>
+    private static Action HoldUntilChildrenAreStored(PgCore parent, int childCount)
+    {
+        parent.Durability.Hold();
+        int unstoredChildren = childCount;
+        return () =>
+        {
+            unstoredChildren--;
+            if (unstoredChildren == 0)
+            {
+                parent.Durability.Release();
+            }
+        };
     }
 
     private static bool BelongsTo(ObjectId id, PgId pg, uint pgNum) =>
@@ -99,6 +107,8 @@ internal static class PgSplitter
 
         var core = new PgCore(child, parent.Environment, tracker, stored);
         core.Lease.CopyFrom(parent.Lease);
+
+        // The child must not store anything until the split is durable.
         core.Durability.Hold();
         return core;
     }

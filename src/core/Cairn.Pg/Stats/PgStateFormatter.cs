@@ -13,6 +13,9 @@ namespace Cairn.Pg.Stats;
 /// </summary>
 internal static class PgStateFormatter
 {
+    /// <summary>
+    /// Joins the names of all states that apply with plus signs. The order of the checks is the order of the names.
+    /// </summary>
     public static string Format(
         PgContext pg,
         ReadLease lease,

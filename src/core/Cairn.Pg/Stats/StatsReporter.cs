@@ -67,34 +67,16 @@ internal sealed class StatsReporter(
         long bytes = Math.Max(0, pg.Bytes);
         CopyCounts copies = CountCopies(objects);
 
-        if (pg.IsActive)
-        {
-            _lastActiveUnixMs = pg.Now.UnixMs;
-        }
-
-        if (pg.IsClean)
-        {
-            _lastCleanUnixMs = pg.Now.UnixMs;
-        }
-
+        RecordActiveAndCleanTimes();
         _sequence++;
 
         int scrubErrors = scrub.ErrorCount;
-        bool hasTooFewMembers = pg.Interval.ActingCount < pg.Pool.Size;
-        bool isDegraded = pg.IsActive && (copies.Missing > 0 || hasTooFewMembers);
-        string state = PgStateFormatter.Format(
-            pg,
-            lease,
-            coordinator,
-            scrub,
-            isDegraded,
-            coordinator.IsUndersized,
-            scrubErrors
-        );
+        string state = FormatState(copies, scrubErrors);
 
         // The other shards are assumed to hold as many bytes of clones as this one.
         long snapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards;
-        long unfound = pg.IsActive && copies.Missing > 0 ? missingLocator.Unfound.Count() : 0;
+        bool mayHaveUnfound = pg.IsActive && copies.Missing > 0;
+        long unfound = mayHaveUnfound ? missingLocator.Unfound.Count() : 0;
 
         return new PgStats
         {
@@ -135,6 +117,34 @@ internal sealed class StatsReporter(
             RecoveredObjects = recoveryManager.RecoveredObjects,
             RecoveredBytes = recoveryManager.RecoveredBytes,
         };
+    }
+
+    private void RecordActiveAndCleanTimes()
+    {
+        if (pg.IsActive)
+        {
+            _lastActiveUnixMs = pg.Now.UnixMs;
+        }
+
+        if (pg.IsClean)
+        {
+            _lastCleanUnixMs = pg.Now.UnixMs;
+        }
+    }
+
+    private string FormatState(CopyCounts copies, int scrubErrors)
+    {
+        bool hasTooFewMembers = pg.Interval.ActingCount < pg.Pool.Size;
+        bool isDegraded = pg.IsActive && (copies.Missing > 0 || hasTooFewMembers);
+        return PgStateFormatter.Format(
+            pg,
+            lease,
+            coordinator,
+            scrub,
+            isDegraded,
+            coordinator.IsUndersized,
+            scrubErrors
+        );
     }
 
     private CopyCounts CountCopies(long objects)
@@ -201,7 +211,8 @@ internal sealed class StatsReporter(
     private ImmutableArray<PeerId> ListMissingShards()
     {
         bool isBlocked = pg.State is Down or Incomplete;
-        if (!pg.Id.Shard.IsValid || !isBlocked)
+        bool isErasureCoded = pg.Id.Shard.IsValid;
+        if (!isErasureCoded || !isBlocked)
         {
             return [];
         }

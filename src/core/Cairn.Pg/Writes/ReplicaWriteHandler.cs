@@ -28,11 +28,12 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     private const int FullnessRepeats = 5;
 
     /// <summary>The newest write of this interval that is durable here.</summary>
-    private Eversion _durable;
+    private Eversion _newestDurable;
 
     private int _fullnessRepeats;
     private long _reportedAtMs;
 
+    /// <summary>Applies a write from the primary if it is the next one in the log.</summary>
     public void OnRepOp(PeerId from, RepOp message)
     {
         if (pg.State is not ReplicaActive || from != pg.Interval.Primary)
@@ -40,11 +41,12 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             return;
         }
 
-        if (message.Entry.Version <= pg.Log.Head)
+        bool isAlreadyLogged = message.Entry.Version <= pg.Log.Head;
+        if (isAlreadyLogged)
         {
-            if (message.Entry.Version <= _durable)
+            // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
+            if (message.Entry.Version <= _newestDurable)
             {
-                // The write was resent because our reply was lost. If it is not durable yet, the reply follows later.
                 Reply();
             }
 
@@ -61,13 +63,13 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
 
     public void EndInterval()
     {
-        _durable = default;
+        _newestDurable = default;
         _fullnessRepeats = 0;
     }
 
     public void OnDurable(Eversion version)
     {
-        _durable = version;
+        _newestDurable = version;
         Reply();
     }
 
@@ -95,31 +97,36 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     private void Apply(RepOp message)
     {
         LogEntry entry = GetEntryWithOmapKeys(message);
-        bool isDeferred = message.Have is not null || !pg.LastBackfill.Covers(entry.Object);
+
+        // The primary may leave out the changes only if recovery or backfill will bring the object here later.
+        bool isObjectMissing = message.Have is not null;
+        bool arrivesLater = isObjectMissing || !pg.LastBackfill.Covers(entry.Object);
         Invariant.Require(
-            !message.LogOnly || isDeferred,
+            !message.LogOnly || arrivesLater,
             $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
         );
 
         var transaction = new StoreTransaction();
         pg.Backend.BeginWrite(transaction);
 
-        // A revert refers to the primary's copy, which may differ from the local one.
+        // The revert of a lost object refers to the primary's copy, which may differ from the local one. It is only
+        // logged here, and the object is then recovered.
         if (entry.Kind != LogEntryKind.LostRevert)
         {
             pg.Backend.AddWrite(transaction, entry, message.Transaction);
         }
 
+        // The primary's counts apply only to a replica that has all objects.
         if (pg.LastBackfill.IsComplete)
         {
             pg.ObjectCount = message.ObjectCount;
             pg.Bytes = message.Bytes;
         }
 
-        Eversion? trimmedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
+        Eversion? newestDroppedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
         pg.Log.Append(entry);
         UpdateMissing(entry, message, transaction);
-        WriteReplicator.AddLogUpdate(pg, transaction, entry, trimmedDup);
+        WriteReplicator.AddLogUpdate(pg, transaction, entry, newestDroppedDup);
         pg.Durability.PersistWrite(transaction, entry.Version);
     }
 
@@ -152,18 +159,21 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
 
         if (message.Have is not null)
         {
-            // Recovery may be further along than the primary knows, so the local record takes precedence.
+            // The primary considers the object missing here, and has named the version that this replica has. Recovery
+            // may be further along than the primary knows, so the local record takes precedence.
             Eversion have = pg.Missing.TryGet(entry.Object, out MissingItem known) ? known.Have : message.Have.Value;
             pg.Missing.Set(new MissingItem(entry.Object, entry.Version, have));
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
         else if (entry.Kind == LogEntryKind.LostRevert && !message.LogOnly)
         {
+            // A lost object was reverted to the primary's copy, which this replica must now recover.
             pg.Missing.AddNextEvent(entry);
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
         else if (pg.Missing.Remove(entry.Object))
         {
+            // A missing object that is deleted no longer needs to be recovered.
             Invariant.Require(entry.IsDelete, "a write to a missing object must be a delete");
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
@@ -177,6 +187,6 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         }
 
         bool isStoreFull = pg.Fullness == StoreFullness.Full;
-        pg.Send(pg.Interval.Primary, new RepOpReply(_durable, isStoreFull) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+        pg.Send(pg.Interval.Primary, new RepOpReply(_newestDurable, isStoreFull) { Pg = pg.Id, Epoch = pg.Map.Epoch });
     }
 }

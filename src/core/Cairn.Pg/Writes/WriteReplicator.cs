@@ -107,12 +107,12 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         pg.Bytes += byteDelta;
         pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
 
-        Eversion previous = pg.Log.Head;
-        Eversion? trimmedDup = TrimPgLog();
+        Eversion previousHead = pg.Log.Head;
+        Eversion? newestDroppedDup = TrimPgLog();
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
 
-        RepOp message = new(entry, previous, changes, LogOnly: false, pg.Log.Tail, pg.ObjectCount, pg.Bytes)
+        RepOp message = new(entry, previousHead, changes, LogOnly: false, TrimTo: pg.Log.Tail, pg.ObjectCount, pg.Bytes)
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
@@ -121,6 +121,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         write.ObjectDelta = objectDelta;
         write.ByteDelta = byteDelta;
 
+        // The primary stores its own part of the changes in one transaction with the log entry.
         var transaction = new StoreTransaction();
         StoreTransaction ownChanges = shards?[pg.Id.Shard.Value] ?? changes;
         pg.Backend.AddWrite(transaction, entry, ownChanges);
@@ -129,14 +130,9 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             transaction.Append(localChanges);
         }
 
-        AddLogUpdate(pg, transaction, entry, trimmedDup);
+        AddLogUpdate(pg, transaction, entry, newestDroppedDup);
 
-        _inFlight.Enqueue(write);
-        if (_inFlight.Count == 1)
-        {
-            RestartResendTimer();
-        }
-
+        AddInFlight(write);
         pg.Durability.PersistWrite(transaction, entry.Version);
         return write;
     }
@@ -177,6 +173,10 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         AdvanceCommitted();
     }
 
+    /// <summary>
+    /// Records whether a replica is full and which writes are durable on it, and commits those that every replica now
+    /// has.
+    /// </summary>
     public void OnReply(PeerId from, RepOpReply message)
     {
         if (!pg.IsPrimary || !pg.Replicas.Contains(from))
@@ -184,19 +184,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             return;
         }
 
-        if (message.IsStoreFull)
-        {
-            bool hasBecomeFull = _fullReplicas.Add(from);
-            if (hasBecomeFull)
-            {
-                observer.OnReplicaFull();
-            }
-        }
-        else if (IsReplicaFull)
-        {
-            _fullReplicas.Remove(from);
-        }
-
+        UpdateFullness(from, message.IsStoreFull);
         if (pg.IsActive && message.Committed > pg.Peers[from].Committed)
         {
             pg.Peers[from].SetLastCommitted(message.Committed);
@@ -219,7 +207,8 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     }
 
     /// <summary>
-    /// Resends the writes that a replica has not acknowledged in time, since either the write or the reply was lost.
+    /// Retries a commit that the backend has postponed. Then resends the writes that a replica has not acknowledged in
+    /// time, since either the write or the reply was lost.
     /// </summary>
     public void OnTick()
     {
@@ -247,6 +236,33 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         }
     }
 
+    private void UpdateFullness(PeerId replica, bool isStoreFull)
+    {
+        if (isStoreFull)
+        {
+            bool hasBecomeFull = _fullReplicas.Add(replica);
+            if (hasBecomeFull)
+            {
+                observer.OnReplicaFull();
+            }
+        }
+        else if (IsReplicaFull)
+        {
+            _fullReplicas.Remove(replica);
+        }
+    }
+
+    private void AddInFlight(InFlightWrite write)
+    {
+        _inFlight.Enqueue(write);
+
+        // The timer runs for the oldest write in flight, so a later write does not restart it.
+        if (_inFlight.Count == 1)
+        {
+            RestartResendTimer();
+        }
+    }
+
     private void RestartResendTimer() => _resendAtMs = pg.NowMs + pg.Options.ResendMs;
 
     /// <summary>Commits the writes that are now durable on every replica, and sends their replies.</summary>
@@ -255,10 +271,12 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Eversion durable = GetVersionDurableEverywhere();
         Invariant.Require(durable <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
 
-        // If the backend applies writes only when they commit, the catalog does not show them until the next input.
+        // If the backend applies writes only when they commit, the catalog does not show them until the next input. The
+        // replies then wait for the tick that follows.
         _isCommitPostponed = !pg.Backend.TryCommit(durable);
         if (_isCommitPostponed)
         {
+            // Applying the writes counts as a write of this input.
             LastWriteInput = pg.InputSerial;
             return;
         }
