@@ -86,6 +86,7 @@ internal static class AttributeApi
         await call.Response.WriteAsync(Element("Retention", mode, until));
     }
 
+    /// <summary>Serves PutObjectRetention, which sets, changes or removes the retention of a version.</summary>
     public static async Task PutRetentionAsync(S3Call call)
     {
         ObjectAttributes.RequireObjectLock(call);
@@ -102,6 +103,7 @@ internal static class AttributeApi
             Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
         }
 
+        // The change is authorized when it is applied, and the conditions of a policy can test the new values.
         call.PolicyContext.Values["s3:object-lock-mode"] = mode;
         call.PolicyContext.Values["s3:object-lock-retain-until-date"] = FormatIsoTime(untilMs);
         await ModifyAsync(call, "PutObjectRetention", permission: null, version =>
@@ -128,8 +130,10 @@ internal static class AttributeApi
         await ModifyAsync(call, "PutObjectLegalHold", permission: null, version => version.LegalHold = isOn);
     }
 
+    /// <summary>Serves GetObjectAttributes, which returns the attributes that x-amz-object-attributes lists.</summary>
     public static async Task GetAttributesAsync(S3Call call)
     {
+        // The caller needs the right to read the object. The operation's own action only must not be denied.
         ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
         string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
         S3Authorizer.RequireNotDenied(call, action);
@@ -138,6 +142,7 @@ internal static class AttributeApi
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         Preconditions.Parse(call.Request).CheckExisting(version);
 
+        // An attribute that the object does not have is null, which adds nothing to the result.
         string requested = call.Request["x-amz-object-attributes"] ?? "";
         XElement result = Element("GetObjectAttributesResponse");
         foreach (string name in requested.Split(',', StringSplitOptions.TrimEntries).Distinct())
@@ -177,6 +182,7 @@ internal static class AttributeApi
         version.RetainUntilMs = untilMs;
     }
 
+    /// <summary>Describes the page of an object's parts that the headers of GetObjectAttributes select.</summary>
     /// <returns>Null if the object was not uploaded in parts.</returns>
     private static async Task<XElement?> DescribePartsAsync(S3Call call, ObjectRecord version)
     {
@@ -185,7 +191,8 @@ internal static class AttributeApi
             return null;
         }
 
-        long after = S3Request.ParseCount("x-amz-part-number-marker", call.Request["x-amz-part-number-marker"]) ?? 0;
+        string? marker = call.Request["x-amz-part-number-marker"];
+        long after = S3Request.ParseCount("x-amz-part-number-marker", marker) ?? 0;
         long? requestedMax = S3Request.ParseCount("x-amz-max-parts", call.Request["x-amz-max-parts"]);
         int max = (int)Math.Min(requestedMax ?? MaxListedParts, MaxListedParts);
 

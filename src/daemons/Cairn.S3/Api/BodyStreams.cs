@@ -43,6 +43,8 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
 
     private bool IsVerified => verifier.Md5 is not null;
 
+    /// <summary>Reads decoded data.</summary>
+    /// <returns>The number of bytes, which is 0 only after the entire body has been verified.</returns>
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         // Input that consists only of chunk headers yields no data, but returning 0 would signal the end of the body.
@@ -53,19 +55,14 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
             ReadOnlySequence<byte> input = read.Buffer;
             try
             {
-                while (!input.IsEmpty && written < buffer.Length)
-                {
-                    ReadOnlySpan<byte> segment = new SequenceReader<byte>(input).UnreadSpan;
-                    (int consumed, int decoded) = verifier.Decode(segment, buffer.Span[written..]);
-                    input = input.Slice(consumed);
-                    written += decoded;
-                }
+                written = Decode(ref input, buffer.Span);
             }
             finally
             {
                 source.AdvanceTo(input.Start);
             }
 
+            // At the end of the body, the verifier either throws or sets IsVerified, which ends the loop.
             if (read.IsCompleted && input.IsEmpty)
             {
                 verifier.Finish();
@@ -79,6 +76,22 @@ internal sealed class VerifiedBody(PipeReader source, PayloadVerifier verifier) 
     {
         verifier.Dispose();
         base.Dispose(disposing);
+    }
+
+    /// <summary>Decodes until the input is used up or the output is full, and advances the input.</summary>
+    /// <returns>The number of bytes that were written.</returns>
+    private int Decode(ref ReadOnlySequence<byte> input, Span<byte> output)
+    {
+        int written = 0;
+        while (!input.IsEmpty && written < output.Length)
+        {
+            ReadOnlySpan<byte> segment = new SequenceReader<byte>(input).UnreadSpan;
+            (int consumed, int decoded) = verifier.Decode(segment, output[written..]);
+            input = input.Slice(consumed);
+            written += decoded;
+        }
+
+        return written;
     }
 }
 

@@ -18,6 +18,7 @@ internal static class BucketApi
     private const int MaxOriginLength = 512;
     private const int MaxCorsHeaders = 64;
 
+    /// <summary>Serves CreateBucket. Any authenticated user may create a bucket, and becomes its owner.</summary>
     public static async Task CreateAsync(S3Call call)
     {
         string user = S3Authorizer.RequireUser(call, "An anonymous request cannot create a bucket.");
@@ -28,7 +29,7 @@ internal static class BucketApi
             "A bucket name is 3 to 63 lowercase letters, digits, hyphens and dots, and is a valid host name."
         );
 
-        List<Pair> requested = AccessControlList.FromHeaders(call.Request, user, user)
+        List<Pair> requested = AccessControlList.FromHeaders(call.Request, owner: user, bucketOwner: user)
             ?? AccessControlList.CreatePrivate(user);
         List<Pair> grants = await S3Users.ResolveGrantsAsync(call, requested);
         BucketRecord bucket = new() { Name = name, Owner = user };
@@ -118,6 +119,7 @@ internal static class BucketApi
         await UpdateAsync(call, bucket => bucket.Versioning = state);
     }
 
+    /// <summary>Responds with a configuration document of the bucket, such as its policy, as it is stored.</summary>
     public static Task GetDocumentAsync(S3Call call, string name)
     {
         DocumentKind kind = BucketConfig.Kinds[name];
@@ -134,20 +136,27 @@ internal static class BucketApi
         }
 
         byte[] document = Encoding.UTF8.GetBytes(text);
-        if (kind.Root is null)
+        bool isJson = kind.Root is null;
+        if (isJson)
         {
             return call.Response.WriteAsync(document, "application/json");
         }
 
-        return call.Response.WriteAsync(document, "application/xml", Declaration);
+        return call.Response.WriteAsync(document, "application/xml", prolog: Declaration);
     }
 
+    /// <summary>
+    /// Validates and stores a configuration document of the bucket, such as its policy or its CORS rules.
+    /// </summary>
     public static async Task PutDocumentAsync(S3Call call, string name)
     {
         DocumentKind kind = BucketConfig.Kinds[name];
         S3Authorizer.Authorize(call, $"Put{kind.Action}");
         byte[] document = await call.Body.ReadDocumentAsync();
+
+        // The policy is JSON, so it has no root element and is stored as it was sent. All other documents are XML.
         XElement? xml = kind.Root is null ? null : ParseXml(document, kind.Root);
+
         switch (name)
         {
             case "lifecycle":
@@ -168,7 +177,8 @@ internal static class BucketApi
 
         await UpdateAsync(call, bucket =>
         {
-            bucket.Documents[name] = Encoding.UTF8.GetString(xml is null ? document : FormatXml(xml));
+            byte[] stored = xml is null ? document : FormatXml(xml);
+            bucket.Documents[name] = Encoding.UTF8.GetString(stored);
             if (name == "policy")
             {
                 S3Authorizer.RequirePolicyNotBlocked(bucket);
@@ -217,6 +227,14 @@ internal static class BucketApi
             return false;
         }
 
+        SetCorsHeaders(call, rule);
+        return true;
+    }
+
+    /// <summary>Sets the headers that show the browser what a matching rule allows.</summary>
+    private static void SetCorsHeaders(S3Call call, CorsRule rule)
+    {
+        // Browsers do not accept credentials together with the wildcard origin.
         if (rule.Origins.Contains("*"))
         {
             call.Response.SetHeader("access-control-allow-origin", "*");
@@ -235,9 +253,11 @@ internal static class BucketApi
         }
 
         call.Response.SetHeader("access-control-max-age", rule.MaxAgeSeconds);
-        return true;
     }
 
+    /// <summary>
+    /// Returns the first rule that allows the origin, the method and the headers of a request, or null.
+    /// </summary>
     private static CorsRule? FindCorsRule(CorsRule[] rules, S3Request request)
     {
         string? origin = request["origin"];
@@ -257,6 +277,7 @@ internal static class BucketApi
             return null;
         }
 
+        // A preflight request asks about the method of the request that will follow it.
         string method = request["access-control-request-method"] ?? request.Method;
         return Array.Find(rules, rule => rule.Matches(origin, method, headers));
     }

@@ -3,6 +3,9 @@ namespace Cairn.S3.Api;
 /// <summary>Copies objects and parts. The data is copied too, so that no blob ever has two owners.</summary>
 internal static class CopyApi
 {
+    /// <summary>
+    /// Serves CopyObject. The copy inherits the metadata and the tags of its source, unless the request replaces them.
+    /// </summary>
     public static async Task CopyObjectAsync(S3Call call)
     {
         bool replacesMetadata = IsReplaced(call, "x-amz-metadata-directive");
@@ -23,17 +26,10 @@ internal static class CopyApi
         }
 
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
-        string? algorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
+        string? checksumAlgorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
         if (source.IsTarget && !replacesMetadata && !replacesTags)
         {
-            bool involvesEncryption = attributes.Encryption is not null || source.Version.Encryption is not null;
-            bool setsStorageClass = call.Request["x-amz-storage-class"] is not null;
-            bool namesVersion = call.Request["x-amz-copy-source"]!.Contains('?', StringComparison.Ordinal);
-            Require(
-                involvesEncryption || algorithm is not null || setsStorageClass || namesVersion,
-                InvalidRequest,
-                "An object can be copied to itself only to change its metadata, tags, checksum or encryption."
-            );
+            RequireOtherChange(call.Request, source.Version, attributes, checksumAlgorithm);
         }
 
         if (!replacesMetadata)
@@ -42,7 +38,7 @@ internal static class CopyApi
             attributes.Headers.Add(source.Version.Headers);
         }
 
-        ObjectRecord created = await StoreCopyAsync(call, source, attributes, algorithm);
+        ObjectRecord created = await StoreCopyAsync(call, source, attributes, checksumAlgorithm);
         ObjectAttributes.DescribeVersion(call, created);
         XElement result = Element(
             "CopyObjectResult",
@@ -52,6 +48,7 @@ internal static class CopyApi
         await call.Response.WriteAsync(result);
     }
 
+    /// <summary>Serves UploadPartCopy, which stores a range of an existing object as a part of an upload.</summary>
     public static async Task CopyPartAsync(S3Call call)
     {
         CopySource.Name sourceName = CopySource.Identify(call);
@@ -59,14 +56,15 @@ internal static class CopyApi
         CopySource source = await CopySource.OpenAsync(call, sourceName);
         (long offset, long length) = ParseSourceRange(call.Request, source.Version.Size);
 
+        // The part gets the checksum algorithm and the encryption with which the upload was started.
         ObjectRecord template = target.Template;
         PartRecord part = await source.CopyAsync(
             offset,
             length,
             template.Checksum?.Algorithm,
             template.Encryption,
-            target.CipherKey,
-            StoreAsync
+            targetKey: target.CipherKey,
+            store: StoreAsync
         );
 
         XElement result = Element(
@@ -80,29 +78,54 @@ internal static class CopyApi
             call.Bucket.Uploads.PutPartAsync(call.Key, template.Id, target.Number, payload, getDigests, call.Token);
     }
 
-    /// <summary>Writes the entire source to the key of the request.</summary>
+    /// <summary>
+    /// Refuses to copy an object to itself with the same metadata and tags, unless something else can change.
+    /// </summary>
+    private static void RequireOtherChange(
+        S3Request request,
+        ObjectRecord source,
+        ObjectRecord attributes,
+        string? checksumAlgorithm
+    )
+    {
+        bool involvesEncryption = attributes.Encryption is not null || source.Encryption is not null;
+        bool setsStorageClass = request["x-amz-storage-class"] is not null;
+        bool namesVersion = request["x-amz-copy-source"]!.Contains('?', StringComparison.Ordinal);
+        Require(
+            involvesEncryption || checksumAlgorithm is not null || setsStorageClass || namesVersion,
+            InvalidRequest,
+            "An object can be copied to itself only to change its metadata, tags, checksum or encryption."
+        );
+    }
+
+    /// <summary>
+    /// Writes the entire source to the key of the request. Unless a checksum algorithm is given, the copy keeps that of
+    /// its source.
+    /// </summary>
+    /// <returns>The new version.</returns>
     private static async Task<ObjectRecord> StoreCopyAsync(
         S3Call call,
         CopySource source,
         ObjectRecord attributes,
-        string? algorithm
+        string? checksumAlgorithm
     )
     {
         byte[]? targetKey = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
         Preconditions conditions = Preconditions.Parse(call.Request);
         return await source.CopyAsync(
             offset: 0,
-            source.Version.Size,
-            algorithm ?? source.Version.Checksum?.Algorithm,
+            length: source.Version.Size,
+            checksumAlgorithm ?? source.Version.Checksum?.Algorithm,
             attributes.Encryption,
             targetKey,
-            StoreAsync
+            store: StoreAsync
         );
 
         Task<ObjectRecord> StoreAsync(Payload payload, Func<(string ETag, ChecksumRecord Checksum)> getDigests)
         {
             return call.Bucket.PutAsync(call.Key, payload, CompleteAttributes, conditions.CheckWrite, call.Token);
 
+            // The bucket calls this function after it has read the payload, when the digests are known.
             ObjectRecord CompleteAttributes()
             {
                 (attributes.Etag, attributes.Checksum) = getDigests();
@@ -134,6 +157,8 @@ internal static class CopyApi
             "x-amz-copy-source-range must be bytes=FIRST-LAST."
         );
         Require(last < size, InvalidRange, $"The source has only {size} bytes.");
+
+        // The range includes its last byte.
         return (first.Value, last.Value - first.Value + 1);
     }
 

@@ -35,7 +35,10 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         return new Name(bucket, key, versionId);
     }
 
-    /// <summary>Finds the source, and checks that the caller may read it.</summary>
+    /// <summary>
+    /// Finds the source, and checks that the caller may read it and that it meets the request's conditions. The ID of
+    /// its version is reported in the response.
+    /// </summary>
     public static async Task<CopySource> OpenAsync(S3Call call, Name name)
     {
         (string bucketName, string key, string? versionId) = name;
@@ -47,10 +50,11 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             key,
             versionId,
             found,
-            "GetObject",
-            AccessControlList.Read
+            action: "GetObject",
+            permission: AccessControlList.Read
         );
 
+        // If the copy inherits tags, the caller must be allowed to read those too.
         bool isPartCopy = call.Request.GetQuery("uploadId") is not null;
         bool copiesTags = !isPartCopy && call.Request["x-amz-tagging-directive"] != "REPLACE";
         if (copiesTags && version.Tags.Count > 0)
@@ -58,8 +62,10 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging", permission: null);
         }
 
+        // If data turns out to be missing during the copy, the call checks whether this version has been deleted.
         call.Source = new S3Call.SourceVersion(bucket, key, version.Id);
-        Preconditions.Parse(call.Request, "x-amz-copy-source-").CheckExisting(version);
+
+        Preconditions.Parse(call.Request, prefix: "x-amz-copy-source-").CheckExisting(version);
         if (config.Record.Versioning != Versioning.Unversioned)
         {
             call.Response.SetHeader("x-amz-copy-source-version-id", version.GetVersionId());
@@ -72,10 +78,14 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
     /// <summary>
     /// Streams a range of the source into a new object or part, and keeps the connection alive meanwhile.
     /// </summary>
-    /// <remarks>
-    /// The algorithm, the encryption and the key are those of the target, which <paramref name="store"/> writes. The
-    /// function that it is given returns the ETag and the checksum after the payload has been read.
-    /// </remarks>
+    /// <param name="offset">The start of the range in the source.</param>
+    /// <param name="length">The length of the range.</param>
+    /// <param name="algorithm">The checksum algorithm of the target, or null for the default.</param>
+    /// <param name="encryption">How the target is encrypted, or null if it is not.</param>
+    /// <param name="targetKey">The key with which the target is encrypted, or null.</param>
+    /// <param name="store">
+    /// Writes the payload to the target. Afterward, it can call its second argument for the ETag and the checksum.
+    /// </param>
     public async Task<T> CopyAsync<T>(
         long offset,
         long length,
@@ -90,7 +100,9 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             InvalidRequest,
             "One request can copy 5 GiB. Use a multipart upload."
         );
-        await call.Bucket.LimitLengthAsync(call.Key, length, length, call.Token);
+
+        // A copy that would exceed a quota is refused before any data is read.
+        await call.Bucket.LimitLengthAsync(call.Key, minLength: length, maxLength: length, call.Token);
 
         using S3Checksum md5 = new("MD5");
         using S3Checksum checksum = new(algorithm ?? S3Checksum.Default);
@@ -101,7 +113,8 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
 
         // The bucket may ask for the digests several times, but a hash can be finished only once.
         Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(FinishDigests);
-        Payload payload = new(new CopyStream(chunks, md5, checksum), length, targetKey);
+        CopyStream hashedData = new(chunks, md5, checksum);
+        Payload payload = new(hashedData, length, targetKey);
         Task<T> storing = store(payload, () => digests.Value);
         return await call.Response.KeepAliveAsync(storing);
 

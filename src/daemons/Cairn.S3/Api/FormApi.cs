@@ -16,6 +16,9 @@ internal static class FormApi
     private const int MaxSectionHeaderBytes = 4096;
     private const int BufferBytes = 16 << 10;
 
+    /// <summary>
+    /// Serves PostObject: reads the fields of the form, checks them against its signed policy, and stores its file.
+    /// </summary>
     public static async Task PostAsync(S3Call call)
     {
         // A signature of the headers would not cover the fields.
@@ -24,20 +27,15 @@ internal static class FormApi
         ResolveTarget(call.Request, fields, file);
 
         await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
-        long minLength = 0;
-        long maxLength = long.MaxValue;
-        if (call.User is not null)
-        {
-            (minLength, maxLength) = PostPolicy.Check(fields, call.NowMs);
-        }
+        (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 
-        maxLength = Math.Min(maxLength, ObjectAttributes.MaxPutBytes);
-        maxLength = Math.Min(maxLength, call.Http.Request.ContentLength ?? long.MaxValue);
-
+        // From here on, the form is treated like a PUT whose headers are its fields.
         ReplaceHeaders(call.Request.Headers, fields);
         S3Router.CheckHeaders(call.Request);
         call.PolicyContext.NewTags = ParseTags(fields);
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
+
+        // If the file can be large, the quotas are applied before it is received.
         if (maxLength > ObjectApi.SmallBodyBytes)
         {
             maxLength = await call.Bucket.LimitLengthAsync(call.Key, minLength: 0, maxLength, call.Token);
@@ -54,6 +52,22 @@ internal static class FormApi
         {
             await reader.CompleteAsync();
         }
+    }
+
+    /// <summary>Checks the fields against the form's policy, unless the form is anonymous.</summary>
+    /// <returns>The lengths that the file can have. It is never longer than the body that contains it.</returns>
+    private static (long Min, long Max) CheckPolicyAndGetLengthLimits(S3Call call, Dictionary<string, string> fields)
+    {
+        long minLength = 0;
+        long maxLength = long.MaxValue;
+        if (call.User is not null)
+        {
+            (minLength, maxLength) = PostPolicy.Check(fields, call.NowMs);
+        }
+
+        maxLength = Math.Min(maxLength, ObjectAttributes.MaxPutBytes);
+        maxLength = Math.Min(maxLength, call.Http.Request.ContentLength ?? long.MaxValue);
+        return (minLength, maxLength);
     }
 
     /// <summary>
@@ -134,49 +148,54 @@ internal static class FormApi
             HeadersLengthLimit = MaxSectionHeaderBytes,
         };
 
-        Dictionary<string, string> fields = [];
-        byte[] buffer = new byte[MaxFieldBytes];
-        int totalBytes = 0;
         try
         {
-            while (true)
-            {
-                MultipartSection? section = await reader.ReadNextSectionAsync(call.Token);
-                Require(section is not null, InvalidArgument, "The field file is missing.");
-
-                ContentDispositionHeaderValue disposition = section.GetContentDispositionHeader()
-                    ?? throw new InvalidDataException();
-                string name = HeaderUtilities.RemoveQuotes(disposition.Name).ToString().ToLowerInvariant();
-                if (name == "file")
-                {
-                    // FileMultipartSection requires a file name, so a file that has none gets the name of its field.
-                    disposition.FileName = disposition.IsFileDisposition() ? disposition.FileName : name;
-                    return (fields, new FileMultipartSection(section, disposition));
-                }
-
-                int length = await section.Body.ReadAtLeastAsync(
-                    buffer,
-                    buffer.Length,
-                    throwOnEndOfStream: false,
-                    call.Token
-                );
-                totalBytes += length + name.Length + 1;
-                Require(
-                    totalBytes < MaxFieldBytes,
-                    MaxMessageLengthExceeded,
-                    "The fields before the file can have 20 KiB."
-                );
-
-                string value = Encoding.UTF8.GetString(buffer, 0, length);
-                if (!fields.TryAdd(name, value))
-                {
-                    throw new S3Exception(InvalidArgument, $"The field {name} is repeated.");
-                }
-            }
+            return await ReadSectionsAsync(reader, call.Token);
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or InvalidOperationException)
         {
             throw new S3Exception(MalformedPOSTRequest, "The body is not valid multipart/form-data.");
+        }
+    }
+
+    /// <summary>Collects the fields of a form until it reaches the field "file", which is left unread.</summary>
+    private static async Task<(Dictionary<string, string> Fields, FileMultipartSection File)> ReadSectionsAsync(
+        MultipartReader reader,
+        CancellationToken token
+    )
+    {
+        Dictionary<string, string> fields = [];
+        byte[] buffer = new byte[MaxFieldBytes];
+        int totalBytes = 0;
+        while (true)
+        {
+            MultipartSection? section = await reader.ReadNextSectionAsync(token);
+            Require(section is not null, InvalidArgument, "The field file is missing.");
+
+            ContentDispositionHeaderValue disposition = section.GetContentDispositionHeader()
+                ?? throw new InvalidDataException();
+            string name = HeaderUtilities.RemoveQuotes(disposition.Name).ToString().ToLowerInvariant();
+            if (name == "file")
+            {
+                // FileMultipartSection requires a file name, so a file that has none gets the name of its field.
+                disposition.FileName = disposition.IsFileDisposition() ? disposition.FileName : name;
+                return (fields, new FileMultipartSection(section, disposition));
+            }
+
+            // A value that fills the buffer exceeds the limit. The extra byte makes even an empty field count.
+            int length = await section.Body.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token);
+            totalBytes += length + name.Length + 1;
+            Require(
+                totalBytes < MaxFieldBytes,
+                MaxMessageLengthExceeded,
+                "The fields before the file can have 20 KiB."
+            );
+
+            string value = Encoding.UTF8.GetString(buffer, 0, length);
+            if (!fields.TryAdd(name, value))
+            {
+                throw new S3Exception(InvalidArgument, $"The field {name} is repeated.");
+            }
         }
     }
 
@@ -187,15 +206,7 @@ internal static class FormApi
         string? redirect = fields.GetValueOrDefault("success_action_redirect") ?? fields.GetValueOrDefault("redirect");
         if (Uri.TryCreate(redirect, UriKind.Absolute, out Uri? uri) && uri.Scheme is ("http" or "https"))
         {
-            KeyValuePair<string, string?>[] query =
-            [
-                new("bucket", call.Request.Bucket),
-                new("key", call.Key),
-                new("etag", etag),
-            ];
-            string target = QueryHelpers.AddQueryString(uri.AbsoluteUri, query);
-            call.Response.SetHeader("location", ToHeaderValue(target));
-            call.Http.Response.StatusCode = StatusCodes.Status303SeeOther;
+            Redirect(call, uri, etag);
             return Task.CompletedTask;
         }
 
@@ -208,6 +219,8 @@ internal static class FormApi
             _ => StatusCodes.Status204NoContent,
         };
         call.Http.Response.StatusCode = status;
+
+        // Only the status 201 comes with a document.
         if (status != StatusCodes.Status201Created)
         {
             return Task.CompletedTask;
@@ -220,5 +233,19 @@ internal static class FormApi
             Element("ETag", etag)
         );
         return call.Response.WriteAsync(result);
+    }
+
+    /// <summary>Redirects the browser to a page, and describes the new object in the query.</summary>
+    private static void Redirect(S3Call call, Uri page, string etag)
+    {
+        KeyValuePair<string, string?>[] query =
+        [
+            new("bucket", call.Request.Bucket),
+            new("key", call.Key),
+            new("etag", etag),
+        ];
+        string target = QueryHelpers.AddQueryString(page.AbsoluteUri, query);
+        call.Response.SetHeader("location", ToHeaderValue(target));
+        call.Http.Response.StatusCode = StatusCodes.Status303SeeOther;
     }
 }

@@ -13,6 +13,7 @@ internal static class ListingApi
     private const int MaxBuckets = 10_000;
     private const int MaxParameterBytes = 1536;
 
+    /// <summary>Serves ListBuckets, which returns one page of the buckets that the caller owns.</summary>
     public static async Task ListBucketsAsync(S3Call call)
     {
         string user = S3Authorizer.RequireUser(call, "An anonymous request cannot list buckets.");
@@ -28,10 +29,10 @@ internal static class ListingApi
             .ToListAsync(call.Token);
         string? nextToken = buckets.Count > max ? FormatToken(buckets[max - 1].Name) : null;
 
-        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, [user]);
+        Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, [user]);
         XElement result = Element(
             "ListAllMyBucketsResult",
-            Element("Owner", describe(user)),
+            Element("Owner", describeUser(user)),
             Element("Buckets", buckets.Take(max).Select(DescribeBucket)),
             Optional("ContinuationToken", nextToken),
             Optional("Prefix", prefix)
@@ -130,12 +131,13 @@ internal static class ListingApi
         string delimiter = GetText(call, "delimiter");
         ListingQuery query = new(kind, max, prefix, delimiter, afterKey, afterId);
 
+        // A page can take megabytes, so the request first waits for a place among the large requests.
         await call.ReserveMemoryAsync();
         BucketListing page = await call.Bucket.ListAsync(query, call.Token);
 
         IEnumerable<string> users = GetUsers(call.Config, page).Where(static user => user != "");
-        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, users);
-        return new ListingFormatter(call, query, page, describe);
+        Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, users);
+        return new ListingFormatter(call, query, page, describeUser);
     }
 
     /// <summary>

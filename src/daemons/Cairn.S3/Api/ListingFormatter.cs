@@ -3,12 +3,12 @@ using Cairn.Buckets.Index;
 namespace Cairn.S3.Api;
 
 /// <summary>Formats one page of a bucket's listing as the document that each listing operation returns.</summary>
-/// <param name="describe">Returns the ID and the display name of a user that the page mentions.</param>
+/// <param name="describeUser">Returns the ID and the display name of a user that the page mentions.</param>
 internal sealed class ListingFormatter(
     S3Call call,
     ListingQuery query,
     BucketListing page,
-    Func<string, XElement[]> describe
+    Func<string, XElement[]> describeUser
 )
 {
     /// <summary>The item after which the next page starts, or null if this page is the last.</summary>
@@ -90,6 +90,7 @@ internal sealed class ListingFormatter(
         );
     }
 
+    /// <summary>Describes a listed version. A delete marker has no data, so it has no ETag, size or checksum.</summary>
     private XElement DescribeObject(string elementName, ListedItem item, bool hasOwner)
     {
         ObjectRecord version = item.Object!;
@@ -129,7 +130,7 @@ internal sealed class ListingFormatter(
             "Upload",
             Element("Key", Encode(item.Key)),
             Element("UploadId", template.Id),
-            Element("Initiator", describe(item.Initiator)),
+            Element("Initiator", describeUser(item.Initiator)),
             DescribeOwner(template),
             Element("StorageClass", ObjectAttributes.StorageClass),
             Element("Initiated", FormatIsoTime(template.ModifiedMs)),
@@ -140,7 +141,8 @@ internal sealed class ListingFormatter(
     private XElement DescribeCommonPrefix(ListedItem item) =>
         Element("CommonPrefixes", Element("Prefix", Encode(item.Key)));
 
-    private XElement DescribeOwner(ObjectRecord version) => Element("Owner", describe(call.Config.GetOwner(version)));
+    private XElement DescribeOwner(ObjectRecord version) =>
+        Element("Owner", describeUser(call.Config.GetOwner(version)));
 
     /// <summary>Percent-encodes a key if the request asks for that.</summary>
     private string? Encode(string? text) =>

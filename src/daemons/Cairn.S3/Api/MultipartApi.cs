@@ -33,9 +33,12 @@ internal static class MultipartApi
         );
     }
 
+    /// <summary>Serves UploadPart, which stores the body as a part of an open upload.</summary>
     public static async Task PutPartAsync(S3Call call)
     {
         PartTarget target = await OpenPartAsync(call);
+
+        // The template has the ID of the upload, and the checksum algorithm and encryption that all its parts use.
         ObjectRecord template = target.Template;
         using VerifiedBody body = call.Body.Open(template.Checksum?.Algorithm);
         long maxLength = await ObjectApi.GetMaxLengthAsync(call, body);
@@ -88,16 +91,18 @@ internal static class MultipartApi
         return new PartTarget(upload.Template, (int)number, cipherKey);
     }
 
+    /// <summary>Serves ListParts, which returns one page of the parts of an open upload.</summary>
     public static async Task ListPartsAsync(S3Call call)
     {
-        UploadRecord upload = await GetOwnAsync(call, "ListMultipartUploadParts");
+        UploadRecord upload = await AuthorizeAndGetAsync(call, action: "ListMultipartUploadParts");
         ObjectRecord template = upload.Template;
         int max = call.Request.GetLimit("max-parts", MaxListedParts);
         bool hasMarker = !string.IsNullOrEmpty(call.Request.GetQuery("part-number-marker"));
         int after = hasMarker ? call.Request.GetLimit("part-number-marker", MultipartUploads.MaxParts) : 0;
 
-        // One part more than the page can hold shows whether the listing continues.
         await call.ReserveMemoryAsync();
+
+        // One part more than the page can hold shows whether the listing continues.
         List<PartRecord> parts = await call.Bucket.Uploads.ListPartsAsync(
             call.Key,
             template.Id,
@@ -107,13 +112,13 @@ internal static class MultipartApi
         );
         PartRecord[] page = [.. parts.Take(max)];
 
-        Func<string, XElement[]> describe = await S3Users.DescribeAsync(call, [upload.Initiator, template.Owner]);
+        Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, [upload.Initiator, template.Owner]);
         XElement result = Element(
             "ListPartsResult",
             Describe(call),
             Element("UploadId", template.Id),
-            Element("Initiator", describe(upload.Initiator)),
-            Element("Owner", describe(template.Owner)),
+            Element("Initiator", describeUser(upload.Initiator)),
+            Element("Owner", describeUser(template.Owner)),
             Element("StorageClass", ObjectAttributes.StorageClass),
             ObjectAttributes.DescribeAlgorithm(template.Checksum),
             Element("PartNumberMarker", after),
@@ -127,51 +132,31 @@ internal static class MultipartApi
 
     public static async Task AbortAsync(S3Call call)
     {
-        UploadRecord upload = await GetOwnAsync(call, "AbortMultipartUpload");
+        UploadRecord upload = await AuthorizeAndGetAsync(call, "AbortMultipartUpload");
         await call.Bucket.Uploads.AbortAsync(call.Key, upload.Template.Id, call.Token);
     }
 
+    /// <summary>
+    /// Serves CompleteMultipartUpload, which turns the parts that the body lists into an object. A client can safely
+    /// repeat the request.
+    /// </summary>
     public static async Task CompleteAsync(S3Call call)
     {
         // A missing upload is not an error yet, because an earlier attempt of this request may have completed it.
-        UploadRecord? open = await FindAsync(call);
-        S3Authorizer.AuthorizeUploadWrite(call, open);
-        if (open is not null)
+        UploadRecord? upload = await FindAsync(call);
+        S3Authorizer.AuthorizeUploadWrite(call, upload);
+        if (upload is not null)
         {
-            RequireSameEncryption(call, open);
-            await CheckCipherKeyAsync(call, open.Template.Encryption);
+            RequireSameEncryption(call, upload);
+            await CheckCipherKeyAsync(call, upload.Template.Encryption);
         }
 
-        string id = call.Request.Query["uploadId"];
+        // A checksum in the headers is that of the entire object, and not that of the list in the body.
         byte[] document = await call.Body.ReadDocumentAsync(MaxPartListBytes, hasChecksum: false);
         XElement[] listed = [.. ParseXml(document, "CompleteMultipartUpload").Allow("Part").Elements()];
         Require(listed.Length > 0, MalformedXML, "An upload needs at least one part.");
-        string etag = GetETag(listed);
-        Preconditions conditions = Preconditions.Parse(call.Request);
 
-        ObjectRecord created;
-        try
-        {
-            Task<ObjectRecord> completing = call.Bucket.Uploads.CompleteAsync(
-                call.Key,
-                id,
-                (upload, parts) => Assemble(call, upload.Template, parts, listed, etag),
-                conditions.CheckWrite,
-                call.Token
-            );
-            created = await call.Response.KeepAliveAsync(completing);
-        }
-        catch (S3Exception e) when (e.Error == NoSuchUpload)
-        {
-            // The client repeats the request if it has missed the response. The latest version is then its result.
-            ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
-            if (latest is null || latest.UploadId != id || latest.Etag != etag)
-            {
-                throw CreateNoSuchUpload();
-            }
-
-            created = latest;
-        }
+        ObjectRecord created = await CompleteOrFindResultAsync(call, listed);
 
         ObjectAttributes.DescribeVersion(call, created);
         ObjectEncryption.Describe(call, created.Encryption);
@@ -205,12 +190,46 @@ internal static class MultipartApi
     private static Task<UploadRecord?> FindAsync(S3Call call) =>
         call.Bucket.Uploads.FindAsync(call.Key, call.Request.Query["uploadId"], call.Token);
 
+    /// <summary>Completes the upload from the listed parts, unless an earlier attempt has already done that.</summary>
+    /// <returns>The version that this attempt or the earlier one has created.</returns>
+    private static async Task<ObjectRecord> CompleteOrFindResultAsync(S3Call call, XElement[] listed)
+    {
+        string uploadId = call.Request.Query["uploadId"];
+        string etag = GetETag(listed);
+        Preconditions conditions = Preconditions.Parse(call.Request);
+        try
+        {
+            Task<ObjectRecord> completing = call.Bucket.Uploads.CompleteAsync(
+                call.Key,
+                uploadId,
+                assemble: (upload, parts) => Assemble(call, upload.Template, parts, listed, etag),
+                check: conditions.CheckWrite,
+                call.Token
+            );
+            return await call.Response.KeepAliveAsync(completing);
+        }
+        catch (S3Exception e) when (e.Error == NoSuchUpload)
+        {
+            // The client repeats the request if it has missed the response. The latest version is then its result.
+            ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
+            if (latest is null || latest.UploadId != uploadId || latest.Etag != etag)
+            {
+                throw CreateNoSuchUpload();
+            }
+
+            return latest;
+        }
+    }
+
     /// <summary>Parses the algorithm and the type of the checksum that the completed object is to have.</summary>
     /// <returns>Null if the request does not choose an algorithm.</returns>
     private static ChecksumRecord? ParseChecksumSettings(S3Request request)
     {
         string? algorithm = S3Checksum.ParseAlgorithm(request["x-amz-checksum-algorithm"]);
         string? type = request["x-amz-checksum-type"];
+
+        // A composite checksum is a hash of the parts' checksums, which the default algorithm does not support. Only
+        // CRCs can be combined into a checksum of the full object.
         bool canBeComposite = algorithm is not null && algorithm != S3Checksum.Default;
         bool canBeFullObject = algorithm is not null && S3Checksum.IsCrc(algorithm);
         bool isValidType = type switch
@@ -226,6 +245,7 @@ internal static class MultipartApi
             return null;
         }
 
+        // If the request does not choose a type, the checksum is composite where that is possible.
         bool isComposite = type is null ? canBeComposite : type == "COMPOSITE";
         return new ChecksumRecord { Algorithm = algorithm, IsComposite = isComposite };
     }
@@ -253,7 +273,7 @@ internal static class MultipartApi
     }
 
     /// <summary>Gets the upload for an action that its initiator may also do.</summary>
-    private static async Task<UploadRecord> GetOwnAsync(S3Call call, string action)
+    private static async Task<UploadRecord> AuthorizeAndGetAsync(S3Call call, string action)
     {
         UploadRecord? upload = await FindAsync(call);
         S3Authorizer.AuthorizeUploadAction(call, upload, action);
@@ -320,7 +340,10 @@ internal static class MultipartApi
         return (result, blobs);
     }
 
-    /// <summary>Returns the stored part for each listed one.</summary>
+    /// <summary>
+    /// Returns the stored part for each one that the request lists. It refuses a list that is out of order, or that
+    /// does not match the stored parts.
+    /// </summary>
     private static List<PartRecord> SelectParts(List<PartRecord> stored, XElement[] listed)
     {
         Dictionary<long, PartRecord> byNumber = stored.ToDictionary(static part => (long)part.Blob.PartNumber);
@@ -382,6 +405,8 @@ internal static class MultipartApi
     private static void CheckChecksumHeaders(S3Request request, ObjectRecord result)
     {
         ChecksumRecord? checksum = result.Checksum;
+
+        // The request can state the value of the checksum, its type, both or neither.
         (string? algorithm, string? value) = S3Checksum.FindHeader(request);
         if (algorithm is not null)
         {

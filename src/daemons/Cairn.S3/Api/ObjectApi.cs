@@ -15,30 +15,34 @@ internal static class ObjectApi
     private const int MaxParallelDeletions = 16;
     private const int WriteSliceBytes = 128 << 10;
 
-    /// <summary>Serves both GET and HEAD.</summary>
+    /// <summary>
+    /// Serves GetObject and HeadObject. Both send the same headers, and GetObject then streams the data.
+    /// </summary>
     public static async Task GetAsync(S3Call call)
     {
         S3Request request = call.Request;
         ObjectRecord version = await call.GetObjectAsync("GetObject", AccessControlList.Read);
+
+        // If data turns out to be missing, the call checks whether this version has been deleted meanwhile.
         call.Source = new S3Call.SourceVersion(call.Bucket, call.Key, version.Id);
+
         Require(
             request[ObjectEncryption.Header] is null,
             InvalidArgument,
             $"{ObjectEncryption.Header} is only for writes."
         );
-        byte[]? key = await ObjectEncryption.GetKeyAsync(call, version.Encryption);
+        byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, version.Encryption);
 
         bool isModified = Preconditions.Parse(request).IsModified(version);
         ObjectAttributes.DescribeVersion(call, version);
         call.Response.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
         if (!isModified)
         {
-            Pair? cacheControl = version.Headers.FirstOrDefault(static header => header.Name == "cache-control");
-            call.Response.SetHeader("cache-control", cacheControl?.Value);
-            call.Http.Response.StatusCode = StatusCodes.Status304NotModified;
+            RespondNotModified(call, version);
             return;
         }
 
+        // A HEAD needs the blobs only to find the offset and the length of a part.
         bool sendsData = request.Method == "GET";
         IReadOnlyList<Blob> blobs = [];
         if (sendsData || request.GetQuery("partNumber") is not null)
@@ -46,22 +50,17 @@ internal static class ObjectApi
             blobs = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
         }
 
-        Selection selection = SelectData(call, version, blobs);
+        Selection selection = SelectDataAndSetStatus(call, version, blobs);
         long readLength = sendsData ? selection.Length : 0;
         await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = call
-            .Bucket.ReadAsync(blobs, selection.Offset, readLength, key, call.Token)
+            .Bucket.ReadAsync(blobs, selection.Offset, readLength, cipherKey, call.Token)
             .GetAsyncEnumerator();
 
         // The first chunk is read before the response starts. If the data is unavailable, the client then gets an
         // error instead of a truncated response.
         bool hasData = await chunks.MoveNextAsync();
-        DescribeContent(call, version);
-        if (ReportsChecksum(request, version, selection))
-        {
-            ObjectAttributes.SetChecksumHeaders(call, version, selection.Part);
-        }
+        DescribeSelection(call, version, selection);
 
-        call.Http.Response.ContentLength = selection.Length;
         while (hasData)
         {
             // A chunk is written in slices, because the server copies whatever it is given.
@@ -85,7 +84,10 @@ internal static class ObjectApi
         await StoreAsync(call, attributes, body, maxLength);
     }
 
-    /// <summary>Stores the body of a PUT or the file of a form.</summary>
+    /// <summary>
+    /// Stores the body of a PUT or the file of a form, and describes the new version in the headers of the response.
+    /// </summary>
+    /// <returns>The new version.</returns>
     public static async Task<ObjectRecord> StoreAsync(
         S3Call call,
         ObjectRecord attributes,
@@ -95,10 +97,10 @@ internal static class ObjectApi
     )
     {
         Preconditions conditions = Preconditions.Parse(call.Request);
-        byte[]? key = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
+        byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
 
         call.Body.MarkRead();
-        Payload payload = new(body, maxLength, key);
+        Payload payload = new(body, maxLength, cipherKey);
         ObjectRecord created = await call.Bucket.PutAsync(
             call.Key,
             payload,
@@ -121,19 +123,20 @@ internal static class ObjectApi
                 $"The file is shorter than {minLength} bytes."
             );
 
-            attributes.Etag = ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, key);
+            attributes.Etag = ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, cipherKey);
             attributes.Checksum = body.Verifier.Checksum;
             return ObjectAttributes.ApplyDefaultRetention(call, attributes);
         }
     }
 
-    /// <summary>Refuses a body that is too large before it is sent.</summary>
+    /// <summary>Refuses a body that exceeds S3's limit or a quota, before it is sent.</summary>
     /// <returns>The largest length that the body may turn out to have.</returns>
     public static async Task<long> GetMaxLengthAsync(S3Call call, VerifiedBody body)
     {
         long? length = body.Verifier.Length;
         if (length is null)
         {
+            // The length is not announced, so the body may be as long as the limit and the quotas allow.
             bool hasBody = call.Request["transfer-encoding"] is not null || call.Request["content-length"] is not null;
             Require(hasBody, MissingContentLength, "Content-Length is missing.");
             return await call.Bucket.LimitLengthAsync(call.Key, minLength: 0, ObjectAttributes.MaxPutBytes, call.Token);
@@ -144,12 +147,19 @@ internal static class ObjectApi
             EntityTooLarge,
             "One request can upload 5 GiB. Use a multipart upload."
         );
+
+        // A small body is cheap to receive, so the quotas are not applied in advance.
         if (length <= SmallBodyBytes)
         {
             return length.Value;
         }
 
-        return await call.Bucket.LimitLengthAsync(call.Key, length.Value, length.Value, call.Token);
+        return await call.Bucket.LimitLengthAsync(
+            call.Key,
+            minLength: length.Value,
+            maxLength: length.Value,
+            call.Token
+        );
     }
 
     public static async Task DeleteAsync(S3Call call)
@@ -165,6 +175,7 @@ internal static class ObjectApi
         call.Response.SetVersion(result);
     }
 
+    /// <summary>Serves DeleteObjects. Each entry of the request succeeds or fails on its own.</summary>
     public static async Task DeleteManyAsync(S3Call call)
     {
         // Only a policy can decide key by key. Otherwise the request is refused before the document takes memory.
@@ -190,24 +201,36 @@ internal static class ObjectApi
             MaxDegreeOfParallelism = MaxParallelDeletions,
             CancellationToken = call.Token,
         };
-        await Parallel.ForEachAsync(deletions.GroupBy(static deletion => deletion.Key), parallel, DeleteInOrderAsync);
-        await call.Response.WriteAsync(Element("DeleteResult", results));
+        await Parallel.ForEachAsync(deletions.GroupBy(static deletion => deletion.Key), parallel, (ofOneKey, _) =>
+            DeleteInOrderAsync(call, ofOneKey, isQuiet, results)
+        );
 
-        async ValueTask DeleteInOrderAsync(IEnumerable<Deletion> versions, CancellationToken _)
+        await call.Response.WriteAsync(Element("DeleteResult", results));
+    }
+
+    /// <summary>
+    /// Carries out deletions one after another, and stores the outcome of each in the results, at its position in the
+    /// request. A quiet request gets only the errors.
+    /// </summary>
+    private static async ValueTask DeleteInOrderAsync(
+        S3Call call,
+        IEnumerable<Deletion> deletions,
+        bool isQuiet,
+        XElement?[] results
+    )
+    {
+        foreach (Deletion deletion in deletions)
         {
-            foreach (Deletion deletion in versions)
+            try
             {
-                try
-                {
-                    string key = S3Request.CheckKey(deletion.Key);
-                    string? versionId = S3Request.CheckVersionId(deletion.VersionId);
-                    ObjectRecord? result = await DeleteAsync(call, key, versionId, deletion.Conditions);
-                    results[deletion.Index] = isQuiet ? null : FormatDeleted(deletion, result);
-                }
-                catch (S3Exception e)
-                {
-                    results[deletion.Index] = FormatDeletionError(deletion, e);
-                }
+                string key = S3Request.CheckKey(deletion.Key);
+                string? versionId = S3Request.CheckVersionId(deletion.VersionId);
+                ObjectRecord? result = await DeleteAsync(call, key, versionId, deletion.Conditions);
+                results[deletion.Index] = isQuiet ? null : FormatDeleted(deletion, result);
+            }
+            catch (S3Exception e)
+            {
+                results[deletion.Index] = FormatDeletionError(deletion, e);
             }
         }
     }
@@ -265,7 +288,8 @@ internal static class ObjectApi
     /// <summary>
     /// Selects the part or the range that a read asks for, and sets the status and headers that say so.
     /// </summary>
-    private static Selection SelectData(S3Call call, ObjectRecord version, IReadOnlyList<Blob> blobs)
+    /// <returns>The entire object if the request asks for neither.</returns>
+    private static Selection SelectDataAndSetStatus(S3Call call, ObjectRecord version, IReadOnlyList<Blob> blobs)
     {
         long? partNumber = S3Request.ParseCount("partNumber", call.Request.GetQuery("partNumber"));
         Selection? requested = partNumber is null
@@ -276,6 +300,7 @@ internal static class ObjectApi
             return new Selection(Offset: 0, version.Size);
         }
 
+        // A Content-Range cannot express the length 0, so an empty part is sent without one.
         Selection selection = requested.Value;
         if (selection.Length > 0)
         {
@@ -324,6 +349,26 @@ internal static class ObjectApi
         return range is null ? null : new Selection(range.Value.Offset, range.Value.Length);
     }
 
+    /// <summary>Answers a conditional read whose client already has this version.</summary>
+    private static void RespondNotModified(S3Call call, ObjectRecord version)
+    {
+        Pair? cacheControl = version.Headers.FirstOrDefault(static header => header.Name == "cache-control");
+        call.Response.SetHeader("cache-control", cacheControl?.Value);
+        call.Http.Response.StatusCode = StatusCodes.Status304NotModified;
+    }
+
+    /// <summary>Sets the headers that describe the content, and the checksum and length of the selected data.</summary>
+    private static void DescribeSelection(S3Call call, ObjectRecord version, Selection selection)
+    {
+        DescribeContent(call, version);
+        if (ReportsChecksum(call.Request, version, selection))
+        {
+            ObjectAttributes.SetChecksumHeaders(call, version, selection.Part);
+        }
+
+        call.Http.Response.ContentLength = selection.Length;
+    }
+
     /// <summary>
     /// A part is always sent with its checksum, the entire object only on request, and other ranges never.
     /// </summary>
@@ -338,6 +383,9 @@ internal static class ObjectApi
         return isRequested && selection.Length == version.Size;
     }
 
+    /// <summary>
+    /// Sets the headers that are stored with a version, and those about its tags and its object lock.
+    /// </summary>
     private static void DescribeContent(S3Call call, ObjectRecord version)
     {
         List<Pair> overrides = ParseHeaderOverrides(call);
@@ -360,6 +408,7 @@ internal static class ObjectApi
             call.Response.SetHeader("x-amz-tagging-count", version.Tags.Count);
         }
 
+        // The retention and the legal hold are shown only to a caller that could also request them separately.
         if (version.RetentionMode != "" && S3Authorizer.IsAllowed(call, "GetObjectRetention"))
         {
             call.Response.SetHeader("x-amz-object-lock-mode", version.RetentionMode);

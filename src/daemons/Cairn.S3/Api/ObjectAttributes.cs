@@ -31,6 +31,8 @@ internal static class ObjectAttributes
     public static async Task<ObjectRecord> FromRequestAsync(S3Call call)
     {
         S3Request request = call.Request;
+
+        // The conditions of a policy can test the new tags, so those are parsed before anything is authorized.
         string? tagging = request["x-amz-tagging"];
         if (tagging is not null)
         {
@@ -46,28 +48,25 @@ internal static class ObjectAttributes
         );
 
         string owner = ChooseOwner(call);
-        List<Pair>? grants = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
-        if (grants is not null)
+        List<Pair>? requestedAcl = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
+        if (requestedAcl is not null)
         {
             RequireAclSupported(call);
         }
 
-        S3Authorizer.AuthorizeAclAndTags(call, grants);
+        S3Authorizer.AuthorizeAclAndTags(call, requestedAcl);
 
         ObjectRecord result = new() { Owner = owner };
         result.Tags.Add(call.PolicyContext.NewTags);
         result.Headers.Add(GetStoredHeaders(request));
-        if (grants is null)
-        {
-            result.Grants.Add(AccessControlList.CreatePrivate(owner));
-        }
-        else
-        {
-            List<Pair> resolved = await S3Users.ResolveGrantsAsync(call, grants);
-            result.Grants.Add(resolved);
-        }
 
-        ReadObjectLock(call, result);
+        List<Pair> grants = requestedAcl is null
+            ? AccessControlList.CreatePrivate(owner)
+            : await S3Users.ResolveGrantsAsync(call, requestedAcl);
+        result.Grants.Add(grants);
+
+        ApplyRetentionHeaders(call, result);
+        ApplyLegalHoldHeader(call, result);
         result.Encryption = await ObjectEncryption.ChooseAsync(call);
         return result;
     }
@@ -230,6 +229,10 @@ internal static class ObjectAttributes
         }
     }
 
+    /// <summary>
+    /// Returns the headers of a request that are stored with the object, and refuses them if they are too large or
+    /// invalid.
+    /// </summary>
     private static List<Pair> GetStoredHeaders(S3Request request)
     {
         List<Pair> headers = [];
@@ -276,37 +279,45 @@ internal static class ObjectAttributes
     private static bool IsValidHeaderName(string name) =>
         name.All(static c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c));
 
-    /// <summary>Authorizes the retention and the legal hold in the headers, and applies them to a new object.</summary>
-    private static void ReadObjectLock(S3Call call, ObjectRecord result)
+    /// <summary>Authorizes the retention in the headers, if there is one, and applies it to a new object.</summary>
+    private static void ApplyRetentionHeaders(S3Call call, ObjectRecord result)
     {
         string? mode = call.Request["x-amz-object-lock-mode"];
         string? until = call.Request["x-amz-object-lock-retain-until-date"];
-        if (mode is not null || until is not null)
+        if (mode is null && until is null)
         {
-            RequireObjectLock(call);
-            S3Authorizer.Authorize(call, "PutObjectRetention");
-            Require(
-                mode is VersionRules.Governance or VersionRules.Compliance,
-                InvalidArgument,
-                "The object lock mode is missing or invalid."
-            );
-
-            result.RetentionMode = mode;
-            result.RetainUntilMs = TryParseIsoTime(until) ?? 0;
-            Require(
-                result.RetainUntilMs > call.NowMs,
-                InvalidArgument,
-                "The retention date must be in the future, in ISO 8601."
-            );
+            return;
         }
 
+        RequireObjectLock(call);
+        S3Authorizer.Authorize(call, "PutObjectRetention");
+        Require(
+            mode is VersionRules.Governance or VersionRules.Compliance,
+            InvalidArgument,
+            "The object lock mode is missing or invalid."
+        );
+
+        result.RetentionMode = mode;
+        result.RetainUntilMs = TryParseIsoTime(until) ?? 0;
+        Require(
+            result.RetainUntilMs > call.NowMs,
+            InvalidArgument,
+            "The retention date must be in the future, in ISO 8601."
+        );
+    }
+
+    /// <summary>Authorizes the legal hold in the headers, if there is one, and applies it to a new object.</summary>
+    private static void ApplyLegalHoldHeader(S3Call call, ObjectRecord result)
+    {
         string? hold = call.Request["x-amz-object-lock-legal-hold"];
-        if (hold is not null)
+        if (hold is null)
         {
-            RequireObjectLock(call);
-            S3Authorizer.Authorize(call, "PutObjectLegalHold");
-            Require(hold is "ON" or "OFF", InvalidArgument, "A legal hold is ON or OFF.");
-            result.LegalHold = hold == "ON";
+            return;
         }
+
+        RequireObjectLock(call);
+        S3Authorizer.Authorize(call, "PutObjectLegalHold");
+        Require(hold is "ON" or "OFF", InvalidArgument, "A legal hold is ON or OFF.");
+        result.LegalHold = hold == "ON";
     }
 }

@@ -18,7 +18,10 @@ internal static class ObjectEncryption
     private const int KeyBytes = 32;
     private const int SaltBytes = 16;
 
-    /// <summary>Decides how a new object is encrypted.</summary>
+    /// <summary>
+    /// Decides how a new object is encrypted: with the customer's key (SSE-C), with a master key (SSE-S3), or not at
+    /// all.
+    /// </summary>
     /// <returns>Null if it is not encrypted.</returns>
     public static async Task<EncryptionRecord?> ChooseAsync(S3Call call)
     {
@@ -30,11 +33,14 @@ internal static class ObjectEncryption
         if (customerKey is not null)
         {
             Require(requested is null, InvalidArgument, "SSE-C cannot be combined with SSE-S3.");
+
+            // The customer's key is never stored, only a salted hash from which a wrong key is recognized.
             byte[] salt = RandomNumberGenerator.GetBytes(SaltBytes);
             byte[] keyCheck = HMACSHA256.HashData(customerKey, salt);
             return new EncryptionRecord { Salt = ByteString.CopyFrom(salt), KeyCheck = ByteString.CopyFrom(keyCheck) };
         }
 
+        // SSE-S3 applies if the request asks for it, or if it is the bucket's default.
         if (requested is null && !call.Config.IsEncrypted)
         {
             return null;
@@ -51,26 +57,10 @@ internal static class ObjectEncryption
     public static async Task<byte[]?> GetKeyAsync(S3Call call, EncryptionRecord? record, string prefix = CustomerPrefix)
     {
         byte[]? customerKey = ReadCustomerKey(call, prefix);
-        if (UsesCustomerKey(record))
-        {
-            Require(
-                customerKey is not null,
-                InvalidRequest,
-                "The object is encrypted with SSE-C, and its key is missing."
-            );
-            byte[] keyCheck = HMACSHA256.HashData(customerKey, record.Salt.Span);
-            Require(
-                CryptographicOperations.FixedTimeEquals(keyCheck, record.KeyCheck.Span),
-                InvalidArgument,
-                "The SSE-C key is not the one that the object is encrypted with."
-            );
-        }
-        else
-        {
-            Require(customerKey is null, InvalidRequest, "The object is not encrypted with SSE-C.");
-        }
+        CheckCustomerKey(record, customerKey);
 
-        if (prefix == CustomerPrefix)
+        bool isCopySource = prefix != CustomerPrefix;
+        if (!isCopySource)
         {
             Describe(call, record);
         }
@@ -121,6 +111,25 @@ internal static class ObjectEncryption
         return Convert.ToHexStringLower(keyedHash.AsSpan(0, MD5.HashSizeInBytes));
     }
 
+    /// <summary>Requires the right key if an object is encrypted with SSE-C, and no key otherwise.</summary>
+    private static void CheckCustomerKey(EncryptionRecord? record, byte[]? customerKey)
+    {
+        if (!UsesCustomerKey(record))
+        {
+            Require(customerKey is null, InvalidRequest, "The object is not encrypted with SSE-C.");
+            return;
+        }
+
+        Require(customerKey is not null, InvalidRequest, "The object is encrypted with SSE-C, and its key is missing.");
+        byte[] keyCheck = HMACSHA256.HashData(customerKey, record.Salt.Span);
+        Require(
+            CryptographicOperations.FixedTimeEquals(keyCheck, record.KeyCheck.Span),
+            InvalidArgument,
+            "The SSE-C key is not the one that the object is encrypted with."
+        );
+    }
+
+    /// <summary>Decodes and validates the SSE-C key in the headers.</summary>
     /// <returns>Null if the request has none of the SSE-C headers with this prefix.</returns>
     private static byte[]? ReadCustomerKey(S3Call call, string prefix)
     {

@@ -37,6 +37,7 @@ internal sealed class PolicyContext(S3Call call)
         string[] LookUp(string conditionKey) => GetValues(conditionKey, action, version, versionId);
     }
 
+    /// <summary>Looks up a condition key of a policy for one action of the request.</summary>
     /// <returns>The values of a condition key, which are none if the request does not have the key.</returns>
     private string[] GetValues(string conditionKey, string action, ObjectRecord? version, string? versionId)
     {
@@ -58,6 +59,7 @@ internal sealed class PolicyContext(S3Call call)
             );
         }
 
+        // A value that the operation has supplied takes precedence over those that are derived from the request.
         if (Values.TryGetValue(name, out string? supplied))
         {
             return [supplied];

@@ -32,6 +32,7 @@ internal sealed class S3Authenticator(S3Call call)
         UserRecord? user = await call.View.FindUserAsync(key.User, call.Token);
         Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
 
+        // Verify throws if the signature is wrong, so only the holder of the key learns that its user is suspended.
         Signer = signature.Verify(key.Secret);
         VerifiedSignature = signature;
         Require(!user.IsSuspended, UserSuspended, "The user is suspended.");

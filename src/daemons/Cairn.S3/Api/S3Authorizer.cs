@@ -31,24 +31,28 @@ internal static class S3Authorizer
             return true;
         }
 
+        // The result is null if there is no policy, or if none of its statements applies.
         bool? policyAllows = config.Policy?.Evaluate(request);
         if (policyAllows == false)
         {
             return false;
         }
 
+        // If the bucket restricts its public policy, that policy allows nothing to anyone but the bucket's owner.
         if (policyAllows == true && (isBucketOwner || !config.RestrictsPolicy))
         {
             return true;
         }
 
+        // Without the policy, the owner of the object or the bucket may do anything, and others depend on its ACL.
         string owner = version is null ? config.Record.Owner : config.GetOwner(version);
         if (request.User == owner)
         {
             return true;
         }
 
-        if (permission is null || config.Ownership == BucketConfig.OwnerEnforced)
+        bool areAclsDisabled = config.Ownership == BucketConfig.OwnerEnforced;
+        if (permission is null || areAclsDisabled)
         {
             return false;
         }
@@ -119,6 +123,7 @@ internal static class S3Authorizer
     /// <param name="permission">
     /// The permission in the object's ACL that allows it. If null, the owner of the bucket may do it instead.
     /// </param>
+    /// <returns>The given version, which is neither null nor a delete marker.</returns>
     public static ObjectRecord AuthorizeObject(
         S3Call call,
         BucketConfig config,
@@ -135,34 +140,21 @@ internal static class S3Authorizer
         }
 
         PolicyRequest asked = call.PolicyContext.CreateRequest(config, action, key, version, versionId);
-        if (version is { IsDeleteMarker: false })
+        if (version is null || version.IsDeleteMarker)
         {
-            ObjectRecord? aclSource = permission is null ? null : version;
-            if (!Decide(config, asked, permission, aclSource))
-            {
-                throw CreateAccessDenied(action);
-            }
-
-            return version;
+            AuthorizeReportOfAbsence(call, config, key, asked);
+            DescribeMissingObject(call, config, key, deleteMarker: version);
+            throw CreateMissingObject(versionId, deleteMarker: version);
         }
 
-        // The object does not exist. The caller may learn that if it could list the bucket with the key as the prefix.
-        call.PolicyContext.Values["s3:prefix"] = key;
-        PolicyRequest listing = call.PolicyContext.CreateRequest(config, "ListBucket", key: "", version: null);
-        bool isDenied = config.Policy?.Evaluate(asked) == false;
-        if (isDenied || !Decide(config, listing, AccessControlList.Read, version: null))
+        // If no ACL permission covers the action, the owner of the bucket counts instead of that of the object.
+        ObjectRecord? aclSource = permission is null ? null : version;
+        if (!Decide(config, asked, permission, aclSource))
         {
             throw CreateAccessDenied(action);
         }
 
-        bool isTargetOfRequest = config == call.Config && key == call.Key;
-        if (isTargetOfRequest)
-        {
-            call.Response.SetHeader("x-amz-delete-marker", version is null ? "false" : "true");
-            call.Response.SetVersion(version);
-        }
-
-        throw CreateMissingObject(versionId, version);
+        return version;
     }
 
     /// <summary>Supplies the parameters of a listing to policies, and authorizes it.</summary>
@@ -234,16 +226,7 @@ internal static class S3Authorizer
     /// <param name="upload">Null if the upload does not exist.</param>
     public static void AuthorizeUploadWrite(S3Call call, UploadRecord? upload)
     {
-        EncryptionRecord? encryption = upload?.Template.Encryption;
-        if (encryption is not null)
-        {
-            string header = ObjectEncryption.UsesCustomerKey(encryption)
-                ? $"{ObjectEncryption.CustomerPrefix}algorithm"
-                : ObjectEncryption.Header;
-            call.PolicyContext.Values[$"s3:{header}"] = ObjectEncryption.Algorithm;
-        }
-
-        call.PolicyContext.NewTags = upload is null ? [] : [.. upload.Template.Tags];
+        SupplyUploadToPolicies(call, upload);
         Authorize(call, "PutObject", AccessControlList.Write);
         if (upload is null)
         {
@@ -337,6 +320,49 @@ internal static class S3Authorizer
         bool isObjectLock =
             action.EndsWith("Retention", StringComparison.Ordinal) || action.EndsWith("Hold", StringComparison.Ordinal);
         return isObjectLock ? action : action.Replace("Object", "ObjectVersion", StringComparison.Ordinal);
+    }
+
+    /// <summary>
+    /// Lets the conditions of a policy see the encryption and the tags that an upload was started with.
+    /// </summary>
+    private static void SupplyUploadToPolicies(S3Call call, UploadRecord? upload)
+    {
+        EncryptionRecord? encryption = upload?.Template.Encryption;
+        if (encryption is not null)
+        {
+            string header = ObjectEncryption.UsesCustomerKey(encryption)
+                ? $"{ObjectEncryption.CustomerPrefix}algorithm"
+                : ObjectEncryption.Header;
+            call.PolicyContext.Values[$"s3:{header}"] = ObjectEncryption.Algorithm;
+        }
+
+        call.PolicyContext.NewTags = upload is null ? [] : [.. upload.Template.Tags];
+    }
+
+    /// <summary>
+    /// Refuses the request unless the caller may learn that an object does not exist. It may if it could list the
+    /// bucket with the key as the prefix, and the policy does not deny what it has asked for.
+    /// </summary>
+    private static void AuthorizeReportOfAbsence(S3Call call, BucketConfig config, string key, PolicyRequest asked)
+    {
+        call.PolicyContext.Values["s3:prefix"] = key;
+        PolicyRequest listing = call.PolicyContext.CreateRequest(config, "ListBucket", key: "", version: null);
+        bool isDenied = config.Policy?.Evaluate(asked) == false;
+        if (isDenied || !Decide(config, listing, AccessControlList.Read, version: null))
+        {
+            throw CreateAccessDenied(asked.Action);
+        }
+    }
+
+    /// <summary>Reports whether there is a delete marker, unless the key is not the request's own.</summary>
+    private static void DescribeMissingObject(S3Call call, BucketConfig config, string key, ObjectRecord? deleteMarker)
+    {
+        bool isTargetOfRequest = config == call.Config && key == call.Key;
+        if (isTargetOfRequest)
+        {
+            call.Response.SetHeader("x-amz-delete-marker", deleteMarker is null ? "false" : "true");
+            call.Response.SetVersion(deleteMarker);
+        }
     }
 
     private static S3Exception CreateMissingObject(string? versionId, ObjectRecord? deleteMarker)

@@ -58,6 +58,8 @@ internal sealed class S3RequestBody(S3Call call)
                     MaxMessageLengthExceeded,
                     $"The document is longer than {maxBytes} bytes."
                 );
+
+                // A long document needs a place among the large requests. Only the first call waits for one.
                 if (BytesReceived > SmallDocumentBytes)
                 {
                     await call.ReserveMemoryAsync();

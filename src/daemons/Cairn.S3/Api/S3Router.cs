@@ -98,9 +98,11 @@ internal static class S3Router
             $"Conditional headers are not implemented for {operation.Name}."
         );
 
+        // Some headers, such as those for tags, are honored only by certain operations.
         foreach ((string prefix, string[] operations) in HeaderUses)
         {
-            if (!operations.Contains(operation.Name) && request.Headers.Keys.Any(name => name.HasPrefix(prefix)))
+            bool isHonored = operations.Contains(operation.Name);
+            if (!isHonored && request.Headers.Keys.Any(name => name.HasPrefix(prefix)))
             {
                 throw new S3Exception(InvalidArgument, $"{operation.Name} does not accept the headers {prefix}*.");
             }
@@ -184,6 +186,9 @@ internal static class S3Router
         };
     }
 
+    /// <summary>
+    /// Selects the operation on an object, or returns null if the request is for one that is not implemented.
+    /// </summary>
     private static S3Operation? RouteObject(S3Request request, string subresource)
     {
         S3Request.CheckKey(request.Key);
@@ -193,6 +198,8 @@ internal static class S3Router
         {
             ("GET", "") => new("GetObject", ObjectApi.GetAsync),
             ("HEAD", "") => new("HeadObject", ObjectApi.GetAsync),
+
+            // A PUT that names a part or a version must not be taken for a request to overwrite the object.
             ("PUT", "") when namesPartOrVersion => null,
             ("PUT", "") => isCopy
                 ? new("CopyObject", CopyApi.CopyObjectAsync, IsConditional: true)

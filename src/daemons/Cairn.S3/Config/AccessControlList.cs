@@ -43,6 +43,9 @@ internal static class AccessControlList
 
     public static List<Pair> CreatePrivate(string owner) => [Grant(owner, FullControl)];
 
+    /// <summary>
+    /// Returns the ACL that a request sets, either as a canned ACL in x-amz-acl or in the x-amz-grant-* headers.
+    /// </summary>
     /// <returns>Null if the request has neither a canned ACL nor grants in its headers.</returns>
     public static List<Pair>? FromHeaders(S3Request request, string owner, string bucketOwner)
     {
@@ -54,16 +57,18 @@ internal static class AccessControlList
             "A canned ACL cannot be combined with grants."
         );
 
-        Pair own = Grant(owner, FullControl);
+        Pair ownerGrant = Grant(owner, FullControl);
         return request["x-amz-acl"] switch
         {
             null => grants.Count > 0 ? grants : null,
-            "private" => [own],
-            "public-read" => [Grant(AllUsers, Read), own],
-            "public-read-write" => [Grant(AllUsers, Read), Grant(AllUsers, Write), own],
-            "authenticated-read" => [Grant(AuthenticatedUsers, Read), own],
-            "bucket-owner-read" => owner == bucketOwner ? [own] : [own, Grant(bucketOwner, Read)],
-            "bucket-owner-full-control" => owner == bucketOwner ? [own] : [own, Grant(bucketOwner, FullControl)],
+            "private" => [ownerGrant],
+            "public-read" => [Grant(AllUsers, Read), ownerGrant],
+            "public-read-write" => [Grant(AllUsers, Read), Grant(AllUsers, Write), ownerGrant],
+            "authenticated-read" => [Grant(AuthenticatedUsers, Read), ownerGrant],
+            "bucket-owner-read" => owner == bucketOwner ? [ownerGrant] : [ownerGrant, Grant(bucketOwner, Read)],
+            "bucket-owner-full-control" => owner == bucketOwner
+                ? [ownerGrant]
+                : [ownerGrant, Grant(bucketOwner, FullControl)],
             _ => throw new S3Exception(InvalidArgument, "The canned ACL is not supported."),
         };
     }

@@ -47,6 +47,7 @@ internal sealed class BucketConfig
 
     private static readonly ConditionalWeakTable<BucketRecord, BucketConfig> Parsed = [];
 
+    /// <summary>Parses all documents of a bucket, and throws if any is invalid or if they conflict.</summary>
     public BucketConfig(BucketRecord record)
     {
         Record = record;
@@ -68,6 +69,7 @@ internal sealed class BucketConfig
             TagSet.FromXml(tagging, TagSet.MaxForBucket);
         }
 
+        // Allow refuses any other child element. If the document is missing, all four settings are false.
         XElement? block = ReadDocument("publicAccessBlock");
         block?.Allow("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets");
         BlocksPublicAcls = block.IsTrue("BlockPublicAcls");
@@ -85,6 +87,7 @@ internal sealed class BucketConfig
         XElement? objectLock = ReadDocument("object-lock");
         if (objectLock is not null)
         {
+            // These two calls only validate the document. Object lock cannot be disabled.
             objectLock.Allow("ObjectLockEnabled", "Rule");
             objectLock.GetChoice("ObjectLockEnabled", "Enabled");
             HasObjectLock = true;
@@ -93,16 +96,7 @@ internal sealed class BucketConfig
             DefaultRetention = retention is null ? null : ParseRetention(retention);
         }
 
-        Require(
-            !HasObjectLock || record.Versioning == Versioning.Enabled,
-            InvalidBucketState,
-            "Object lock requires versioning to be enabled."
-        );
-        Require(
-            Ownership != OwnerEnforced || record.Grants.All(grant => grant.Name == record.Owner),
-            InvalidBucketAclWithObjectOwnership,
-            $"With {OwnerEnforced}, the ACL of a bucket must be private."
-        );
+        RequireConsistent();
     }
 
     public BucketRecord Record { get; }
@@ -170,6 +164,21 @@ internal sealed class BucketConfig
     {
         long leapDays = (years + 3) / 4;
         return (years * 365) + leapDays;
+    }
+
+    /// <summary>Refuses settings that are valid separately, but not together.</summary>
+    private void RequireConsistent()
+    {
+        Require(
+            !HasObjectLock || Record.Versioning == Versioning.Enabled,
+            InvalidBucketState,
+            "Object lock requires versioning to be enabled."
+        );
+        Require(
+            Ownership != OwnerEnforced || Record.Grants.All(grant => grant.Name == Record.Owner),
+            InvalidBucketAclWithObjectOwnership,
+            $"With {OwnerEnforced}, the ACL of a bucket must be private."
+        );
     }
 
     /// <returns>Null if the bucket has no such document.</returns>

@@ -43,9 +43,12 @@ internal sealed class BucketPolicy
 
     private readonly Statement[] _statements;
 
+    /// <summary>Parses a policy, and refuses it if it is malformed or uses anything that is not supported.</summary>
     public BucketPolicy(string json)
     {
         Require(json.Length <= MaxLength, MalformedPolicy, "A policy can have 20 KiB.");
+
+        // Any variable that remains after the supported ones have been replaced is unknown.
         bool hasUnknownVariable = PolicyCondition.Expand(json, user: "").Contains("${", StringComparison.Ordinal);
         Require(
             !hasUnknownVariable,
@@ -57,7 +60,7 @@ internal sealed class BucketPolicy
         {
             JsonDocumentOptions options = new() { AllowDuplicateProperties = false };
             using JsonDocument document = JsonDocument.Parse(json, options);
-            JsonElement root = Allow(document.RootElement, "Version", "Id", "Statement");
+            JsonElement root = AllowOnly(document.RootElement, "Version", "Id", "Statement");
             _statements = [.. GetItems(root.GetProperty("Statement")).Select(ParseStatement)];
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException)
@@ -137,7 +140,7 @@ internal sealed class BucketPolicy
     }
 
     /// <summary>Refuses an object that has any property other than these.</summary>
-    private static JsonElement Allow(JsonElement element, params string[] names)
+    private static JsonElement AllowOnly(JsonElement element, params string[] names)
     {
         foreach (JsonProperty property in element.EnumerateObject())
         {
@@ -157,9 +160,10 @@ internal sealed class BucketPolicy
     private static string[] GetTexts(JsonElement element) =>
         [.. GetItems(element).Select(static item => item.ToString())];
 
+    /// <summary>Parses and validates one statement of a policy.</summary>
     private static Statement ParseStatement(JsonElement json)
     {
-        Allow(
+        AllowOnly(
             json,
             "Sid",
             "Effect",
@@ -171,6 +175,7 @@ internal sealed class BucketPolicy
             "NotResource",
             "Condition"
         );
+
         string? effect = json.GetProperty("Effect").GetString();
         Selector principals = ParseSelector(json, "Principal", ParsePrincipals);
         Selector actions = ParseSelector(json, "Action", GetTexts);
@@ -183,6 +188,9 @@ internal sealed class BucketPolicy
         return statement;
     }
 
+    /// <summary>
+    /// Refuses a statement that is well-formed, but would not have the effect that its author expects.
+    /// </summary>
     private static void CheckStatement(Statement statement)
     {
         Require(
@@ -257,10 +265,11 @@ internal sealed class BucketPolicy
     private static IEnumerable<string> ParsePrincipals(JsonElement element)
     {
         JsonElement names =
-            element.ValueKind == JsonValueKind.Object ? Allow(element, "AWS").GetProperty("AWS") : element;
+            element.ValueKind == JsonValueKind.Object ? AllowOnly(element, "AWS").GetProperty("AWS") : element;
         return GetTexts(names).Select(ParsePrincipal);
     }
 
+    /// <summary>Parses a principal, which is *, a plain name, or the ARN of an account or a user.</summary>
     /// <returns>The name of a user, or * for everyone.</returns>
     private static string ParsePrincipal(string text)
     {
@@ -271,11 +280,13 @@ internal sealed class BucketPolicy
             return text;
         }
 
+        // In arn:aws:iam::ACCOUNT:root, the account stands for the user with that name.
         if (parts is ["arn", "aws", "iam", "", var account, "root"] && account != "*")
         {
             return account;
         }
 
+        // The form arn:aws:iam:::user/NAME has no account.
         if (parts is ["arn", "aws", "iam", "", "", var user] && user.HasPrefix("user/") && !hasWildcard)
         {
             return user["user/".Length..];

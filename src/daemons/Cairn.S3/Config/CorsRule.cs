@@ -24,6 +24,7 @@ internal sealed record CorsRule(
         && Origins.Any(pattern => IsLike(origin, pattern))
         && headers.All(header => Headers.Any(pattern => IsLike(header, pattern, ignoreCase: true)));
 
+    /// <summary>Parses and validates one CORSRule element.</summary>
     private static CorsRule Parse(XElement xml)
     {
         xml.Allow("ID", "AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader", "MaxAgeSeconds");

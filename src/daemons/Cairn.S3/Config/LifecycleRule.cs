@@ -28,6 +28,10 @@ internal sealed class LifecycleRule
     // The action AbortIncompleteMultipartUpload.
     private readonly long? _uploadDays;
 
+    /// <summary>
+    /// Parses and validates one Rule element. Its filter and each of its actions are optional, and the fields of a
+    /// missing one stay empty.
+    /// </summary>
     private LifecycleRule(XElement xml)
     {
         Require(
@@ -44,6 +48,7 @@ internal sealed class LifecycleRule
             "NoncurrentVersionExpiration",
             "AbortIncompleteMultipartUpload"
         );
+
         XElement? filter = FindFilter(xml);
         XElement? expiration = xml.Find("Expiration")?.Allow("Days", "Date", "ExpiredObjectDeleteMarker");
         XElement? noncurrent = xml.Find("NoncurrentVersionExpiration");
@@ -110,13 +115,14 @@ internal sealed class LifecycleRule
         key.HasPrefix(Prefix) ? AddDays(initiatedMs, _uploadDays, dayMs) : null;
 
     /// <summary>Whether this rule expires a version by now.</summary>
-    /// <param name="newer">The number of noncurrent versions that are newer than this one.</param>
-    public bool IsDue(string key, VersionState state, int newer, long nowMs, long dayMs)
+    /// <param name="newerNoncurrentCount">The number of noncurrent versions that are newer than this one.</param>
+    public bool IsDue(string key, VersionState state, int newerNoncurrentCount, long nowMs, long dayMs)
     {
         ObjectRecord version = state.Version;
         if (!state.IsLatest)
         {
-            bool isEligible = Selects(key, version) && newer >= _keptVersions;
+            // The newest noncurrent versions are kept. The others expire some days after they became noncurrent.
+            bool isEligible = Selects(key, version) && newerNoncurrentCount >= _keptVersions;
             return isEligible && AddDays(version.NoncurrentMs, _noncurrentDays, dayMs) <= nowMs;
         }
 
@@ -128,12 +134,14 @@ internal sealed class LifecycleRule
                 return false;
             }
 
+            // The marker is all that remains of its key, so ExpiredObjectDeleteMarker removes it without a delay.
             if (_removesMarkers)
             {
                 return key.HasPrefix(Prefix);
             }
         }
 
+        // The expiry is null if this rule does not expire the version, and the comparison is then false.
         return GetExpiry(key, version, dayMs) <= nowMs;
     }
 
@@ -172,6 +180,9 @@ internal sealed class LifecycleRule
         return (firstDay + days) * dayMs;
     }
 
+    /// <summary>
+    /// Refuses a parsed rule whose values are out of range or contradict each other, or that has no action.
+    /// </summary>
     private void Validate(XElement? expiration, XElement? noncurrent)
     {
         Require(

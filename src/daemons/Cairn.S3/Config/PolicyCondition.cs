@@ -30,6 +30,7 @@ internal sealed class PolicyCondition
         _key = key;
         _values = values;
 
+        // The name has the form [QUANTIFIER:]OPERATOR[IfExists], and a negated operator contains "Not".
         string[] parts = name.Split(':', 2);
         _quantifier = parts.Length == 2 ? parts[0] : "";
         _ifExists = name.EndsWith("IfExists", StringComparison.Ordinal);
@@ -88,10 +89,15 @@ internal sealed class PolicyCondition
     /// <summary>Whether an action, such as GetObject, has this condition's key.</summary>
     public bool AppliesTo(string action) => _actions is ["*"] || _actions.Contains(action);
 
+    /// <summary>Whether a request satisfies this condition.</summary>
     public bool Holds(PolicyRequest request)
     {
+        // A key has values only for the actions that it applies to. The parts of an upload also have the keys of
+        // PutObject.
         bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
         string[] actual = hasKey ? request.GetValues(_key) : [];
+
+        // The operator Null compares "true" or "false" with whether the key is absent.
         if (_operator == "Null")
         {
             string isAbsent = actual.Length == 0 ? "true" : "false";
@@ -191,9 +197,13 @@ internal sealed class PolicyCondition
         return _isNegated ? !isListed : isListed;
     }
 
+    /// <summary>
+    /// Whether a value from the request matches one from the policy, regardless of the operator's negation.
+    /// </summary>
     /// <returns>Null if the operator or the expected value is invalid.</returns>
     private bool? Compare(string actual, string expected, string? user)
     {
+        // The rest of a name such as NumericLessThan or DateEquals is the relation.
         if (_operator.HasPrefix("Numeric"))
         {
             return CompareOrdered(_operator["Numeric".Length..], ParseDecimal(actual), ParseDecimal(expected));

@@ -40,6 +40,7 @@ internal sealed class MajorityClock(TimeProvider time)
 
     private long ElapsedMs => (long)time.GetElapsedTime(_started).TotalMilliseconds;
 
+    /// <summary>Sets this clock to the median of the monitors' clocks and the host's clock.</summary>
     /// <param name="monitors">The present time of each monitor that has answered.</param>
     public void Update(IReadOnlyList<DateTimeOffset> monitors)
     {
@@ -50,6 +51,8 @@ internal sealed class MajorityClock(TimeProvider time)
 
         long[] monitorsMs = [.. monitors.Select(static t => t.ToUnixTimeMilliseconds()).Order()];
         long hostMs = HostMs;
+
+        // Before the first update, the monitors' median stands in for this clock's own time.
         long previousMs = IsSet ? NowMs : GetLowerMedian(monitorsMs);
 
         // An even number of clocks has two medians. The side whose clocks have not jumped wins that tie.
@@ -58,6 +61,7 @@ internal sealed class MajorityClock(TimeProvider time)
         long upperMs = allMs[allMs.Length / 2];
         long medianMs = Math.Abs(lowerMs - previousMs) <= Math.Abs(upperMs - previousMs) ? lowerMs : upperMs;
 
+        // A monitor's reply takes time, so the host's clock is preferred if it is close to the median.
         long agreedMs = Math.Abs(medianMs - hostMs) <= ToleranceMs ? hostMs : medianMs;
         Volatile.Write(ref _offsetMs, agreedMs - ElapsedMs);
     }

@@ -18,11 +18,11 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
 
     private readonly ConcurrentDictionary<string, byte[]> _keys = new();
 
-    /// <summary>Allows one connection to the monitors at a time, and guards <see cref="_created"/>.</summary>
+    /// <summary>Allows one connection to the monitors at a time, and guards <see cref="_createdName"/>.</summary>
     private readonly SemaphoreSlim _connection = new(1);
 
     /// <summary>The name of the last key that this gateway has tried to store.</summary>
-    private string? _created;
+    private string? _createdName;
 
     public async Task<byte[]> GetAsync(string name, CancellationToken token)
     {
@@ -31,7 +31,7 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
             return key;
         }
 
-        return await RunAsync(secrets => LoadAsync(secrets, name, token), token);
+        return await WithConnectionAsync(secrets => LoadAsync(secrets, name, token), token);
     }
 
     /// <summary>
@@ -45,8 +45,8 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
             return;
         }
 
-        IReadOnlyList<string> stored = await secrets.ListAsync(token);
-        foreach (string lost in cached.Except(stored))
+        IReadOnlyList<string> storedNames = await secrets.ListAsync(token);
+        foreach (string lost in cached.Except(storedNames))
         {
             _keys.TryRemove(lost, out _);
         }
@@ -65,7 +65,7 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
                 return settings.MasterKey;
             }
 
-            return await RunAsync(secrets => FindOrCreateAsync(secrets, token), token);
+            return await WithConnectionAsync(secrets => FindOrCreateAsync(secrets, token), token);
         }
         catch (AdminException e) when (IsRefusalToStore(e))
         {
@@ -107,10 +107,10 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
         string current = settings.MasterKey;
         if (!_keys.ContainsKey(current))
         {
-            IReadOnlyList<string> stored = await secrets.ListAsync(token);
-            if (!stored.Contains(current))
+            IReadOnlyList<string> storedNames = await secrets.ListAsync(token);
+            if (!storedNames.Contains(current))
             {
-                current = await ReplaceAsync(secrets, current, stored, token);
+                current = await ReplaceAsync(secrets, current, storedNames, token);
             }
         }
 
@@ -124,34 +124,36 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
     /// <returns>The name of the key that is current afterward.</returns>
     private async Task<string> ReplaceAsync(
         SecretAdmin secrets,
-        string missing,
-        IReadOnlyList<string> stored,
+        string missingName,
+        IReadOnlyList<string> storedNames,
         CancellationToken token
     )
     {
-        // Each gateway uses a name of its own, so none can overwrite a key that is in use. The catalog decides which
-        // one wins.
-        if (_created is null || !stored.Contains(_created))
+        // If an earlier attempt has already stored a key, that one is reused.
+        if (_createdName is null || !storedNames.Contains(_createdName))
         {
-            _created = $"sse-s3/{Guid.NewGuid():N}";
+            // Each gateway uses a name of its own, so none can overwrite a key that is in use.
+            _createdName = $"sse-s3/{Guid.NewGuid():N}";
             byte[] key = RandomNumberGenerator.GetBytes(KeyBytes);
-            await secrets.PutAsync(_created, key, token);
+            await secrets.PutAsync(_createdName, key, token);
         }
 
-        SettingsRecord updated = await catalog.ConfigureAsync(NameCreatedKey, token);
-        return updated.MasterKey;
-
-        void NameCreatedKey(SettingsRecord settings)
-        {
-            if (settings.MasterKey == missing)
+        // This is a compare-and-set in the catalog, so if several gateways have created keys, only the first wins.
+        SettingsRecord updated = await catalog.ConfigureAsync(
+            settings =>
             {
-                settings.MasterKey = _created;
-            }
-        }
+                if (settings.MasterKey == missingName)
+                {
+                    settings.MasterKey = _createdName;
+                }
+            },
+            token
+        );
+        return updated.MasterKey;
     }
 
     /// <summary>Connects to the monitors for one piece of work.</summary>
-    private async Task<T> RunAsync<T>(Func<SecretAdmin, Task<T>> work, CancellationToken token)
+    private async Task<T> WithConnectionAsync<T>(Func<SecretAdmin, Task<T>> work, CancellationToken token)
     {
         await _connection.WaitAsync(token);
         try

@@ -31,8 +31,12 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
         }
     }
 
+    /// <summary>
+    /// Periodically reports the gateway's problems to the monitors: those that the check finds, and the recent
+    /// failures.
+    /// </summary>
     /// <param name="check">
-    /// Refreshes the gateway's view of the monitors, and returns its lasting problems or nulls.
+    /// Refreshes the gateway's view of the monitors, and returns a problem or null for each thing that it checks.
     /// </param>
     public async Task RunAsync(Func<CairnAdmin, Task<string?[]>> check, CancellationToken stopping)
     {
@@ -45,9 +49,8 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
             try
             {
                 await using CairnAdmin admin = connect();
-                string?[] lasting = await check(admin);
-                IEnumerable<string> recurring = _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}");
-                string[] problems = [.. lasting.OfType<string>(), .. recurring];
+                string?[] checkResults = await check(admin);
+                string[] problems = ListProblems(checkResults);
 
                 // An empty list is sent once, to withdraw the previous report.
                 bool isHealthy = problems.Length == 0;
@@ -77,6 +80,14 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
             CairnException cause => cause.IsTransient || cause.MayBeApplied,
             _ => false,
         };
+
+    /// <summary>Lists the lasting problems that a check has found, followed by the recent failures.</summary>
+    private string[] ListProblems(string?[] checkResults)
+    {
+        IEnumerable<string> lasting = checkResults.OfType<string>();
+        IEnumerable<string> recurring = _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}");
+        return [.. lasting, .. recurring];
+    }
 
     /// <summary>Removes the problems that have not recurred for two intervals.</summary>
     private void RemoveExpired()

@@ -109,6 +109,9 @@ internal static class S3CommandLine
         return root.RunsService("cairn-s3", "Cairn.S3", RunAsync);
     }
 
+    /// <summary>
+    /// Connects to the cluster, and then serves requests and runs the background loops until the gateway is stopped.
+    /// </summary>
     private static async Task RunAsync(
         ParseResult parsed,
         ILogger logger,
@@ -116,15 +119,10 @@ internal static class S3CommandLine
         CancellationToken stopping
     )
     {
-        // Without a timeout, requests would pile up during an outage. Clients retry a 503.
-        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), S3Admin.Client) with
-        {
-            OperationTimeout = TimeSpan.FromSeconds(30),
-            TlsDirectory = parsed.GetValue(Tls),
-        };
+        CairnClientOptions cluster = LoadClientOptions(parsed);
 
-        // Only the client follows new keys, CAs and monitors, and records them. Each of the rare calls to the monitors
-        // starts from those.
+        // Calls to the monitors are rare, so each gets a new connection. It starts from the keys, CAs and monitors
+        // that the long-lived client below follows and records.
         CairnAdmin Connect() => new(cluster);
 
         TimeSpan garbageDelay = parsed.GetValue(GarbageDelay);
@@ -137,12 +135,7 @@ internal static class S3CommandLine
             GarbageDelay = garbageDelay,
             PendingTimeout = day,
             GetNowMs = () => clock.NowMs,
-            OnDeferred = (what, e) =>
-            {
-                metrics.CountDeferred();
-                problems.Add(what, e);
-                logger.Deferred(what, e.Message);
-            },
+            OnDeferred = ReportDeferredWork,
         };
 
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
@@ -156,18 +149,13 @@ internal static class S3CommandLine
 
         ServerCertificate? certificate = LoadCertificate(parsed, logger);
         await using WebApplication server = CreateServer(parsed, certificate, time);
-        server.Run(gateway.ServeAsync);
-        await server.StartAsync(stopping);
-        foreach (string url in server.Urls.ToList())
-        {
-            logger.Listening(url);
-        }
+        await StartServerAsync(server, gateway, logger, stopping);
 
         S3MaintenanceLoop maintenance = new(store, options, (long)day.TotalMilliseconds, time, logger);
         List<Task> tasks =
         [
             server.WaitForShutdownAsync(stopping),
-            problems.RunAsync(CheckAsync, stopping),
+            problems.RunAsync(RefreshAndFindProblemsAsync, stopping),
             maintenance.RunAsync(stopping),
         ];
         foreach (IPEndPoint address in parsed.GetValue(Metrics) ?? [])
@@ -177,12 +165,44 @@ internal static class S3CommandLine
 
         await Task.WhenAll(tasks);
 
-        async Task<string?[]> CheckAsync(CairnAdmin admin)
+        void ReportDeferredWork(string what, Exception failure)
+        {
+            metrics.CountDeferred();
+            problems.Add(what, failure);
+            logger.Deferred(what, failure.Message);
+        }
+
+        async Task<string?[]> RefreshAndFindProblemsAsync(CairnAdmin admin)
         {
             IReadOnlyList<DateTimeOffset> monitorTimes = await admin.S3.GetMonitorTimesAsync(stopping);
             clock.Update(monitorTimes);
             await keys.RefreshAsync(admin.Secrets, stopping);
             return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+        }
+    }
+
+    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
+    {
+        // Without a timeout, requests would pile up during an outage. Clients retry a 503.
+        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), S3Admin.Client) with
+        {
+            OperationTimeout = TimeSpan.FromSeconds(30),
+            TlsDirectory = parsed.GetValue(Tls),
+        };
+    }
+
+    private static async Task StartServerAsync(
+        WebApplication server,
+        S3Gateway gateway,
+        ILogger logger,
+        CancellationToken stopping
+    )
+    {
+        server.Run(gateway.ServeAsync);
+        await server.StartAsync(stopping);
+        foreach (string url in server.Urls.ToList())
+        {
+            logger.Listening(url);
         }
     }
 
@@ -221,6 +241,7 @@ internal static class S3CommandLine
         return new ServerCertificate(path, keyPath, logger);
     }
 
+    /// <summary>Builds the web server with the addresses, limits and trusted proxies from the command line.</summary>
     private static WebApplication CreateServer(ParseResult parsed, ServerCertificate? certificate, TimeProvider time)
     {
         WebApplicationOptions options = new() { ApplicationName = "cairn" };
@@ -265,6 +286,7 @@ internal static class S3CommandLine
         kestrel.Limits.MinRequestBodyDataRate = minRate;
     }
 
+    /// <summary>Listens on the given addresses or, if there are none, serves HTTP on the loopback address.</summary>
     private static void ConfigureEndpoints(
         KestrelServerOptions kestrel,
         ParseResult parsed,
@@ -284,6 +306,7 @@ internal static class S3CommandLine
             kestrel.Listen(address);
         }
 
+        // The command line accepts --https only together with a certificate.
         foreach (IPEndPoint address in parsed.GetValue(Https) ?? [])
         {
             kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls));
@@ -307,6 +330,9 @@ internal static class S3CommandLine
         server.UseForwardedHeaders(forwarded);
     }
 
+    /// <summary>
+    /// Serves Prometheus metrics at an address, with the labels of Ceph's RGW, until the gateway is stopped.
+    /// </summary>
     private static Task ServeMetricsAsync(
         IPEndPoint address,
         S3Metrics metrics,

@@ -58,14 +58,16 @@ internal sealed class S3Gateway(
     {
         long started = time.GetTimestamp();
         long number = Interlocked.Increment(ref _requests);
-        string id = $"{_instance}{number:X8}";
+        string requestId = $"{_instance}{number:X8}";
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+
+        // The error response and the access log use whatever is known by the time that the request ends or fails.
         S3Call? call = null;
         S3Exception? failure = null;
         string operationName = "-";
 
         metrics.Start();
-        http.Response.Headers["x-amz-request-id"] = id;
+        http.Response.Headers["x-amz-request-id"] = requestId;
         http.Response.OnStarting(() => SetConnectionHeader(http, call));
         try
         {
@@ -77,15 +79,19 @@ internal sealed class S3Gateway(
             call = new S3Call(http, request, this, view);
             await call.Authenticator.AuthenticateAsync(signature);
 
+            // A presigned URL has its x-amz-* headers in the query.
             request.HoistQuery();
             S3Operation operation = S3Router.Route(request);
             operationName = operation.Name;
-            if (request.Bucket != "" && operationName != "CreateBucket")
+            bool needsExistingBucket = request.Bucket != "" && operationName != "CreateBucket";
+            if (needsExistingBucket)
             {
                 await call.OpenAsync();
             }
 
             BucketApi.ApplyCors(call);
+
+            // This status is the default, which the operation can replace.
             http.Response.StatusCode =
                 request.Method == "DELETE" ? StatusCodes.Status204NoContent : StatusCodes.Status200OK;
             await call.RunAsync(operation);
@@ -93,14 +99,16 @@ internal sealed class S3Gateway(
         catch (Exception e)
         {
             failure = Translate(e);
-            ReportFailure(e, failure, id);
-            bool isXmlStarted = operationName != "GetObject" && call?.Response.BytesSent == 0;
-            await WriteErrorAsync(http, failure, id, isXmlStarted);
+            ReportFailure(e, failure, requestId);
+
+            // A slow operation sends only white space before its document. GetObject sends data instead.
+            bool hasSentOnlyWhiteSpace = operationName != "GetObject" && call?.Response.BytesSent == 0;
+            await WriteErrorAsync(http, failure, requestId, hasSentOnlyWhiteSpace);
         }
         finally
         {
             call?.Dispose();
-            RecordOutcome(http, call, operationName, failure, id, time.GetElapsedTime(started));
+            RecordOutcome(http, call, operationName, failure, requestId, time.GetElapsedTime(started));
         }
     }
 
@@ -144,6 +152,7 @@ internal sealed class S3Gateway(
             );
         }
 
+        // Any I/O error or cancellation that does not come from the cluster is attributed to the client's connection.
         bool isFromCluster = e is CairnException or InvalidProtocolBufferException;
         if (!isFromCluster && e is (IOException or OperationCanceledException))
         {
@@ -153,26 +162,38 @@ internal sealed class S3Gateway(
         return new S3Exception(InternalError, "The request failed. The gateway's log has the reason.");
     }
 
-    /// <param name="isXmlStarted">Whether a response that has started consists only of white space so far.</param>
-    private static async Task WriteErrorAsync(HttpContext http, S3Exception failure, string id, bool isXmlStarted)
+    /// <summary>Sends an error document, or breaks the connection if the response is too far along for that.</summary>
+    /// <param name="hasSentOnlyWhiteSpace">
+    /// Whether a response that has started has only been kept alive so far, so that a document can still follow.
+    /// </param>
+    private static async Task WriteErrorAsync(
+        HttpContext http,
+        S3Exception failure,
+        string requestId,
+        bool hasSentOnlyWhiteSpace
+    )
     {
         if (!http.Response.HasStarted)
         {
             http.Response.StatusCode = failure.HttpStatus;
             RemoveObjectHeaders(http.Response.Headers, failure);
         }
-        else if (!isXmlStarted || http.Response.ContentLength is not null)
+        else
         {
-            // Only a broken connection shows the client that the data is incomplete.
-            http.Abort();
-            return;
+            bool canAppendDocument = hasSentOnlyWhiteSpace && http.Response.ContentLength is null;
+            if (!canAppendDocument)
+            {
+                // Only a broken connection shows the client that the data is incomplete.
+                http.Abort();
+                return;
+            }
         }
 
         XElement error = Element(
             "Error",
             Element("Code", $"{failure.Error}"),
             Element("Message", failure.Message),
-            Element("RequestId", id)
+            Element("RequestId", requestId)
         );
         await S3Response.WriteAsync(http.Response, FormatXml(error), "application/xml", Declaration);
     }
@@ -200,7 +221,7 @@ internal sealed class S3Gateway(
     /// <summary>
     /// Logs an exception that has caused a server error, and reports it to the cluster, at a limited rate.
     /// </summary>
-    private void ReportFailure(Exception cause, S3Exception failure, string id)
+    private void ReportFailure(Exception cause, S3Exception failure, string requestId)
     {
         if (cause is S3Exception || !IsServerError(failure))
         {
@@ -210,7 +231,7 @@ internal sealed class S3Gateway(
         if (_failures.TryAcquire(time))
         {
             string reason = cause is CairnException ? cause.Message : cause.ToString();
-            logger.RequestFailed(id, reason);
+            logger.RequestFailed(requestId, reason);
             problems.Add("serve a request", cause);
         }
     }
@@ -221,7 +242,7 @@ internal sealed class S3Gateway(
         S3Call? call,
         string operationName,
         S3Exception? failure,
-        string id,
+        string requestId,
         TimeSpan elapsed
     )
     {
@@ -249,7 +270,7 @@ internal sealed class S3Gateway(
             received,
             sent,
             elapsed.TotalMilliseconds,
-            id
+            requestId
         );
     }
 }

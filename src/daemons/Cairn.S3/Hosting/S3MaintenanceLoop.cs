@@ -88,34 +88,33 @@ internal sealed class S3MaintenanceLoop(
         CancellationToken token
     )
     {
-        long count = 0;
+        long removedCount = 0;
         NoncurrentCounter counter = new();
         ListingQuery query = new(kind, PageSize);
         while (true)
         {
-            // A pass over a large bucket takes long, and must stop when a rule is removed.
+            // A pass over a large bucket takes long, so the bucket and its rules are looked up again for each page.
             S3CatalogView view = await store.Catalog.GetViewAsync();
             BucketRecord? current = await view.FindBucketAsync(original.Name, token);
             if (current is null || current.Id != original.Id)
             {
-                return count;
+                // The bucket has been deleted, and possibly recreated under the same name.
+                return removedCount;
             }
 
             LifecycleRule[] rules = BucketConfig.Of(current).Lifecycle;
-            bool hasRules =
-                kind == ListingKind.Uploads ? rules.Length > 0 : rules.Any(static rule => rule.ExpiresVersions);
-            if (!hasRules)
+            if (!CanExpire(rules, kind))
             {
-                return count;
+                return removedCount;
             }
 
             Bucket bucket = store.Open(current);
             BucketListing page = await bucket.ListAsync(query, token);
             List<Candidate> candidates = counter.Rank(page.Items);
-            count += await ExpirePageAsync(bucket, rules, candidates, nowMs, token);
+            removedCount += await ExpirePageAsync(bucket, rules, candidates, nowMs, token);
             if (!page.IsTruncated)
             {
-                return count;
+                return removedCount;
             }
 
             ListedItem last = page.Items[^1];
@@ -123,6 +122,14 @@ internal sealed class S3MaintenanceLoop(
         }
     }
 
+    /// <summary>Whether the rules might remove anything from this kind of listing.</summary>
+    private static bool CanExpire(LifecycleRule[] rules, ListingKind kind) =>
+        kind == ListingKind.Uploads ? rules.Length > 0 : rules.Any(static rule => rule.ExpiresVersions);
+
+    /// <summary>
+    /// Removes the listed versions or uploads that are due. Different keys are processed in parallel, and the entries
+    /// of one key in sequence.
+    /// </summary>
     /// <returns>The number of uploads or versions that were removed.</returns>
     private async Task<long> ExpirePageAsync(
         Bucket bucket,
@@ -132,32 +139,34 @@ internal sealed class S3MaintenanceLoop(
         CancellationToken token
     )
     {
-        long count = 0;
+        long removedCount = 0;
         ParallelOptions parallel = new() { MaxDegreeOfParallelism = MaxParallelKeys, CancellationToken = token };
         await Parallel.ForEachAsync(
             candidates.GroupBy(static candidate => candidate.Item.Key),
             parallel,
             ExpireKeyAsync
         );
-        return count;
+        return removedCount;
 
         async ValueTask ExpireKeyAsync(IEnumerable<Candidate> ofOneKey, CancellationToken _)
         {
             // The oldest version is expired first, so that a delete marker is alone by the time it is examined.
             foreach (Candidate candidate in ofOneKey.Reverse())
             {
+                // Only an upload has an initiator.
                 bool isUpload = candidate.Item.Initiator != "";
                 bool isRemoved = isUpload
                     ? await AbortUploadIfDueAsync(bucket, rules, candidate.Item, nowMs, token)
                     : await ExpireVersionIfDueAsync(bucket, rules, candidate, nowMs, token);
                 if (isRemoved)
                 {
-                    Interlocked.Increment(ref count);
+                    Interlocked.Increment(ref removedCount);
                 }
             }
         }
     }
 
+    /// <summary>Expires a listed version if any rule says that it is due.</summary>
     /// <returns>Whether the version was deleted.</returns>
     private async Task<bool> ExpireVersionIfDueAsync(
         Bucket bucket,
@@ -181,6 +190,7 @@ internal sealed class S3MaintenanceLoop(
         bool IsDue(VersionState state) => rules.Any(rule => rule.IsDue(item.Key, state, candidate.Newer, nowMs, dayMs));
     }
 
+    /// <summary>Aborts an incomplete upload if any rule says that it is due.</summary>
     /// <returns>False if the upload is not due, or turns out not to exist.</returns>
     private async Task<bool> AbortUploadIfDueAsync(
         Bucket bucket,

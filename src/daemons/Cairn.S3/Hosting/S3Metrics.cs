@@ -55,6 +55,7 @@ internal sealed class S3Metrics
         }
     }
 
+    /// <summary>Adds the totals of all requests, and those of each kind of operation, to a page of metrics.</summary>
     public void AddTo(MetricPage page)
     {
         lock (_operations)

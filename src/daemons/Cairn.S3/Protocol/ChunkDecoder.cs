@@ -28,7 +28,7 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     private readonly StringBuilder _text = new();
 
     private State _state;
-    private long _remaining;
+    private long _remainingInChunk;
     private string _signature = "";
 
     private enum State
@@ -48,6 +48,7 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
         {
             if (_state != State.Data)
             {
+                // Everything between the chunks' data is text, which produces no output.
                 AcceptText((char)input[consumed]);
                 consumed++;
                 continue;
@@ -119,13 +120,13 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     private int CopyData(ReadOnlySpan<byte> input, Span<byte> output)
     {
         int available = Math.Min(input.Length, output.Length);
-        int length = (int)Math.Min(_remaining, available);
+        int length = (int)Math.Min(_remainingInChunk, available);
         ReadOnlySpan<byte> data = input[..length];
         data.CopyTo(output);
         _hash?.AppendData(data);
 
-        _remaining -= length;
-        if (_remaining == 0)
+        _remainingInChunk -= length;
+        if (_remainingInChunk == 0)
         {
             _state = State.EndOfData;
         }
@@ -138,6 +139,8 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     {
         _text.Append(character);
         Require(_text.Length <= MaxTextLength, InvalidRequest, "A chunk header or the trailer is too long.");
+
+        // A line is parsed when it is complete. The trailer is parsed only at the end of the body.
         if (_state == State.Trailer || character != '\n')
         {
             return;
@@ -156,18 +159,27 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
         _text.Clear();
     }
 
+    /// <summary>
+    /// Parses the line that starts a chunk, which is LENGTH-IN-HEX[;chunk-signature=SIGNATURE], and enters the next
+    /// state.
+    /// </summary>
     private void AcceptHeader(string line)
     {
         string[] fields = line.EndsWith("\r\n", StringComparison.Ordinal) ? line[..^2].Split(SignatureField) : [];
         int expectedFields = signer is null ? 1 : 2;
         bool isValid =
             fields.Length == expectedFields
-            && long.TryParse(fields[0], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out _remaining)
-            && _remaining >= 0;
+            && long.TryParse(
+                fields[0],
+                NumberStyles.AllowHexSpecifier,
+                CultureInfo.InvariantCulture,
+                out _remainingInChunk
+            )
+            && _remainingInChunk >= 0;
         Require(isValid, InvalidRequest, "A chunk header is invalid.");
 
         _signature = fields[^1];
-        if (_remaining > 0)
+        if (_remainingInChunk > 0)
         {
             _state = State.Data;
             return;

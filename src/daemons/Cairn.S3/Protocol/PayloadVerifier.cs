@@ -21,47 +21,33 @@ internal sealed class PayloadVerifier : IDisposable
     /// <summary>The checksum in the headers. One in a trailer is known only at the end of the body.</summary>
     private readonly string? _expectedChecksum;
 
+    /// <summary>Parses what the headers claim about the body, and prepares the hashes that will verify it.</summary>
     /// <param name="algorithm">The checksum that a multipart upload requires.</param>
     /// <param name="hasChecksum">False if a checksum in the headers is not that of the body.</param>
     public PayloadVerifier(S3Request request, ChunkSigner? signer, string? algorithm = null, bool hasChecksum = true)
     {
         // This header is either the SHA-256 of the body, or a keyword that says how the body is encoded and signed.
         string contentSha256 = request["x-amz-content-sha256"] ?? SignatureV4.UnsignedPayload;
-        bool isSigned =
+        bool hasSignedChunks =
             contentSha256 is "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" or "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
-        bool isChunked = isSigned || contentSha256 == "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
+        bool isChunked = hasSignedChunks || contentSha256 == "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
         if (!isChunked && contentSha256 != SignatureV4.UnsignedPayload)
         {
             Require(IsSha256(contentSha256), InvalidArgument, "x-amz-content-sha256 is invalid.");
             _expectedSha256 = contentSha256;
         }
 
-        Require(!isSigned || signer is not null, InvalidRequest, "Signed chunks need Signature Version 4.");
+        Require(!hasSignedChunks || signer is not null, InvalidRequest, "Signed chunks need Signature Version 4.");
         string? trailer = ParseTrailerName(request, contentSha256);
         Length = isChunked ? ParseDecodedLength(request) : ParsePlainLength(request);
         _expectedMd5 = ParseContentMd5(request);
 
-        string? sentAlgorithm = null;
-        if (hasChecksum)
-        {
-            (sentAlgorithm, _expectedChecksum) = FindChecksum(request);
-        }
+        ChecksumChoice checksum = ChooseChecksum(request, trailer, algorithm, hasChecksum);
+        IsChecksumRequested = checksum.Algorithm is not null;
+        _algorithm = checksum.Algorithm ?? S3Checksum.Default;
+        _expectedChecksum = checksum.ExpectedValue;
 
-        if (trailer is not null)
-        {
-            Require(sentAlgorithm is null, InvalidRequest, "A request can have only one checksum.");
-            sentAlgorithm = S3Checksum.ParseAlgorithm(trailer[S3Checksum.HeaderPrefix.Length..]);
-        }
-
-        string? announcedAlgorithm = hasChecksum
-            ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"])
-            : null;
-        string? requestedAlgorithm = algorithm ?? sentAlgorithm ?? announcedAlgorithm;
-        IsChecksumRequested = requestedAlgorithm is not null;
-        _algorithm = requestedAlgorithm ?? S3Checksum.Default;
-        RequireSameAlgorithm(sentAlgorithm);
-        RequireSameAlgorithm(announcedAlgorithm);
-
+        // The MD5 is always computed, because the ETag is derived from it.
         AddHash("MD5");
         AddHash(_algorithm);
         if (_expectedSha256 is not null)
@@ -71,7 +57,7 @@ internal sealed class PayloadVerifier : IDisposable
 
         if (isChunked)
         {
-            _decoder = new ChunkDecoder(isSigned ? signer : null, trailer);
+            _decoder = new ChunkDecoder(hasSignedChunks ? signer : null, trailer);
         }
     }
 
@@ -103,9 +89,13 @@ internal sealed class PayloadVerifier : IDisposable
         return (consumed, written);
     }
 
-    /// <summary>Checks the body after its last byte.</summary>
+    /// <summary>
+    /// Checks the length and the digests of the body after its last byte. If all match, it sets the MD5 and the
+    /// checksum.
+    /// </summary>
     public void Finish()
     {
+        // The expected checksum is in the trailer of a chunked body, in the headers, or nowhere.
         string? expectedChecksum = _decoder?.Finish() ?? _expectedChecksum;
         Dictionary<string, byte[]> actual = _hashes.ToDictionary(
             static hash => hash.Key,
@@ -194,6 +184,40 @@ internal sealed class PayloadVerifier : IDisposable
         return md5;
     }
 
+    /// <summary>
+    /// Determines the checksum of a body. A multipart upload can require an algorithm, the request can send a checksum
+    /// in its headers or its trailer, and an SDK can announce an algorithm. All of these must agree.
+    /// </summary>
+    private static ChecksumChoice ChooseChecksum(
+        S3Request request,
+        string? trailer,
+        string? requiredAlgorithm,
+        bool headersDescribeBody
+    )
+    {
+        string? sentAlgorithm = null;
+        string? sentValue = null;
+        if (headersDescribeBody)
+        {
+            (sentAlgorithm, sentValue) = FindChecksum(request);
+        }
+
+        if (trailer is not null)
+        {
+            Require(sentAlgorithm is null, InvalidRequest, "A request can have only one checksum.");
+            sentAlgorithm = S3Checksum.ParseAlgorithm(trailer[S3Checksum.HeaderPrefix.Length..]);
+        }
+
+        string? announcedAlgorithm = headersDescribeBody
+            ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"])
+            : null;
+
+        string? algorithm = requiredAlgorithm ?? sentAlgorithm ?? announcedAlgorithm;
+        RequireSameAlgorithm(algorithm, sentAlgorithm);
+        RequireSameAlgorithm(algorithm, announcedAlgorithm);
+        return new ChecksumChoice(algorithm, sentValue);
+    }
+
     /// <summary>Finds the checksum in the headers. A placeholder selects the algorithm, but has no value.</summary>
     private static (string? Algorithm, string? Value) FindChecksum(S3Request request)
     {
@@ -209,11 +233,11 @@ internal sealed class PayloadVerifier : IDisposable
         return (length, length);
     }
 
-    private void RequireSameAlgorithm(string? other)
+    private static void RequireSameAlgorithm(string? chosen, string? other)
     {
-        if (other is not null && other != _algorithm)
+        if (other is not null && other != chosen)
         {
-            throw new S3Exception(InvalidRequest, $"The checksum must be {_algorithm}.");
+            throw new S3Exception(InvalidRequest, $"The checksum must be {chosen}.");
         }
     }
 
@@ -224,4 +248,8 @@ internal sealed class PayloadVerifier : IDisposable
             _hashes[algorithm] = new S3Checksum(algorithm);
         }
     }
+
+    /// <param name="Algorithm">Null if neither the request nor its upload chooses one.</param>
+    /// <param name="ExpectedValue">The checksum in the headers, or null if they have none.</param>
+    private readonly record struct ChecksumChoice(string? Algorithm, string? ExpectedValue);
 }

@@ -7,6 +7,9 @@ namespace Cairn.S3.Protocol;
 /// <remarks>Source: Amazon S3 API Reference, "POST Policy".</remarks>
 internal static class PostPolicy
 {
+    /// <summary>
+    /// Returns the signature in the fields of a form, which is in Signature Version 4 or 2 and covers its policy.
+    /// </summary>
     /// <param name="fields">The fields by lowercase name.</param>
     /// <returns>Null if the form is anonymous.</returns>
     public static RequestSignature? GetSignature(Dictionary<string, string> fields)
@@ -38,37 +41,16 @@ internal static class PostPolicy
     /// <returns>The allowed lengths of the file.</returns>
     public static (long Min, long Max) Check(Dictionary<string, string> fields, long nowMs)
     {
-        HashSet<string> covered = ["policy", "signature", "awsaccesskeyid", "x-amz-signature"];
-        long minLength = 0;
-        long maxLength = long.MaxValue;
         try
         {
             byte[] json = TryParseBase64(fields["policy"]) ?? [];
             using JsonDocument policy = JsonDocument.Parse(json);
+
             string? expiration = policy.RootElement.GetProperty("expiration").GetString();
             long expirationMs = TryParseIsoTime(expiration) ?? throw new JsonException();
             Require(nowMs < expirationMs, AccessDenied, "The policy has expired.");
 
-            foreach (JsonElement element in policy.RootElement.GetProperty("conditions").EnumerateArray())
-            {
-                string[] terms = GetTerms(element);
-                string kind = terms[0].ToLowerInvariant();
-                if (kind == "content-length-range")
-                {
-                    minLength = Math.Max(minLength, ParseLength(terms[1]));
-                    maxLength = Math.Min(maxLength, ParseLength(terms[2]));
-                    continue;
-                }
-
-                string name = ParseFieldName(terms[1]);
-                covered.Add(name);
-                string value = fields.GetValueOrDefault(name) ?? "";
-                Require(
-                    IsSatisfied(kind, name, value, wanted: terms[2]),
-                    AccessDenied,
-                    $"The field {name} does not satisfy the policy."
-                );
-            }
+            return CheckConditions(policy.RootElement.GetProperty("conditions"), fields);
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException)
         {
@@ -76,6 +58,36 @@ internal static class PostPolicy
                 InvalidPolicyDocument,
                 "The policy must be JSON in Base64, with a valid expiration and valid conditions."
             );
+        }
+    }
+
+    /// <summary>
+    /// Checks that the fields satisfy all conditions, and that each field has one. A condition has three terms: either
+    /// an operator, a field and a value, or "content-length-range", a minimum and a maximum.
+    /// </summary>
+    /// <returns>The allowed lengths of the file.</returns>
+    private static (long Min, long Max) CheckConditions(JsonElement conditions, Dictionary<string, string> fields)
+    {
+        // These fields make up the signature, so they need no condition.
+        HashSet<string> covered = ["policy", "signature", "awsaccesskeyid", "x-amz-signature"];
+        long minLength = 0;
+        long maxLength = long.MaxValue;
+        foreach (JsonElement condition in conditions.EnumerateArray())
+        {
+            string[] terms = GetTerms(condition);
+            string kind = terms[0].ToLowerInvariant();
+            if (kind == "content-length-range")
+            {
+                minLength = Math.Max(minLength, ParseLength(terms[1]));
+                maxLength = Math.Min(maxLength, ParseLength(terms[2]));
+                continue;
+            }
+
+            string name = ParseFieldName(terms[1]);
+            covered.Add(name);
+            string value = fields.GetValueOrDefault(name) ?? "";
+            bool isSatisfied = IsSatisfied(kind, name, value, wanted: terms[2]);
+            Require(isSatisfied, AccessDenied, $"The field {name} does not satisfy the policy.");
         }
 
         string? uncovered = fields.Keys.FirstOrDefault(name => !covered.Contains(name) && NeedsCondition(name));

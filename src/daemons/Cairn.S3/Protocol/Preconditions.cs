@@ -47,6 +47,8 @@ internal sealed record Preconditions(
 
         long? first = TryParseNumber(from);
         long? last = TryParseNumber(to);
+
+        // Unlike the last byte in the header, the end is exclusive.
         long start;
         long end;
         if (from == "" && last is not null)
@@ -57,6 +59,7 @@ internal sealed record Preconditions(
         }
         else if (first is not null && (to == "" || last >= first))
         {
+            // The forms bytes=FIRST- and bytes=FIRST-LAST extend at most to the end of the object.
             start = first.Value;
             end = Math.Min(last ?? size, size - 1) + 1;
         }
@@ -77,6 +80,7 @@ internal sealed record Preconditions(
     /// <exception cref="S3Exception">A condition has failed.</exception>
     public bool IsModified(ObjectRecord version)
     {
+        // These conditions refuse the request if they do not hold.
         long modifiedSeconds = version.ModifiedMs / 1000;
         if (IfMatch is not null)
         {
@@ -90,6 +94,7 @@ internal sealed record Preconditions(
         Check(ModifiedAt is null || modifiedSeconds == ModifiedAt / 1000);
         Check(Size is null || version.Size == Size);
 
+        // These conditions only decide whether the client's copy is still current.
         if (IfNoneMatch is not null)
         {
             return !Matches(IfNoneMatch, version);

@@ -22,7 +22,8 @@ internal abstract class RequestSignature(string accessKey)
         string? header = request["authorization"];
         bool isPresignedV4 = request.Query.ContainsKey("X-Amz-Algorithm");
         bool isPresignedV2 = request.Query.ContainsKey("AWSAccessKeyId");
-        bool hasSeveral = header is null ? isPresignedV4 && isPresignedV2 : isPresignedV4 || isPresignedV2;
+        bool isPresigned = isPresignedV4 || isPresignedV2;
+        bool hasSeveral = (header is not null && isPresigned) || (isPresignedV4 && isPresignedV2);
         Require(!hasSeveral, InvalidArgument, "A request can have only one signature.");
 
         if (header is not null)

@@ -168,8 +168,8 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     }
 
     /// <summary>
-    /// Multiplies a CRC by x^(8 * length) modulo the reflected polynomial, which is the effect of appending that much
-    /// data.
+    /// Returns the contribution of a CRC to that of longer data, in which this many bytes follow. That is the CRC
+    /// multiplied by x^(8 * length), modulo the polynomial of the algorithm.
     /// </summary>
     private static ulong Shift(string algorithm, int bits, ulong crc, long length)
     {
@@ -177,13 +177,14 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
         {
             "CRC32" => 0xEDB88320,
             "CRC32C" => 0x82F63B78,
-            _ => 0x9A6C9329AC4BC9B5,
+            _ => 0x9A6C9329AC4BC9B5, // CRC64NVME
         };
 
         // In the reflected representation, the highest bit is x^0, and each shift to the right multiplies by x.
         ulong one = 1UL << (bits - 1);
 
-        // This is exponentiation by squaring. It starts with x^8, which stands for one byte.
+        // This is exponentiation by squaring: the power is x^8 for one byte, then x^16 for two, and so on. Each bit
+        // that is set in the length multiplies the CRC by its power.
         ulong power = one >> 8;
         while (length > 0)
         {

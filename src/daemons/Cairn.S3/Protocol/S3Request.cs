@@ -55,6 +55,7 @@ internal sealed class S3Request
         "metadataJournalTable",
     ];
 
+    /// <summary>Parses the target of a request into its bucket, its key and its query.</summary>
     /// <param name="target">
     /// The path and the query as they were sent. Dot segments and repeated slashes are parts of keys.
     /// </param>
@@ -78,6 +79,7 @@ internal sealed class S3Request
             }
         }
 
+        // The bucket is either in the host name, as in BUCKET.DOMAIN/KEY, or in the path, as in /BUCKET/KEY.
         HostBucket = FindHostBucket(headers.GetValueOrDefault("host") ?? "", domains);
         if (HostBucket is null)
         {

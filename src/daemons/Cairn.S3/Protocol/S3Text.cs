@@ -31,6 +31,7 @@ internal static class S3Text
         int length = 0;
         for (int i = 0; i < bytes.Length; i++)
         {
+            // A percent sign that is not followed by two hexadecimal digits stands for itself.
             byte next = bytes[i];
             bool isEscape =
                 next == '%'

@@ -157,44 +157,55 @@ internal static class S3Xml
     private static S3Exception CreateMissingElement(string name) =>
         new(MalformedXML, $"The element {name} is missing.");
 
+    /// <summary>
+    /// Builds the tree of elements, within the limits on its depth and its size. An element has either children or
+    /// text.
+    /// </summary>
     /// <returns>An artificial element whose child is the root of the document.</returns>
     private static XElement ReadDocument(XmlReader reader)
     {
-        Stack<XElement> open = new([new XElement("document")]);
-        StringBuilder text = new();
+        Stack<XElement> openElements = new([new XElement("document")]);
+        StringBuilder textSinceLastTag = new();
         int elementCount = 0;
         while (reader.Read())
         {
+            // A start tag opens a child of the innermost open element.
             if (reader.NodeType == XmlNodeType.Element)
             {
                 elementCount++;
-                bool isWithinLimits =
-                    open.Count <= MaxDepth && elementCount <= MaxElements && reader.AttributeCount <= MaxAttributes;
-                Require(isWithinLimits, MalformedXML, "The document is too complex.");
-                RequireBlank(text.ToString());
+                RequireWithinLimits(depth: openElements.Count, elementCount, reader.AttributeCount);
+                RequireBlank(textSinceLastTag.ToString());
 
                 XElement element = new(reader.LocalName);
-                open.Peek().Add(element);
-                open.Push(element);
-                text.Clear();
+                openElements.Peek().Add(element);
+                openElements.Push(element);
+                textSinceLastTag.Clear();
             }
 
-            bool isInsideRoot = open.Count > 1;
+            // A text can arrive as several nodes, for example around a comment. The value of a tag is empty.
+            bool isInsideRoot = openElements.Count > 1;
             bool isIgnored = reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction;
             if (isInsideRoot && !isIgnored)
             {
-                text.Append(reader.Value);
+                textSinceLastTag.Append(reader.Value);
             }
 
+            // An empty element has no end tag, so it is closed as soon as it has been opened.
             if (reader.IsEmptyElement || reader.NodeType == XmlNodeType.EndElement)
             {
-                XElement closed = open.Pop();
-                SetText(closed, text.ToString());
-                text.Clear();
+                XElement closed = openElements.Pop();
+                SetText(closed, textSinceLastTag.ToString());
+                textSinceLastTag.Clear();
             }
         }
 
-        return open.Pop();
+        return openElements.Pop();
+    }
+
+    private static void RequireWithinLimits(int depth, int elementCount, int attributeCount)
+    {
+        bool isWithinLimits = depth <= MaxDepth && elementCount <= MaxElements && attributeCount <= MaxAttributes;
+        Require(isWithinLimits, MalformedXML, "The document is too complex.");
     }
 
     /// <summary>

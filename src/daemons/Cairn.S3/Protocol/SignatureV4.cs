@@ -35,6 +35,9 @@ internal sealed class SignatureV4 : RequestSignature
     /// <summary>Returns the texts that the client may have signed. The signature must match one of them.</summary>
     private readonly Func<SignatureV4, IEnumerable<string>> _getSignedTexts;
 
+    /// <summary>
+    /// Creates a signature from the parts of its credential, which are the access key followed by the scope.
+    /// </summary>
     private SignatureV4(
         string[] credential,
         long timeMs,
@@ -60,21 +63,27 @@ internal sealed class SignatureV4 : RequestSignature
 
     private string TimeAndScope => $"{_time}\n{string.Join('/', _scope)}";
 
+    /// <summary>Parses the signature in an Authorization header, and checks that the request is recent.</summary>
     public static SignatureV4 FromHeader(S3Request request, string header, long nowMs)
     {
         string[] fields = header[Algorithm.Length..].Split([',', ' '], StringSplitOptions.RemoveEmptyEntries);
+
+        // The header x-amz-date takes precedence over Date.
         string? amzDate = request["x-amz-date"];
         long? claimedMs = amzDate is null
             ? TryParseHttpTime(request["date"]) ?? TryParseIsoTime(request["date"])
             : TryParseIsoTime(amzDate);
         long timeMs = CheckTime(claimedMs, nowMs);
-        string payload = request["x-amz-content-sha256"]
+
+        string payloadHash = request["x-amz-content-sha256"]
             ?? throw new S3Exception(InvalidRequest, "The header x-amz-content-sha256 is missing.");
 
         string credential = GetHeaderField(fields, "Credential=");
         string signedHeaders = GetHeaderField(fields, "SignedHeaders=");
         string signature = GetHeaderField(fields, "Signature=");
-        SignatureV4 result = Create(request, credential, timeMs, signedHeaders, signature, payload);
+        SignatureV4 result = Create(request, credential, timeMs, signedHeaders, signature, payloadHash);
+
+        // The conditions of a bucket policy can test the date, because the signature covers it.
         if (amzDate is not null)
         {
             result.PolicyValues["s3:x-amz-date"] = amzDate;
@@ -83,6 +92,9 @@ internal sealed class SignatureV4 : RequestSignature
         return result;
     }
 
+    /// <summary>
+    /// Parses the signature in the X-Amz-* parameters of a presigned URL, and checks that the URL is valid now.
+    /// </summary>
     public static SignatureV4 FromQuery(S3Request request, long nowMs)
     {
         long? timeMs = TryParseIsoTime(GetQueryField(request, "Date"));
@@ -101,11 +113,13 @@ internal sealed class SignatureV4 : RequestSignature
         Require(timeMs <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
         Require(nowMs < timeMs + (lifetimeSeconds * 1000), AccessDenied, "The request has expired.");
 
-        string payload = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
+        string payloadHash = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
         string credential = GetQueryField(request, "Credential");
         string signedHeaders = GetQueryField(request, "SignedHeaders");
         string signature = GetQueryField(request, "Signature");
-        SignatureV4 result = Create(request, credential, timeMs.Value, signedHeaders, signature, payload);
+        SignatureV4 result = Create(request, credential, timeMs.Value, signedHeaders, signature, payloadHash);
+
+        // The conditions of a bucket policy can test the fields of the signature.
         foreach (string name in QueryFields)
         {
             result.PolicyValues[$"s3:x-amz-{name.ToLowerInvariant()}"] = GetQueryField(request, name);
@@ -159,13 +173,17 @@ internal sealed class SignatureV4 : RequestSignature
         request.GetQuery($"X-Amz-{name}")
         ?? throw new S3Exception(AuthorizationQueryParametersError, $"The query parameter X-Amz-{name} is missing.");
 
+    /// <summary>
+    /// Checks the list of signed headers, and reduces the request to the canonical form that the client has signed. The
+    /// signature itself is verified later, with the secret key.
+    /// </summary>
     private static SignatureV4 Create(
         S3Request request,
         string credential,
         long timeMs,
         string signedHeaders,
         string signature,
-        string payload
+        string payloadHash
     )
     {
         string[] names = signedHeaders.Split(';');
@@ -184,11 +202,13 @@ internal sealed class SignatureV4 : RequestSignature
         string[] paths = [EscapePath(request.Path), request.RawPath];
         return new SignatureV4(credential.Split('/'), timeMs, signature, GetSignedTexts);
 
+        // Verification calls this function with the new signature, which has the time and the scope.
         IEnumerable<string> GetSignedTexts(SignatureV4 self)
         {
             foreach (string path in paths.Distinct())
             {
-                string canonicalRequest = $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payload}";
+                string canonicalRequest =
+                    $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}";
                 yield return $"{Algorithm}\n{self.TimeAndScope}\n{Hash(canonicalRequest)}";
             }
         }

@@ -188,6 +188,9 @@ internal sealed class ActionArguments
         return texts;
     }
 
+    /// <summary>
+    /// Converts a JSON value to the values of a field. A missing value, an unset flag and an empty text all have none.
+    /// </summary>
     /// <returns>Null if the JSON value has the wrong type for this kind of field.</returns>
     private static string[]? ToTexts(FieldKind kind, JsonElement value)
     {

@@ -64,6 +64,10 @@ internal static class ClusterActions
         new("auth rm", "Remove client", [Client], PlanClientRemovalAsync),
     ];
 
+    /// <summary>
+    /// Plans the creation of a pool. The preview shows either the monitors' refusal, or what the pool would survive and
+    /// hold.
+    /// </summary>
     private static async Task<ActionPlan> PlanNewPoolAsync(PlanContext context)
     {
         string name = context["pool"];
@@ -103,6 +107,10 @@ internal static class ClusterActions
         return [durability, availability, capacity];
     }
 
+    /// <summary>
+    /// Plans a change to a setting of a pool. The user must confirm one that reduces the redundancy by typing the
+    /// pool's name.
+    /// </summary>
     private static async Task<ActionPlan> PlanSettingAsync(PlanContext context)
     {
         (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(context);
@@ -115,25 +123,18 @@ internal static class ClusterActions
         );
         string current = settings[setting];
 
-        bool isWeaker = ReducesRedundancy(setting, current, value);
-        string warning = "";
-        if (isWeaker)
-        {
-            warning = "The pool then survives fewer failures.";
-        }
-        else if (IsQuotaAlreadyReached(setting, value, usage))
-        {
-            warning = "**The pool is then full, and writes block.**";
-        }
-
+        bool reducesRedundancy = ReducesRedundancy(setting, current, value);
+        string warning = reducesRedundancy
+            ? "The pool then survives fewer failures."
+            : GetQuotaWarning(setting, value, usage);
         ActionPlan plan = ActionPlan.For(
             token => context.Admin.Pools.SetAsync(pool, setting, value, token),
             $"It is {current} now. {warning}"
         );
-        plan = plan with { Confirm = isWeaker ? pool.Name : null, Identity = $"{pool.Id}" };
+        plan = plan with { Confirm = reducesRedundancy ? pool.Name : null, Identity = $"{pool.Id}" };
 
         ChangePreview preview = await context.Admin.Previews.SetPoolAsync(pool.Name, setting, value, context.Token);
-        return OsdActions.Describe(plan, preview);
+        return OsdActions.WithPreview(plan, preview);
     }
 
     private static bool ReducesRedundancy(string setting, string current, string value)
@@ -145,6 +146,10 @@ internal static class ClusterActions
 
         return int.TryParse(value, out int copies) && copies < int.Parse(current, provider: null);
     }
+
+    /// <returns>An empty string unless the new value is a quota that the pool has already reached.</returns>
+    private static string GetQuotaWarning(string setting, string value, PoolUsage? usage) =>
+        IsQuotaAlreadyReached(setting, value, usage) ? "**The pool is then full, and writes block.**" : "";
 
     /// <summary>Whether the setting is a quota, and the pool already uses at least its new value.</summary>
     private static bool IsQuotaAlreadyReached(string setting, string value, PoolUsage? usage)
@@ -159,12 +164,15 @@ internal static class ClusterActions
         return quota > 0 && used is not null && (ulong)quota <= used;
     }
 
+    /// <summary>
+    /// Plans the removal of a pool. The plan says what would be lost, and the user must type the pool's name.
+    /// </summary>
     private static async Task<ActionPlan> PlanPoolRemovalAsync(PlanContext context)
     {
         (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(context);
         IReadOnlyList<VolumeReport> volumes = await context.Admin.Volumes.ListAsync(pool.Name, context.Token);
 
-        // The usage counts a PG that no OSD has reported as empty, so it could understate the loss.
+        // If no OSD has reported a PG, the usage counts it as empty, and could therefore understate the loss.
         IReadOnlyList<PgReport> unreported = await context.Admin.Pgs.ListAsync(
             pool: pool.Name,
             states: ["unknown"],

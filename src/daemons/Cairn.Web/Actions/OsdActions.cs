@@ -55,7 +55,7 @@ internal static class OsdActions
     ];
 
     /// <summary>Adds the monitors' verdict to a plan and, unless they refuse it, how much data would move.</summary>
-    public static ActionPlan Describe(ActionPlan plan, ChangePreview preview)
+    public static ActionPlan WithPreview(ActionPlan plan, ChangePreview preview)
     {
         Verdict verdict = new(preview.Refusal);
         if (preview.Refusal is not null)
@@ -70,6 +70,9 @@ internal static class OsdActions
         return plan with { Verdict = verdict, Effects = [movement, .. plan.Effects] };
     }
 
+    /// <summary>
+    /// Plans the replacement of an OSD's disk. That destroys the OSD, so the user must type its name.
+    /// </summary>
     private static async Task<ActionPlan> PlanReplacementAsync(PlanContext context)
     {
         string name = context["osd"];
@@ -86,7 +89,7 @@ internal static class OsdActions
         bool skipDrain = context.Arguments.IsSet("now");
         string[] effects = DescribeReplacement(osd, host?.Host ?? "its host", skipDrain);
         ActionPlan plan = new(
-            job => ReportAsync(context.Admin.Operations.ReplaceAsync(id, skipDrain, job.Token)),
+            job => ReportStartAsync(context.Admin.Operations.ReplaceAsync(id, skipDrain, job.Token)),
             effects
         )
         {
@@ -100,9 +103,12 @@ internal static class OsdActions
             skipDrain,
             context.Token
         );
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
+    /// <summary>
+    /// Returns the sentences that say what a replacement destroys, how it affects redundancy, and what to do next.
+    /// </summary>
     private static string[] DescribeReplacement(OsdInfo osd, string host, bool skipDrain)
     {
         string firstSteps = "";
@@ -131,7 +137,7 @@ internal static class OsdActions
     {
         string[] osds = GetOsds(context);
         ActionPlan plan = new(
-            job => ReportAsync(context.Admin.Operations.DrainAsync(osds, force: false, job.Token)),
+            job => ReportStartAsync(context.Admin.Operations.DrainAsync(osds, force: false, job.Token)),
             "The OSDs keep running, but store nothing afterward. Canceling the operation undoes this."
         );
 
@@ -141,14 +147,14 @@ internal static class OsdActions
             skipDrain: false,
             context.Token
         );
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static async Task<ActionPlan> PlanRetirementAsync(PlanContext context)
     {
         string[] osds = GetOsds(context);
         ActionPlan plan = new(
-            job => ReportAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
+            job => ReportStartAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
             "The OSDs are drained, stopped and removed from the cluster for good. "
                 + "Their disks cannot rejoin without being wiped."
         )
@@ -162,7 +168,7 @@ internal static class OsdActions
             skipDrain: false,
             context.Token
         );
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static async Task<ActionPlan> PlanMarkOutAsync(PlanContext context)
@@ -174,7 +180,7 @@ internal static class OsdActions
         );
 
         ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: false, context.Token);
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static async Task<ActionPlan> PlanMarkInAsync(PlanContext context)
@@ -183,7 +189,7 @@ internal static class OsdActions
         ActionPlan plan = ActionPlan.For(token => context.Admin.Osds.MarkInAsync(osds, force: false, token));
 
         ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: true, context.Token);
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static Task<ActionPlan> PlanUnsetNoOutAsync(PlanContext context)
@@ -209,6 +215,9 @@ internal static class OsdActions
         return ActionPlan.For(token => context.Admin.Osds.ChangeFlagsAsync(set: [], unset: flags, token));
     }
 
+    /// <summary>
+    /// Plans a run of the balancer. A dry run provides the preview, and the action computes the moves again.
+    /// </summary>
     private static async Task<ActionPlan> PlanBalanceAsync(PlanContext context)
     {
         BalanceResult proposal = await context.Admin.Balancer.BalanceAsync(
@@ -244,7 +253,7 @@ internal static class OsdActions
         );
 
         ChangePreview preview = await context.Admin.Previews.SetMaintenanceAsync(host, isEntering: true, context.Token);
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static async Task<ActionPlan> PlanExitMaintenanceAsync(PlanContext context)
@@ -260,7 +269,7 @@ internal static class OsdActions
             isEntering: false,
             context.Token
         );
-        return Describe(plan, preview);
+        return WithPreview(plan, preview);
     }
 
     private static Task<ActionPlan> PlanNewHostAsync(PlanContext context)
@@ -325,7 +334,7 @@ internal static class OsdActions
     private static string[] GetOsds(PlanContext context) => context.Arguments.GetList("osds");
 
     /// <summary>Waits until the monitors have started an operation, and returns the message for the user.</summary>
-    private static async Task<string> ReportAsync(Task<OperationInfo> start)
+    private static async Task<string> ReportStartAsync(Task<OperationInfo> start)
     {
         OperationInfo operation = await start;
         return $"operation {operation.Id} has started";

@@ -130,6 +130,10 @@ internal static class VolumeActions
         return arguments.IsSet("name") ? [$"{volume}@{arguments["name"]}"] : [volume];
     }
 
+    /// <summary>
+    /// Plans a new snapshot schedule for a volume, where the rule "none" stops the schedule. If the new rules could
+    /// remove existing snapshots, the user must type the volume's name.
+    /// </summary>
     private static async Task<ActionPlan> PlanScheduleAsync(PlanContext context)
     {
         (VolumePool pool, VolumeInfo volume) = await FindAsync(context);

@@ -106,6 +106,9 @@ internal sealed class ApiHandler(
         await JsonSerializer.DeserializeAsync(context.Request.Body, type, context.RequestAborted)
         ?? throw new JsonException("the request must be a JSON object");
 
+    /// <summary>
+    /// Refuses cross-site changes, and requests that cannot be authenticated safely, and dispatches all others.
+    /// </summary>
     private async Task RouteAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
@@ -117,8 +120,8 @@ internal sealed class ApiHandler(
             );
         }
 
-        // A console that the monitors refuse receives no more maps, so it would never learn that a user has been
-        // removed.
+        // If the monitors refuse the console's own client, it receives no more maps, so it would never learn that a
+        // user has been removed. Only the description of the API is still served.
         if (sampler.IsRefused && request.Path != "/api/openapi.json")
         {
             throw new AdminException(
@@ -226,6 +229,8 @@ internal sealed class ApiHandler(
     /// <summary>Answers a query through the cache. The wait counts as one of the user's calls.</summary>
     private Task<CachedResult> GetResultAsync(Session session, ConsoleQuery query, string[] values)
     {
+        // All users who can read the status have one cache entry for a shared query, whose reader is empty. Any other
+        // answer is cached for its user alone.
         bool isShared = query.IsShared && session.User.CanReadStatus;
         string reader = isShared ? "" : $"{session.User}";
         string parameters = string.Join('/', values.Select(Uri.EscapeDataString));
@@ -256,7 +261,8 @@ internal sealed class ApiHandler(
         ActionArguments arguments = new(action, request.Arguments);
         string command = FormatCommandForLog(action, arguments);
 
-        using CancellationTokenSource limit = new(PlanTimeout, time);
+        // Planning only reads the cluster. It is done for the preview, and again before the action runs.
+        using CancellationTokenSource planDeadline = new(PlanTimeout, time);
         string? outage = sampler.Outage;
         if (outage is not null)
         {
@@ -264,7 +270,7 @@ internal sealed class ApiHandler(
         }
 
         ActionPlan plan = await session.Account.UseAsync(admin =>
-            action.Plan(new PlanContext(admin, arguments, limit.Token))
+            action.Plan(new PlanContext(admin, arguments, planDeadline.Token))
         );
         if (isPreview)
         {
@@ -325,6 +331,8 @@ internal sealed class ApiHandler(
         {
             // A result that has been delivered is not kept, because it may contain a secret.
             session.Account.Forget(job);
+
+            // A user whose rights were revoked during the job gets an authentication error instead of the result.
             if (job.IsRevoked)
             {
                 sessions.Require(context);

@@ -47,6 +47,7 @@ internal sealed class OpenApiDocument
             ["schema"] = DescribeText(),
         };
 
+    /// <summary>Returns the JSON schema of the request that previews or runs an action.</summary>
     private static JsonObject DescribeRequest(ConsoleAction action)
     {
         JsonObject fields = [];
@@ -79,6 +80,34 @@ internal sealed class OpenApiDocument
         };
     }
 
+    /// <summary>
+    /// The exporter allows null for a property without a setter, by giving it a list of types. If the property is never
+    /// null, this keeps only the first type.
+    /// </summary>
+    private static void RemoveSpuriousNull(JsonSchemaExporterContext context, JsonNode schema)
+    {
+        bool isNeverNull = context.PropertyInfo is { IsGetNullable: false };
+        if (isNeverNull && schema is JsonObject && schema["type"] is JsonArray types)
+        {
+            schema["type"] = types[0]!.DeepClone();
+        }
+    }
+
+    private static JsonObject DescribeObject(JsonTypeInfo type, JsonObject properties)
+    {
+        // The serializer writes every property, except those that it omits when they are null.
+        IEnumerable<string> required = type
+            .Properties.Where(static p => p is { Get: not null, ShouldSerialize: null })
+            .Select(static p => p.Name);
+        return new JsonObject
+        {
+            ["type"] = "object",
+            ["properties"] = properties.DeepClone(),
+            ["required"] = ToArray(required),
+        };
+    }
+
+    /// <summary>Describes all paths: the session and the jobs, one for each query, and two for each action.</summary>
     private JsonObject DescribePaths()
     {
         JsonObject paths = new()
@@ -116,9 +145,12 @@ internal sealed class OpenApiDocument
         return paths;
     }
 
+    /// <summary>Builds the entire document.</summary>
     private JsonObject Build()
     {
+        // Describing the paths also collects the schemas that they refer to.
         JsonObject paths = DescribePaths();
+
         JsonObject cookie = new()
         {
             ["type"] = "apiKey",
@@ -174,38 +206,27 @@ internal sealed class OpenApiDocument
         return typeInfo.GetJsonSchemaAsNode(options);
     }
 
-    /// <summary>Adds the schema of an object type to the components, and returns a reference in its place.</summary>
+    /// <summary>
+    /// Adds the schema of an object type to the components, and returns a reference in its place. Any other schema
+    /// stays inline.
+    /// </summary>
     private JsonNode MoveToComponents(JsonSchemaExporterContext context, JsonNode schema)
     {
         if (context.TypeInfo.Kind != JsonTypeInfoKind.Object)
         {
-            // The exporter allows null for a property without a setter.
-            bool isNeverNull = context.PropertyInfo is { IsGetNullable: false };
-            if (isNeverNull && schema is JsonObject && schema["type"] is JsonArray types)
-            {
-                schema["type"] = types[0]!.DeepClone();
-            }
-
+            RemoveSpuriousNull(context, schema);
             return schema;
         }
 
         string name = context.TypeInfo.Type.Name;
         if (!_schemas.ContainsKey(name) && schema["properties"] is JsonObject properties)
         {
-            // The serializer writes every property, except those that it omits when they are null.
-            IEnumerable<string> required = context
-                .TypeInfo.Properties.Where(static p => p is { Get: not null, ShouldSerialize: null })
-                .Select(static p => p.Name);
-            _schemas[name] = new JsonObject
-            {
-                ["type"] = "object",
-                ["properties"] = properties.DeepClone(),
-                ["required"] = ToArray(required),
-            };
+            _schemas[name] = DescribeObject(context.TypeInfo, properties);
         }
 
         JsonObject reference = new() { ["$ref"] = $"#/components/schemas/{name}" };
-        if (context.PropertyInfo is not { IsGetNullable: true })
+        bool isNullable = context.PropertyInfo is { IsGetNullable: true };
+        if (!isNullable)
         {
             return reference;
         }

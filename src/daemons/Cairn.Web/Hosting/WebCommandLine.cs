@@ -71,6 +71,9 @@ internal static class WebCommandLine
         return command.RunsService("cairn-web", "Cairn.Web", RunAsync);
     }
 
+    /// <summary>
+    /// Serves the console until it is stopped or fails. With --openapi, it only prints the API's description.
+    /// </summary>
     private static async Task RunAsync(
         ParseResult parsed,
         ILogger logger,
@@ -93,7 +96,7 @@ internal static class WebCommandLine
         await using CairnAdmin admin = new(options);
         await using SessionRegistry sessions = new(admin, admin.Web.OpenGate(), time, logger);
         QueryCache cache = new(time);
-        ClusterSampler sampler = new(admin, cache, parsed.GetValue(State), time, logger);
+        ClusterSampler sampler = new(admin, cache, stateDirectory: parsed.GetValue(State), time, logger);
         string? oidcPath = parsed.GetValue(Oidc);
         OidcLogin? oidc = oidcPath is null ? null : new OidcLogin(oidcPath, sessions, time, logger);
 
@@ -112,13 +115,28 @@ internal static class WebCommandLine
             logger.Listening(url);
         }
 
-        // If the server or one of the background loops fails, the process must exit, so that it is restarted.
+        await RunUntilStoppedAsync(server, sampler, sessions, stopping);
+    }
+
+    /// <summary>
+    /// Runs the background loops next to the server. If any of the three fails, this method throws its exception, so
+    /// that the process exits and is restarted.
+    /// </summary>
+    private static async Task RunUntilStoppedAsync(
+        WebApplication server,
+        ClusterSampler sampler,
+        SessionRegistry sessions,
+        CancellationToken stopping
+    )
+    {
         Task serving = server.WaitForShutdownAsync(stopping);
         Task sampling = sampler.RunAsync(stopping);
         Task checkingSessions = sessions.RunAsync(stopping);
+
         Task firstEnded = await Task.WhenAny(serving, sampling, checkingSessions);
         if (stopping.IsCancellationRequested)
         {
+            // In an orderly stop, the loops are canceled, and the server gets time to finish its requests.
             await serving;
         }
         else
@@ -127,6 +145,7 @@ internal static class WebCommandLine
         }
     }
 
+    /// <summary>Builds the web server. Without any address, it serves HTTPS on the loopback address.</summary>
     private static WebApplication CreateServer(
         ParseResult parsed,
         string tlsDirectory,

@@ -80,6 +80,9 @@ internal sealed class OidcLogin
         server.Use(StartLoginAsync);
     }
 
+    /// <summary>
+    /// Configures the framework's handler for the authorization code flow with the provider from the settings.
+    /// </summary>
     private void Configure(OpenIdConnectOptions options)
     {
         options.Authority = _settings.Issuer;
@@ -98,10 +101,12 @@ internal sealed class OidcLogin
         options.RequireHttpsMetadata = !new Uri(_settings.Issuer).IsLoopback;
         options.BackchannelTimeout = TimeSpan.FromSeconds(10);
 
+        // All claims are mapped, because the settings can name any of them as the identity.
         options.Scope.Add("email");
         options.ClaimActions.Clear();
         options.ClaimActions.MapAll();
 
+        // These cookies must come back with the provider's redirect, which is a request from another site.
         foreach (CookieBuilder cookie in new[] { options.NonceCookie, options.CorrelationCookie })
         {
             cookie.SameSite = SameSiteMode.Lax;
@@ -224,6 +229,10 @@ internal sealed class OidcLogin
         }
     }
 
+    /// <summary>
+    /// Starts a session for the person whom the provider has authenticated, as the client that the settings map that
+    /// identity to.
+    /// </summary>
     private void LogIn(HttpContext context, ClaimsPrincipal principal)
     {
         string[] identities = [.. principal.FindAll(_settings.Claim).Select(static claim => claim.Value).Distinct()];
@@ -250,7 +259,11 @@ internal sealed class OidcLogin
                 ErrorCode.PermissionDenied,
                 $"{identity} is not among the console's users; ask an administrator"
             );
-        _sessions.LogIn(context, user, PrintableText.Sanitize(identity), () => FindUser(identity) == user);
+
+        // The session ends if the identity is later removed from the settings, or mapped to another client.
+        _sessions.LogIn(context, user, PrintableText.Sanitize(identity), isStillMapped: () =>
+            FindUser(identity) == user
+        );
         context.Response.Redirect("/");
     }
 

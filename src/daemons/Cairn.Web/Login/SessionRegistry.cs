@@ -152,6 +152,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
                     continue;
                 }
 
+                // Closing fails while a call or a job is in progress.
                 if (account.TryClose())
                 {
                     _accounts.Remove(name);

@@ -13,15 +13,18 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
 
     private readonly Lock _lock = new();
     private readonly List<Job> _jobs = [];
-    private int _calls;
+    private int _callsInProgress;
     private bool _isClosed;
 
-    /// <summary>Runs a call as the user. The connection stays open until it has ended.</summary>
+    /// <summary>
+    /// Runs a call as the user. Calls in progress are counted, which limits their number and keeps the connection open
+    /// until they have ended.
+    /// </summary>
     public async Task<T> UseAsync<T>(Func<CairnAdmin, Task<T>> call)
     {
         lock (_lock)
         {
-            if (_calls >= MaxCalls || _isClosed)
+            if (_callsInProgress >= MaxCalls || _isClosed)
             {
                 throw new AdminException(
                     ErrorCode.Unavailable,
@@ -29,7 +32,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
                 );
             }
 
-            _calls++;
+            _callsInProgress++;
         }
 
         try
@@ -40,7 +43,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
         {
             lock (_lock)
             {
-                _calls--;
+                _callsInProgress--;
             }
         }
     }
@@ -58,6 +61,8 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
                 );
             }
 
+            // The list also has the completed jobs, for the user to look at. If it is full, the oldest of those makes
+            // room.
             if (_jobs.Count >= MaxJobs)
             {
                 Job oldestCompleted = _jobs.First(static job => job.Result.IsCompleted);
@@ -69,6 +74,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
             return started;
         }
 
+        // A job starts as soon as it is created, so it moves to the thread pool in order not to run under the lock.
         Task<string> RunAsUserAsync(JobContext context) => Task.Run(() => UseAsync(user => run(user, context)));
     }
 
@@ -114,7 +120,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
     {
         lock (_lock)
         {
-            _isClosed = _calls == 0 && _jobs.TrueForAll(static job => job.Result.IsCompleted);
+            _isClosed = _callsInProgress == 0 && _jobs.TrueForAll(static job => job.Result.IsCompleted);
             return _isClosed;
         }
     }

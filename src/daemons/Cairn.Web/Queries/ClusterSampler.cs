@@ -55,6 +55,10 @@ internal sealed class ClusterSampler(
     /// </summary>
     public bool IsRefused { get; private set; }
 
+    /// <summary>
+    /// Samples the load at every tick, and the rest of the state once a minute. Whether the load can be sampled also
+    /// shows whether the monitors answer.
+    /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         _capacity = Load();
@@ -67,6 +71,7 @@ internal sealed class ClusterSampler(
                 IsRefused = false;
                 if (Outage is not null)
                 {
+                    // The outage is over. The ticks are counted from 0 again, so that the state is sampled at once.
                     Outage = null;
                     tick = 0;
                     logger.Reconnected();
@@ -74,6 +79,7 @@ internal sealed class ClusterSampler(
 
                 if (tick % TicksPerStateSample == 0)
                 {
+                    // This is not awaited, because it can take longer than a tick.
                     _ = SampleStateAsync();
                 }
             }
@@ -109,6 +115,7 @@ internal sealed class ClusterSampler(
         return opsPerSecond > 0 ? Math.Round(weightedSum / opsPerSecond, 2) : null;
     }
 
+    /// <summary>Adds the present load of all pools to the history of the last hour.</summary>
     private async Task SampleLoadAsync()
     {
         using CancellationTokenSource limit = new(Interval, time);
@@ -127,6 +134,7 @@ internal sealed class ClusterSampler(
             WriteMs: GetLatency(writes)
         );
 
+        // Samples from the future are dropped too, so that the history stays in order if the clock is set back.
         long oldest = now - LoadHistorySeconds;
         ImmutableArray<LoadSample> kept = History.Samples.RemoveAll(s =>
             s.UnixSeconds >= now || s.UnixSeconds < oldest
@@ -160,6 +168,7 @@ internal sealed class ClusterSampler(
             query.FetchAsync(new QueryContext(admin, this, CanReadStatus: true, Values: [], time, token));
     }
 
+    /// <summary>Adds the present usage to the capacity history, and updates the forecast.</summary>
     private async Task SampleCapacityAsync(CancellationToken token)
     {
         SpaceUsage space = await admin.Cluster.GetSpaceUsageAsync(token);
@@ -175,10 +184,13 @@ internal sealed class ClusterSampler(
         long used = space.Pools.Sum(static p => (long)p.UsedBytes);
         double room = GetRoom(space);
 
-        CapacityHistory before = _capacity;
-        _capacity = before.Add(now, used);
+        CapacityHistory previous = _capacity;
+        _capacity = previous.Add(now, used);
         _forecast = _capacity.Forecast(now, used, room);
-        if (_path is not null && !ReferenceEquals(before, _capacity))
+
+        // The history is saved only if there is a state directory. The rename replaces the file in one step.
+        bool hasChanged = !ReferenceEquals(previous, _capacity);
+        if (_path is not null && hasChanged)
         {
             string newPath = $"{_path}.new";
             await File.WriteAllLinesAsync(newPath, _capacity.Samples.Select(FormatSample));
@@ -199,6 +211,9 @@ internal sealed class ClusterSampler(
         return room;
     }
 
+    /// <summary>
+    /// Explains a failed sample. After a timeout or a lost connection, it asks the monitors whether they have a quorum.
+    /// </summary>
     /// <returns>Why the monitors do not answer, or null if the leader is merely slow.</returns>
     private async Task<string?> DiagnoseAsync(AdminException error)
     {
@@ -211,7 +226,8 @@ internal sealed class ClusterSampler(
         try
         {
             QuorumStatus quorum = await admin.Monitors.GetQuorumAsync(limit.Token);
-            if (quorum.Leader != "")
+            bool hasLeader = quorum.Leader != "";
+            if (hasLeader)
             {
                 return null;
             }

@@ -20,6 +20,7 @@ internal static class HealthFixes
     private const string HostPattern = @"^(\S+) is in";
     private const string OperationPattern = @"^operation (\d+)";
 
+    /// <summary>Returns the actions that the console offers for a failed check. Some checks have none.</summary>
     public static IReadOnlyList<Fix> For(FailedHealthCheck check)
     {
         switch (check.Code)

@@ -55,21 +55,14 @@ internal sealed class QueryCache(TimeProvider time)
         TimeSpan wait;
         lock (_lock)
         {
-            entry = GetEntry(key);
-            long now = time.GetTimestamp();
-            entry.Used = now;
-            if (NeedsFetch(entry, now))
-            {
-                entry.Started = now;
-                entry.Generation = _generation;
-                entry.Fetching = Task.Run(() => FetchAsync(entry, fetch));
-            }
-
-            fetching = entry.Fetching!;
+            entry = GetOrAddEntry(key);
+            fetching = StartOrJoinFetch(entry, fetch);
             wait = GetWait(entry, outage);
         }
 
+        // The fetch stores its answer or its error in the entry. If it takes too long, the previous answer is used.
         await fetching.WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
         lock (_lock)
         {
             return GetResult(entry, outage);
@@ -77,7 +70,7 @@ internal sealed class QueryCache(TimeProvider time)
     }
 
     /// <summary>Finds or adds an entry. The caller holds the lock.</summary>
-    private Entry GetEntry(QueryKey key)
+    private Entry GetOrAddEntry(QueryKey key)
     {
         if (_entries.TryGetValue(key, out Entry? entry))
         {
@@ -106,6 +99,22 @@ internal sealed class QueryCache(TimeProvider time)
     }
 
     private static bool IsSharedWithoutParameters(QueryKey key) => key.Reader == "" && key.Parameters == "";
+
+    /// <summary>Marks an entry as used, and starts a fetch if it needs one. The caller holds the lock.</summary>
+    /// <returns>The latest fetch, which may already have ended.</returns>
+    private Task StartOrJoinFetch(Entry entry, Func<CancellationToken, Task<ResponseBody>> fetch)
+    {
+        long now = time.GetTimestamp();
+        entry.Used = now;
+        if (NeedsFetch(entry, now))
+        {
+            entry.Started = now;
+            entry.Generation = _generation;
+            entry.Fetching = Task.Run(() => FetchAsync(entry, fetch));
+        }
+
+        return entry.Fetching!;
+    }
 
     private bool NeedsFetch(Entry entry, long now)
     {
@@ -142,6 +151,10 @@ internal sealed class QueryCache(TimeProvider time)
         return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
     }
 
+    /// <summary>
+    /// Returns the last answer, with the reason why it is stale if it is. Without any answer, it throws the reason
+    /// instead. The caller holds the lock.
+    /// </summary>
     private CachedResult GetResult(Entry entry, string? outage)
     {
         TimeSpan age = time.GetElapsedTime(entry.Fetched);
@@ -164,6 +177,7 @@ internal sealed class QueryCache(TimeProvider time)
         throw entry.Error ?? new AdminException(ErrorCode.TimedOut, Slow);
     }
 
+    /// <summary>Sends a query, and stores its answer or its error in the entry.</summary>
     private async Task FetchAsync(Entry entry, Func<CancellationToken, Task<ResponseBody>> fetch)
     {
         using CancellationTokenSource limit = new(FetchTimeout, time);

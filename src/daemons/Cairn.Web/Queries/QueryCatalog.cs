@@ -189,6 +189,9 @@ internal static class QueryCatalog
         return rows;
     }
 
+    /// <summary>
+    /// Describes the volume whose path is the query's parameter, with its users, schedule and snapshots.
+    /// </summary>
     private static async Task<VolumeDetail> GetVolumeAsync(QueryContext context)
     {
         VolumePath path = ParsePath(context.Values[0]);
@@ -215,6 +218,9 @@ internal static class QueryCatalog
     private static SnapshotRow ToRow(VolumeSnapshot snapshot) =>
         new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, snapshot.IsScheduled, snapshot.Clones);
 
+    /// <summary>
+    /// Lists the volumes that can be restored from the trash of each pool that the caller can access.
+    /// </summary>
     private static async Task<IReadOnlyList<TrashRow>> ListTrashAsync(QueryContext context)
     {
         IReadOnlyList<PoolInfo> pools = await context.Admin.Pools.ListAsync(context.Token);

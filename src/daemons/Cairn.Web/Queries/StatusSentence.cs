@@ -63,6 +63,10 @@ internal static class StatusSentence
         return null;
     }
 
+    /// <summary>
+    /// Describes a cluster whose data has no problem. It is called healthy only if all OSDs are up, and any failed
+    /// check is muted.
+    /// </summary>
     private static string DescribeAvailableCluster(ClusterStatus status, int downOsds)
     {
         int problems = status.Health.Checks.Count(static check => !check.Muted);
@@ -77,6 +81,7 @@ internal static class StatusSentence
             return "all data is available";
         }
 
+        // All checks that remain are muted.
         int mutedChecks = status.Health.Checks.Count;
         if (mutedChecks > 0)
         {

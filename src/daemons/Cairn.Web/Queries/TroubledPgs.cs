@@ -23,8 +23,9 @@ internal sealed record TroubledPg(
         bool isServing = states.Contains("active") && !states.Contains("stale");
 
         string copyKind = pool?.DataShards > 0 ? "shards" : "replicas";
-        string copies = $"{acting.Length} of {pool?.Size} {copyKind}";
-        string reason = ExplainInactive(pg, states, pool, acting.Length, copies) ?? ExplainActive(pg, states, copies);
+        string copiesText = $"{acting.Length} of {pool?.Size} {copyKind}";
+        string reason = ExplainInactive(pg, states, pool, acting.Length, copiesText)
+            ?? ExplainActive(pg, states, copiesText);
         return new TroubledPg(pg.Pgid, pool?.Name ?? "", pg.State, isServing, reason, acting, pg.Objects);
     }
 
@@ -32,7 +33,13 @@ internal sealed record TroubledPg(
     private static bool IsOsd(int id) => id is >= 0 and < int.MaxValue;
 
     /// <returns>Why the PG is blocked, unreported or not active, or null if it is none of these.</returns>
-    private static string? ExplainInactive(PgReport pg, string[] states, PoolInfo? pool, int running, string copies)
+    private static string? ExplainInactive(
+        PgReport pg,
+        string[] states,
+        PoolInfo? pool,
+        int runningCopies,
+        string copiesText
+    )
     {
         if (pg.BlockedBy.Length > 0)
         {
@@ -55,16 +62,16 @@ internal sealed record TroubledPg(
             return null;
         }
 
-        if (pool is not null && running < pool.MinSize)
+        if (pool is not null && runningCopies < pool.MinSize)
         {
-            return $"Only {copies} are running, and I/O needs {pool.MinSize}";
+            return $"Only {copiesText} are running, and I/O needs {pool.MinSize}";
         }
 
         return "Its OSDs are peering";
     }
 
     /// <summary>Names the worst reason why an active PG is not clean.</summary>
-    private static string ExplainActive(PgReport pg, string[] states, string copies)
+    private static string ExplainActive(PgReport pg, string[] states, string copiesText)
     {
         if (pg.Unfound > 0)
         {
@@ -94,7 +101,7 @@ internal sealed record TroubledPg(
 
         if (states.Contains("undersized"))
         {
-            return $"Only {copies} are running; it recovers when the OSD returns, or is marked out and replaced";
+            return $"Only {copiesText} are running; it recovers when the OSD returns, or is marked out and replaced";
         }
 
         if (states.Contains("remapped"))
@@ -112,7 +119,10 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
 {
     private const int MaxPgs = 2000;
 
-    /// <summary>The monitors select the PGs, so a healthy cluster costs nothing however many it has.</summary>
+    /// <summary>
+    /// Lists the PGs that are not active and clean. The monitors select them by state, so a healthy cluster costs
+    /// nothing however many PGs it has.
+    /// </summary>
     public static async Task<TroubledPgs> FetchAsync(CairnAdmin admin, CancellationToken token)
     {
         ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
@@ -129,10 +139,12 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
         List<TroubledPg> pgs = [];
         foreach (PgReport pg in await ListPgsAsync(admin, troubledStates, token))
         {
+            // The ID of a PG has the form POOL.NUMBER.
             string poolId = pg.Pgid.Split('.')[0];
             pgs.Add(TroubledPg.From(pg, poolsById.GetValueOrDefault(poolId)));
         }
 
+        // False sorts before true, so the PGs that do not serve I/O come first.
         return new TroubledPgs(states, [.. pgs.OrderBy(static pg => pg.IsServing).Take(MaxPgs)]);
     }
 
