@@ -51,17 +51,22 @@ internal sealed class EntryApplier
         _results = new ChangeResult[entry.Changes.Count];
     }
 
+    /// <summary>Applies a log entry, and returns the new state, the result of each change, and the events.</summary>
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
         // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a
         // lower one.
         uint featureLevel = Math.Max(state.ActiveFeatureLevel, entry.FeatureLevel);
+
+        // The provisional level, which release 0.1 used while a new cluster was starting, is below the oldest supported
+        // one, but can still be replayed.
         bool isProvisional = ProvisionalLevel.Matches(featureLevel, entry.ClockMs);
         if (!isProvisional)
         {
             UnsupportedFeatureLevelException.ThrowIfUnknown(featureLevel);
         }
 
+        // The cluster time never goes backward. Entries at the provisional level use it as their timestamp too.
         long clock = Math.Max(state.ClockMs, entry.ClockMs);
         state = state with
         {
@@ -79,7 +84,9 @@ internal sealed class EntryApplier
         return applier.ApplyChanges();
     }
 
-    /// <summary>Creates the cluster if the entry has a genesis change, and refuses all other changes.</summary>
+    /// <summary>
+    /// Creates the cluster's first map if the entry has a genesis change, and refuses all other changes.
+    /// </summary>
     private static AppliedEntry ApplyToUninitializedState(MonitorState state, LogEntry entry, uint featureLevel)
     {
         ChangeResult[] results = new ChangeResult[entry.Changes.Count];
@@ -96,14 +103,7 @@ internal sealed class EntryApplier
         }
 
         Genesis genesis = entry.Changes[genesisIndex].Genesis;
-        OsdMap map = new()
-        {
-            Fsid = WireGuid.Read(genesis.Fsid),
-            Epoch = new Epoch(1),
-            ModifiedUnixMs = state.StampUnixMs,
-            Crush = CrushMap.CreateDefault(),
-            Monitors = featureLevel == ProvisionalLevel.Level ? MonitorMap.None : MonitorMap.FromWire(genesis.Monitors),
-        };
+        OsdMap map = CreateFirstMap(genesis, state.StampUnixMs, featureLevel);
         results[genesisIndex] = ChangeResult.Ok("created the cluster") with { Epoch = 1 };
 
         string message = $"cluster {map.Fsid} created";
@@ -115,6 +115,17 @@ internal sealed class EntryApplier
         MonitorState initialized = state with { Map = map, History = MapHistory.Create(map) };
         return new AppliedEntry(initialized, results, [created]);
     }
+
+    /// <summary>Builds the map of epoch 1. At the provisional level, that map did not list the monitors.</summary>
+    private static OsdMap CreateFirstMap(Genesis genesis, long stampUnixMs, uint featureLevel) =>
+        new()
+        {
+            Fsid = WireGuid.Read(genesis.Fsid),
+            Epoch = new Epoch(1),
+            ModifiedUnixMs = stampUnixMs,
+            Crush = CrushMap.CreateDefault(),
+            Monitors = featureLevel == ProvisionalLevel.Level ? MonitorMap.None : MonitorMap.FromWire(genesis.Monitors),
+        };
 
     /// <summary>Returns the index of the entry's first genesis change, or -1 if it has none.</summary>
     private static int FindGenesis(LogEntry entry)
@@ -130,6 +141,7 @@ internal sealed class EntryApplier
         return -1;
     }
 
+    /// <summary>Applies each change of the entry to the draft, and then turns the draft into the new state.</summary>
     private AppliedEntry ApplyChanges()
     {
         for (int i = 0; i < _results.Length; i++)
@@ -139,6 +151,7 @@ internal sealed class EntryApplier
 
         RemoveExpired(_draft);
 
+        // The results are cached and logged only now, because they include the epoch that the entry has produced.
         MonitorState state = CreateEpochIfMapChanged();
         OsdMap map = state.Map!;
         SetResultEpochs(map.Epoch);
@@ -169,8 +182,8 @@ internal sealed class EntryApplier
     }
 
     /// <summary>
-    /// Applies a change, unless its safety check is outdated. A destructive change that succeeds makes all earlier
-    /// checks outdated. See <see cref="SafetyPolicy"/>.
+    /// Applies a change, unless its safety check is outdated. The safety revision counts the destructive changes that
+    /// have succeeded, so each of them makes all earlier checks outdated. See <see cref="SafetyPolicy"/>.
     /// </summary>
     private ChangeResult ApplyWithSafetyRevision(Change change, int index)
     {
@@ -224,6 +237,8 @@ internal sealed class EntryApplier
         RedundantPgTempFinder pgTempCache = state.PgTempCache;
         next = MapCleaner.RemoveStaleEntries(previous, next, ref pgTempCache);
         next = next with { Epoch = _draft.NextEpoch, ModifiedUnixMs = _draft.StampUnixMs };
+
+        // A map records the digest of its parent, except at the provisional level.
         if (!_isProvisional)
         {
             next = next.AsSuccessorOf(previous);
@@ -232,11 +247,12 @@ internal sealed class EntryApplier
         MapHistory history = state.History.Append(previous, next);
         MapEventWriter.Write(_draft, previous, next);
 
+        bool hasParentDigest = next.Parent != 0;
         return state with
         {
             Map = next,
             History = history,
-            Digests = next.Parent == 0 ? state.Digests : state.Digests.WithMap(previous).WithMap(next),
+            Digests = hasParentDigest ? state.Digests.WithMap(previous).WithMap(next) : state.Digests,
             PgTempCache = pgTempCache,
         };
     }
@@ -358,6 +374,7 @@ internal sealed class EntryApplier
             return ChangeResult.FromWire(cached);
         }
 
+        // The original may also be earlier in this same entry, in which case its result is not cached yet.
         foreach (NewCommand earlier in _newCommands)
         {
             if (earlier.Id == id)
@@ -426,6 +443,9 @@ internal sealed class EntryApplier
         return draft.Log.Trim((long)draft.Limits.LogBytesMax, (long)draft.Limits.LogAgeMaxMs, draft.ClockMs);
     }
 
+    /// <summary>
+    /// Removes what has expired by the entry's cluster time, and starts to purge the expired parts of the trash.
+    /// </summary>
     private static void RemoveExpired(Draft draft)
     {
         foreach ((string client, long until) in draft.Map.Blocklist)
@@ -438,7 +458,8 @@ internal sealed class EntryApplier
 
         foreach ((string code, HealthMute mute) in draft.Mutes)
         {
-            if (mute.UntilUnixMs > 0 && mute.UntilUnixMs <= draft.ClockMs)
+            bool hasExpiry = mute.UntilUnixMs > 0;
+            if (hasExpiry && mute.UntilUnixMs <= draft.ClockMs)
             {
                 draft.Mutes = draft.Mutes.Remove(code);
             }

@@ -12,6 +12,9 @@ namespace Cairn.Monitor.State.Applying;
 /// </summary>
 internal static class MapEventWriter
 {
+    /// <summary>
+    /// Adds an event to the draft for each difference between two maps, followed by a summary of the new one.
+    /// </summary>
     public static void Write(Draft draft, OsdMap before, OsdMap after)
     {
         int osdCount = Math.Max(before.Osds.Length, after.Osds.Length);
@@ -38,6 +41,9 @@ internal static class MapEventWriter
         AddEvent(draft, StateEventKind.Map, FormatMapSummary(after));
     }
 
+    /// <summary>Adds the events for an OSD that was created or removed, or marked up, down, in or out.</summary>
+    /// <param name="before">Its state in the old map, or null if it did not exist.</param>
+    /// <param name="after">Its state in the new map, or null if it does not exist.</param>
     private static void WriteOsdEvents(Draft draft, OsdId osd, OsdState? before, OsdState? after)
     {
         if (before is null && after is null)
@@ -122,9 +128,11 @@ internal static class MapEventWriter
         }
     }
 
+    /// <summary>Adds the events for the monitors that were added, were removed, or have started to join.</summary>
     private static void WriteMonitorEvents(Draft draft, MonitorMap before, MonitorMap after)
     {
-        if (ReferenceEquals(before, after) || before.Version == 0)
+        bool isFirstMonitorMap = before.Version == 0;
+        if (ReferenceEquals(before, after) || isFirstMonitorMap)
         {
             return;
         }

@@ -20,6 +20,7 @@ internal static partial class AuthHandler
 
     public const int MaxCapsLength = 1024;
 
+    /// <summary>Adds a client. It is not an error if the client already exists with the same capabilities.</summary>
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
         ClientCaps requested = ReadCaps(command.Caps);
@@ -51,6 +52,10 @@ internal static partial class AuthHandler
         return ChangeResult.Ok($"added {command.Entity}");
     }
 
+    /// <summary>
+    /// Replaces the capabilities of a client. If the command has expected capabilities, the client must still have
+    /// those. Taking away access to an open volume needs a confirmation.
+    /// </summary>
     public static ChangeResult SetCaps(Draft draft, AuthCaps command)
     {
         ClientCaps? current = draft.Map.Auth.GetValueOrDefault(command.Entity);
@@ -106,26 +111,17 @@ internal static partial class AuthHandler
         string[] monGrants = command.Add ? ["profile osd-host", .. volumeGrants] : volumeGrants;
         string[] entities = [.. command.Hosts.Select(static host => $"client.{host}")];
 
+        // The changes are collected in a copy, which is stored only if all of them are accepted.
         var auth = draft.Map.Auth;
         foreach (string entity in entities)
         {
-            if (!command.Add && !auth.ContainsKey(entity))
-            {
-                return ChangeResult.NotFound(
-                    ErrorCode.ClientNotFound,
-                    $"{entity} does not exist; add its host with 'cairn host add'"
-                );
-            }
-
-            // If the name belongs to an unrelated client, the host's token would give the host that client's
-            // capabilities, and revoke that client's keys.
             ClientCaps oldCaps = ClientCaps.Get(draft.Map, entity);
-            if (command.Add && !CouldBelongToHost(oldCaps))
+            ChangeResult? unsuitable = command.Add
+                ? CheckCanBecomeHost(entity, oldCaps)
+                : CheckHostExists(draft, entity);
+            if (unsuitable is not null)
             {
-                return ChangeResult.Exists(
-                    $"{entity} already exists, and is not a host's client (see 'cairn auth get {entity}'); "
-                        + "if it is meant to be, add the mon capability 'profile osd-host' to it first"
-                );
+                return unsuitable;
             }
 
             ClientCaps caps = new(AppendGrants(oldCaps.Mon, monGrants), AppendGrants(oldCaps.Osd, volumeGrants));
@@ -149,6 +145,10 @@ internal static partial class AuthHandler
         return ChangeResult.Ok($"updated the capabilities of {CatalogView.FormatList(entities, entities.Length)}");
     }
 
+    /// <summary>
+    /// Removes a client together with its publications, certificates, tokens and secrets. It is not an error if the
+    /// client does not exist.
+    /// </summary>
     public static ChangeResult Remove(Draft draft, AuthRemove command)
     {
         if (command.Entity == ClientCaps.Administrator)
@@ -177,6 +177,7 @@ internal static partial class AuthHandler
             }
         }
 
+        // The message of the unpublishing is a suffix for the result, and is empty if nothing was published.
         bool existed = draft.Map.Auth.ContainsKey(command.Entity);
         ChangeResult unpublished = CatalogEditor.Run(draft, ClientCaps.Administrator, editor =>
             VolumePublishHandler.UnpublishAll(editor, command.Entity)
@@ -220,6 +221,37 @@ internal static partial class AuthHandler
         return null;
     }
 
+    /// <summary>Refuses a grant to a host that has no client.</summary>
+    private static ChangeResult? CheckHostExists(Draft draft, string entity)
+    {
+        if (draft.Map.Auth.ContainsKey(entity))
+        {
+            return null;
+        }
+
+        return ChangeResult.NotFound(
+            ErrorCode.ClientNotFound,
+            $"{entity} does not exist; add its host with 'cairn host add'"
+        );
+    }
+
+    /// <summary>
+    /// Refuses to add a host whose name belongs to an unrelated client. The host's token would give the host that
+    /// client's capabilities, and revoke that client's keys.
+    /// </summary>
+    private static ChangeResult? CheckCanBecomeHost(string entity, ClientCaps caps)
+    {
+        if (CouldBelongToHost(caps))
+        {
+            return null;
+        }
+
+        return ChangeResult.Exists(
+            $"{entity} already exists, and is not a host's client (see 'cairn auth get {entity}'); "
+                + "if it is meant to be, add the mon capability 'profile osd-host' to it first"
+        );
+    }
+
     /// <summary>Whether the client exists. The administrator exists even without an entry in the map.</summary>
     private static bool ClientExists(Draft draft, string entity) =>
         draft.Map.Auth.ContainsKey(entity) || entity == ClientCaps.Administrator;
@@ -255,6 +287,7 @@ internal static partial class AuthHandler
         return VolumeGrantResolver.Resolve(draft, ref caps);
     }
 
+    /// <summary>Returns the refusal if a client's name or capabilities are invalid, or null.</summary>
     private static ChangeResult? Validate(string entity, ClientCaps caps)
     {
         if (!ClientNamePattern().IsMatch(entity))

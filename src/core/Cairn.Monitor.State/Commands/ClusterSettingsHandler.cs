@@ -14,6 +14,7 @@ internal static partial class ClusterSettingsHandler
     /// <summary>The longest time to live of a blocklist entry or a mute: 100 years.</summary>
     private const ulong MaxDurationMs = 36_525 * 86_400_000UL;
 
+    /// <summary>Sets and then clears cluster flags. Nothing is changed if any name is unknown.</summary>
     public static ChangeResult ChangeFlags(Draft draft, ChangeFlags command)
     {
         foreach (string name in command.Set.Concat(command.Unset))
@@ -57,6 +58,7 @@ internal static partial class ClusterSettingsHandler
         return ChangeResult.Ok("updated the full ratios");
     }
 
+    /// <summary>Blocklists a client for the given duration, or for the default one if that is 0.</summary>
     public static ChangeResult AddToBlocklist(Draft draft, BlocklistAdd command)
     {
         // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a

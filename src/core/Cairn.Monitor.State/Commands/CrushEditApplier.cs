@@ -30,28 +30,30 @@ internal static class CrushEditApplier
         ValidateAndStore(draft, editor.ToMap(), force, message);
 
     /// <summary>
-    /// Stores a CRUSH map. It is refused if a pool could then place fewer replicas than its size, and fewer than it can
-    /// now.
+    /// Stores a CRUSH map. Unless it is forced, it is refused if a pool could then place fewer replicas than its size,
+    /// and fewer than it can now. It is always refused if its rules take too much work to evaluate.
     /// </summary>
+    /// <param name="message">The result message if the map is stored.</param>
     public static ChangeResult ValidateAndStore(Draft draft, CrushMap crush, bool force, string message)
     {
         crush.Validate();
         ValidateNames(draft, crush);
 
         OsdMap next = draft.Map with { Crush = crush };
-        long spent = 0;
+        long workSpent = 0;
         foreach (Pool pool in draft.Map.Pools.Values)
         {
             // A map that places too few replicas can be forced. A map that takes too much work cannot, because it would
             // stall the monitors.
-            string? shortage = CheckPlacement(draft, next, pool, ref spent);
+            string? shortage = CheckPlacement(draft, next, pool, ref workSpent);
             if (shortage is not null && !force)
             {
+                // A refusal that is marked as expensive is logged as a result, so that no monitor evaluates it again.
                 ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
-                return refusal with { WasExpensive = spent > CrushMapper.MaxWork };
+                return refusal with { WasExpensive = workSpent > CrushMapper.MaxWork };
             }
 
-            if (spent > MaxWork)
+            if (workSpent > MaxWork)
             {
                 ChangeResult refusal = ChangeResult.Refused(
                     ErrorCode.CrushMapTooComplex,

@@ -76,6 +76,9 @@ internal static class CrushHandler
         return CrushEditApplier.Apply(draft, editor, command.Force, $"linked {command.Item} in the CRUSH map");
     }
 
+    /// <summary>
+    /// Removes an item from the CRUSH map or, if the command names an ancestor, only from that bucket.
+    /// </summary>
     public static ChangeResult Remove(Draft draft, CrushRemove command)
     {
         ChangeResult? refusal = CheckItemExists(draft, command.Item);
@@ -98,6 +101,7 @@ internal static class CrushHandler
         return CrushEditApplier.Apply(draft, editor, command.Force, $"removed {command.Item} from {source}");
     }
 
+    /// <summary>Sets the CRUSH weight of one device.</summary>
     public static ChangeResult Reweight(Draft draft, CrushReweight command)
     {
         if (!IsValidWeight(command.Weight))
@@ -112,7 +116,8 @@ internal static class CrushHandler
         }
 
         // Buckets have negative IDs.
-        if (draft.Map.Crush.Tree.FindItem(command.Item) < 0)
+        bool isBucket = draft.Map.Crush.Tree.FindItem(command.Item) < 0;
+        if (isBucket)
         {
             return ChangeResult.Refused(
                 ErrorCode.InvalidArgument,
@@ -172,6 +177,7 @@ internal static class CrushHandler
         return CrushEditApplier.Apply(draft, editor, force: false, $"added bucket '{command.Name}'");
     }
 
+    /// <summary>Renames a bucket. It is not an error if it has been renamed already.</summary>
     public static ChangeResult RenameBucket(Draft draft, CrushRenameBucket command)
     {
         CrushTree tree = draft.Map.Crush.Tree;

@@ -19,6 +19,10 @@ internal static class CrushSetMapHandler
     /// <summary>The maximum number of steps in a rule. Real rules have three to ten.</summary>
     private const int MaxSteps = 100;
 
+    /// <summary>
+    /// Parses and stores a CRUSH map, unless it is too expensive to evaluate, or lacks a rule or an OSD that is in use.
+    /// Forcing allows missing OSDs, but not missing rules.
+    /// </summary>
     public static ChangeResult Set(Draft draft, CrushSetMap command)
     {
         if (command.Text.Length > MaxTextLength)
@@ -117,22 +121,23 @@ internal static class CrushSetMapHandler
             return $"CRUSH rule '{tooLong.Name}' has {tooLong.Steps.Length} steps, but the limit is {MaxSteps}";
         }
 
-        // Each rule is tried in its worst case: with all devices out, CRUSH exhausts its tries and finds nothing.
+        // Each rule is tried in its worst case. Without reweights, all devices are out, so CRUSH exhausts its tries and
+        // finds nothing. The work limit applies to all rules together.
         int[] results = new int[TrialReplicas];
-        long spent = 0;
+        long totalWork = 0;
         foreach (CrushRule rule in crush.Rules.Values)
         {
             crush.Mapper.Map(
                 rule.Id,
-                0,
+                x: 0,
                 results,
                 reweights: default,
                 ChooseArgs.DefaultSet,
                 tries: default,
                 out int work
             );
-            spent += work;
-            if (spent > CrushMapper.MaxWork)
+            totalWork += work;
+            if (totalWork > CrushMapper.MaxWork)
             {
                 return $"CRUSH rule '{rule.Name}' takes too long to evaluate when no OSD is available; "
                     + "reduce its number of tries or steps";

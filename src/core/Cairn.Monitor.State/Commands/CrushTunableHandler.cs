@@ -12,6 +12,7 @@ internal static class CrushTunableHandler
     // Each try can cost a descent of the tree. No rule needs more, and a mapping must terminate.
     private const int MaxValue = 1000;
 
+    /// <summary>Applies the command's profile, if it names one, and then its individual tunables.</summary>
     public static ChangeResult Set(Draft draft, CrushSetTunables command)
     {
         CrushTunables tunables = draft.Map.Crush.Tunables;

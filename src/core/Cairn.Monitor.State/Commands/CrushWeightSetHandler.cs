@@ -12,6 +12,10 @@ namespace Cairn.Monitor.State.Commands;
 /// </summary>
 internal static class CrushWeightSetHandler
 {
+    /// <summary>
+    /// Creates the weight set of a pool, or the compat weight set if the command names no pool. A positional set has a
+    /// separate weight for each replica.
+    /// </summary>
     public static ChangeResult Create(Draft draft, CrushWeightSetCreate command)
     {
         WeightSet? set = FindWeightSet(draft, command.Pool);
@@ -56,6 +60,7 @@ internal static class CrushWeightSetHandler
         return CrushEditApplier.Apply(draft, editor, command.Force, $"removed {set.Name}");
     }
 
+    /// <summary>Sets the weights of an item in a weight set, one for each of the set's positions.</summary>
     public static ChangeResult Reweight(Draft draft, CrushWeightSetReweight command)
     {
         WeightSet? set = FindWeightSet(draft, command.Pool);

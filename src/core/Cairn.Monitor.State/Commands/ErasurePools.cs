@@ -30,6 +30,9 @@ internal static class ErasurePools
     public static string GetRuleName(PoolCreate command) =>
         command.CrushRule.Length > 0 ? command.CrushRule : $"erasure-{GetDomain(command)}";
 
+    /// <summary>
+    /// Returns the refusal if the shard counts, stripe unit or placement of a new pool are invalid, or null.
+    /// </summary>
     public static ChangeResult? CheckProfile(PoolCreate command)
     {
         long parityShards = command.Size - command.DataShards;

@@ -26,6 +26,7 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Invalid("the OSD UUID must be 16 bytes long and not all zeros");
         }
 
+        // A known UUID means that the command is being repeated.
         int? idOfUuid = FindOsdByUuid(map, uuid);
         if (idOfUuid is not null)
         {
@@ -60,6 +61,7 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Ok($"created osd.{id}") with { Osd = id };
         }
 
+        // The new disk takes over the ID of a destroyed OSD, along with the rest of its state.
         OsdState recreated = existing with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch };
         draft.SetOsd(osd, recreated);
         return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
@@ -96,6 +98,9 @@ internal static class OsdLifecycleHandler
         return ChangeResult.Ok($"marked {osd} lost");
     }
 
+    /// <summary>
+    /// Removes an OSD that is down from the map and from CRUSH, drops its configuration, and revokes its keys.
+    /// </summary>
     public static ChangeResult Remove(Draft draft, OsdRemove command)
     {
         OsdId osd = new(command.Osd);
@@ -127,7 +132,7 @@ internal static class OsdLifecycleHandler
             draft.Map = draft.Map with { Crush = editor.ToMap() };
         }
 
-        draft.SetOsd(osd, null);
+        draft.SetOsd(osd, state: null);
         draft.Osds = draft.Osds.Remove(osd);
 
         // The next OSD with this ID may be on another host and must not inherit this one's CRUSH location.
@@ -138,6 +143,7 @@ internal static class OsdLifecycleHandler
     }
 
     /// <summary>Refuses a command that discards data, unless the OSD is down and the command is confirmed.</summary>
+    /// <param name="consequence">What the command would discard, for the refusal that asks for a confirmation.</param>
     private static ChangeResult? CheckPreconditions(Draft draft, OsdId osd, bool isConfirmed, string consequence)
     {
         OsdState? state = draft.Map.GetOsd(osd);

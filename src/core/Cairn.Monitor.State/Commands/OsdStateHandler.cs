@@ -31,6 +31,7 @@ internal static class OsdStateHandler
         return ChangeResult.Ok($"marked {FormatOsds(command.Osds)} in");
     }
 
+    /// <summary>Sets the weight of OSDs to 0, and remembers their weights for when they are marked in again.</summary>
     public static ChangeResult MarkOut(Draft draft, OsdOut command)
     {
         ChangeResult? refusal = CheckOsdsExist(draft, command.Osds);
@@ -136,6 +137,7 @@ internal static class OsdStateHandler
 
     public static string FormatOsds(IEnumerable<int> ids) => string.Join(", ", ids.Select(static id => $"osd.{id}"));
 
+    /// <summary>Refuses a list of OSDs that is empty, or that has an unknown or destroyed OSD.</summary>
     private static ChangeResult? CheckCanMarkIn(Draft draft, IReadOnlyList<int> ids)
     {
         if (ids.Count == 0)

@@ -8,6 +8,7 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Handles the commands that manually override the mapping of a single PG.</summary>
 internal static class PgOverrideHandler
 {
+    /// <summary>Sets the temporary acting set of a PG, or clears it if the command lists no OSDs.</summary>
     public static ChangeResult SetPgTemp(Draft draft, PgTempSet command)
     {
         ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
@@ -34,6 +35,7 @@ internal static class PgOverrideHandler
         return ChangeResult.Ok($"set pg_temp of pg {pg} to [{string.Join(",", command.Acting)}]");
     }
 
+    /// <summary>Sets the temporary primary of a PG, or clears it if the command has a negative OSD ID.</summary>
     public static ChangeResult SetPrimaryTemp(Draft draft, PrimaryTempSet command)
     {
         ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
@@ -58,6 +60,7 @@ internal static class PgOverrideHandler
         return ChangeResult.Ok($"set primary_temp of pg {pg}");
     }
 
+    /// <summary>Replaces the whole CRUSH mapping of a PG with the listed OSDs.</summary>
     public static ChangeResult SetUpmap(Draft draft, UpmapSet command)
     {
         ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
@@ -100,6 +103,7 @@ internal static class PgOverrideHandler
         return ChangeResult.Ok($"cleared pg_upmap of pg {pg}");
     }
 
+    /// <summary>Sets the pairs of OSDs that modify a PG's CRUSH mapping. Each replaces one OSD with another.</summary>
     public static ChangeResult SetUpmapItems(Draft draft, UpmapItemsSet command)
     {
         ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);

@@ -64,6 +64,9 @@ internal static class PoolCreateHandler
         return AddPool(draft, draft.Map, pool, command, commandId);
     }
 
+    /// <summary>
+    /// Creates an erasure-coded pool. If the command names no CRUSH rule, a suitable one is added if necessary.
+    /// </summary>
     private static ChangeResult CreateErasure(Draft draft, PoolCreate command, ByteString commandId)
     {
         ChangeResult? refusal = ErasurePools.CheckProfile(command);
@@ -78,6 +81,7 @@ internal static class PoolCreateHandler
             map = map with { Crush = ErasurePools.EnsureRule(draft, command) };
         }
 
+        // The size is k + m. The default min_size is k + 1, or k if there is only one parity shard.
         int dataShards = (int)command.DataShards;
         int defaultMinSize = Math.Min(dataShards + 1, command.Size - 1);
         Pool pool = BuildPool(draft, command, defaultMinSize) with
@@ -125,6 +129,7 @@ internal static class PoolCreateHandler
             return CreateRuleNotFoundError(command.CrushRule);
         }
 
+        // Forcing skips the check that the OSDs can accommodate the pool, but not the check of the rule's type.
         ChangeResult? refusal = pool.Type == PoolType.Erasure ? ErasurePools.CheckRule(rule) : null;
         if (!command.Force)
         {

@@ -26,6 +26,7 @@ public sealed record PoolDefaults(int Size, int MinSize, uint PgNum, bool Autosc
             pool.Size = Size;
         }
 
+        // A pool without an explicit PG count is left to the autoscaler, if that is the default.
         if (pool.PgNum == 0)
         {
             pool.PgNum = PgNum;

@@ -11,6 +11,9 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Handles the commands that remove and rename pools.</summary>
 internal static class PoolHandler
 {
+    /// <summary>
+    /// Removes a pool together with its volume catalog and its weight set, once all safeguards have been passed.
+    /// </summary>
     public static ChangeResult Remove(Draft draft, PoolRemove command)
     {
         Pool? pool = draft.Map.FindPool(command.Name);
@@ -44,6 +47,7 @@ internal static class PoolHandler
             );
         }
 
+        // This is the last step that can refuse. It checks the pool's volumes, and drops its catalog if it succeeds.
         ChangeResult catalogResult = Volumes.VolumeTrashHandler.RemovePool(draft, pool, command);
         if (catalogResult.Status != CommandStatus.Ok)
         {
@@ -70,6 +74,10 @@ internal static class PoolHandler
         };
     }
 
+    /// <summary>
+    /// Renames a pool. Capabilities refer to pools by name and are not updated, so the command needs a confirmation if
+    /// a client would lose access to an open volume.
+    /// </summary>
     public static ChangeResult Rename(Draft draft, PoolRename command)
     {
         Pool? pool = draft.Map.FindPool(command.Name);
@@ -96,7 +104,7 @@ internal static class PoolHandler
             ChangeResult? refusal = OpenVolumeGuard.CheckAccess(
                 draft,
                 next,
-                "capabilities still refer to the old name"
+                cause: "capabilities still refer to the old name"
             );
             if (refusal is not null)
             {

@@ -84,8 +84,8 @@ internal static class PoolLimits
     }
 
     /// <summary>
-    /// Returns the number of replicas that the rule can place if every existing OSD were up and in. Failures are
-    /// temporary, so only the hierarchy matters.
+    /// Returns the number of replicas, up to <paramref name="wanted"/>, that the rule could place if every existing OSD
+    /// were up and in. Failures are temporary, so only the hierarchy matters.
     /// </summary>
     /// <param name="weightSet">The ID of the pool, whose weight set is used if it has one.</param>
     /// <param name="spent">The number of items that CRUSH examined.</param>
@@ -101,24 +101,34 @@ internal static class PoolLimits
             weights[i] = map.Osds[i] is { Destroyed: false } ? OsdState.FullWeight : 0;
         }
 
-        int best = 0;
+        // The result is that of the best input. The search ends when one has placed all replicas, or the work limit has
+        // been reached.
+        int mostPlaced = 0;
         spent = 0;
         int[] results = new int[wanted];
         for (uint input = 0; input < Inputs; input++)
         {
-            if (best >= wanted || spent >= CrushMapper.MaxWork)
+            if (mostPlaced >= wanted || spent >= CrushMapper.MaxWork)
             {
                 break;
             }
 
-            int count = map.Crush.Mapper.Map(rule.Id, input, results, weights, weightSet, tries: default, out int work);
+            int positions = map.Crush.Mapper.Map(
+                rule.Id,
+                input,
+                results,
+                weights,
+                weightSet,
+                tries: default,
+                out int work
+            );
             spent += work;
 
-            int holes = results.AsSpan(0, count).Count(CrushMap.NoItem);
-            best = Math.Max(best, count - holes);
+            int holes = results.AsSpan(0, positions).Count(CrushMap.NoItem);
+            mostPlaced = Math.Max(mostPlaced, positions - holes);
         }
 
-        return best;
+        return mostPlaced;
     }
 
     /// <summary>Refuses a pool whose PG replicas, together with those of the other pools, exceed the limit.</summary>

@@ -14,6 +14,7 @@ internal static class PoolSetHandler
 {
     private const int MaxOptionLength = 1024;
 
+    /// <summary>Sets one option of a pool. The map changes only if the option gets a different value.</summary>
     public static ChangeResult Set(Draft draft, PoolSet command)
     {
         Pool? pool = draft.Map.FindPool(command.Pool);
@@ -65,6 +66,7 @@ internal static class PoolSetHandler
         return "";
     }
 
+    /// <summary>Returns the pool with the command's setting, or the refusal. The draft is not changed.</summary>
     private static PoolUpdate GetUpdate(Draft draft, Pool pool, PoolSet command)
     {
         bool isPartOfProfile = command.Variable is "size" or "k" or "m" or "stripe_unit" or "erasure_code_profile";
@@ -89,6 +91,7 @@ internal static class PoolSetHandler
         };
     }
 
+    /// <summary>Returns the pool with a new number of replicas and a matching min_size, or the refusal.</summary>
     private static PoolUpdate SetSize(Draft draft, Pool pool, PoolSet command)
     {
         if (!TryParseNumber(command.Value, out int size))
@@ -121,6 +124,7 @@ internal static class PoolSetHandler
             );
         }
 
+        // Only a larger size can exceed what the OSDs can accommodate.
         Pool changed = pool with { Size = size, MinSize = minSize };
         return size > pool.Size ? AcceptIfPlaceable(draft, changed, command) : PoolUpdate.Accept(changed);
     }
@@ -141,6 +145,9 @@ internal static class PoolSetHandler
         return PoolUpdate.Accept(pool with { MinSize = minSize });
     }
 
+    /// <summary>
+    /// Returns the pool with a new pg_num, which must not be lower than the current one, or the refusal.
+    /// </summary>
     private static PoolUpdate SetPgNum(Draft draft, Pool pool, PoolSet command)
     {
         if (!TryParseNumber(command.Value, out int pgNum))
@@ -148,6 +155,7 @@ internal static class PoolSetHandler
             return RefuseValue(command, "a number of PGs");
         }
 
+        // Only pg_num is validated here, so pgp_num is given a value that is always valid.
         string? error = PoolLimits.ValidatePgCounts((uint)pgNum, pgpNum: 1);
         if (error is not null)
         {
@@ -170,6 +178,7 @@ internal static class PoolSetHandler
             );
         }
 
+        // A manual change turns the autoscaler off. A change by the autoscaler is obsolete if that has happened since.
         bool isManual = command.AutoscalerReason.Length == 0;
         if (isManual)
         {
@@ -186,6 +195,9 @@ internal static class PoolSetHandler
         return AcceptIfPlaceable(draft, pool with { PgNum = (uint)pgNum }, command);
     }
 
+    /// <summary>
+    /// Returns the pool with a new pgp_num, which must not be lower than the current one, or the refusal.
+    /// </summary>
     private static PoolUpdate SetPgpNum(Pool pool, PoolSet command)
     {
         if (!TryParseNumber(command.Value, out int pgpNum))

@@ -6,10 +6,13 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Applies a balancer plan atomically.</summary>
 internal static class UpmapPlanHandler
 {
+    /// <summary>
+    /// Applies all upmap changes of a plan or none of them, and only to the very map for which it was computed.
+    /// </summary>
     public static ChangeResult Apply(Draft draft, UpmapPlan command)
     {
-        // A failure domain, weight or pool may have changed since the plan was computed, in which case it could be
-        // harmful.
+        // A failure domain, weight or pool may have changed since the plan was computed, in an earlier epoch or earlier
+        // in this log entry. The plan could then be harmful.
         bool isMapUnchanged =
             draft.PreviousMap.Epoch.Value == command.Epoch && ReferenceEquals(draft.Map, draft.PreviousMap);
         if (!isMapUnchanged)

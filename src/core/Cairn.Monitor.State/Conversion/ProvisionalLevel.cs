@@ -89,6 +89,7 @@ internal static class ProvisionalLevel
         var configBefore = draft.Config;
         var osdsBefore = draft.Osds;
 
+        // New pools were not autoscaled at this level.
         Command reduced = command.Clone();
         reduced.PoolCreate?.Autoscale = false;
         ChangeResult result = apply(reduced);
@@ -100,6 +101,8 @@ internal static class ProvisionalLevel
             );
         }
 
+        // At this level, the map did not list removed pools, removing an OSD kept its configuration, and creating one
+        // added no record.
         draft.Map = draft.Map with { RemovedPools = draft.PreviousMap.RemovedPools };
         if (command.OsdRemove is not null)
         {

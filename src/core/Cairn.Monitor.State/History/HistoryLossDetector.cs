@@ -105,6 +105,9 @@ public sealed class HistoryLossDetector
         }
     }
 
+    /// <summary>
+    /// Drops the reports of destroyed OSDs, and describes the history that the remaining ones show as lost.
+    /// </summary>
     /// <returns>The history that the monitors have lost, or null if no loss is known.</returns>
     /// <param name="subtreeType">The type of the failure domain: <c>mon_osd_reporter_subtree_level</c>.</param>
     public LostHistory? Evaluate(OsdMap map, string subtreeType, long nowMs)
@@ -130,7 +133,11 @@ public sealed class HistoryLossDetector
         return new LostHistory(map.Version, reporters, isConfirmed);
     }
 
-    /// <summary>Whether the divergent reports are disregarded. See <see cref="ConfirmationTimeoutMs"/>.</summary>
+    /// <summary>
+    /// Whether the reports of unknown maps are disregarded as those of faulty OSDs. That is the case if they all come
+    /// from one failure domain, have stayed unconfirmed for <see cref="ConfirmationTimeoutMs"/>, and enough other
+    /// domains have recently agreed with the monitors.
+    /// </summary>
     private bool AreReportersOverruled(OsdMap map, string subtreeType, long nowMs)
     {
         HashSet<int> divergentDomains = [];

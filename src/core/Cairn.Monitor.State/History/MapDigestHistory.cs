@@ -72,8 +72,9 @@ public sealed class MapDigestHistory
         (epoch.Value / OsdMap.MilestoneInterval, epoch.Value % OsdMap.MilestoneInterval);
 
     /// <summary>
-    /// Reduces the block that is <see cref="MaxFullBlocks"/> older than the newest to its first digest, and removes the
-    /// block that is <see cref="MaxMilestones"/> older.
+    /// Ages the blocks after a digest was added to the block with the number <paramref name="newest"/>. The block that
+    /// is <see cref="MaxFullBlocks"/> older keeps only its first digest, and the block that is
+    /// <see cref="MaxMilestones"/> older is removed.
     /// </summary>
     private static ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Trim(
         ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks,

@@ -18,6 +18,10 @@ internal static class CaRotationHandler
 {
     private const int MaxCertificateBytes = 4096;
 
+    /// <summary>
+    /// Replaces the list of trusted CAs, if the new list is the next step of a CA rotation or, for an abort, undoes the
+    /// latest step.
+    /// </summary>
     public static ChangeResult SetTrustedCas(Draft draft, AuthSetTrustedCas command)
     {
         TrustedCaList? requested = command.TrustedCas;
@@ -37,6 +41,7 @@ internal static class CaRotationHandler
             );
         }
 
+        // Only a valid step has a description, which becomes the result message.
         string? message = command.Abort ? DescribeStepBack(existing, requested) : DescribeNextStep(existing, requested);
         if (message is null)
         {
@@ -46,6 +51,8 @@ internal static class CaRotationHandler
             );
         }
 
+        // Dropping a CA locks out the clients whose certificates it has issued. That can be checked only if the command
+        // has the key ID of the remaining CA.
         bool trustsOnlyOneCa = requested.Next.IsEmpty && requested.Previous.IsEmpty;
         if (trustsOnlyOneCa && !command.Confirm && command.CurrentKeyId != 0)
         {
@@ -113,6 +120,7 @@ internal static class CaRotationHandler
     /// <summary>
     /// Refuses to trust only one CA while a client with open volumes has a valid certificate from another CA.
     /// </summary>
+    /// <param name="trustedKeyId">The key ID of the CA that remains trusted.</param>
     private static ChangeResult? CheckOpenVolumes(Draft draft, ulong trustedKeyId)
     {
         bool NeedsRenewal(CertificateRecord certificate)

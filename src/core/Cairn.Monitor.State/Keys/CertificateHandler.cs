@@ -54,6 +54,7 @@ internal static class CertificateHandler
         return generation;
     }
 
+    /// <summary>Records a renewed certificate. The monitors may not have known the original.</summary>
     public static ChangeResult Renew(Draft draft, AuthRenew command)
     {
         CertificateRecord record = command.Certificate ?? new CertificateRecord();
@@ -120,12 +121,19 @@ internal static class CertificateHandler
         return ChangeResult.Ok($"revoked join token {CredentialIds.Format(id)} for {entity}");
     }
 
+    /// <summary>
+    /// Revokes one certificate of an entity by its key ID. A certificate that the monitors do not know needs a
+    /// confirmation.
+    /// </summary>
     private static ChangeResult RevokeKey(Draft draft, AuthRevokeOne command)
     {
         string entity = command.Entity;
         string id = CredentialIds.Format(command.KeyId);
         RevocationList revocations = draft.Map.Revocations;
         CertificateRecord? known = draft.Certificates.Find(entity, command.KeyId);
+
+        // An unknown certificate is assumed to be of the newest generation, so that it counts as revoked only if its
+        // key is listed.
         uint generation = known?.Generation ?? uint.MaxValue;
         if (revocations.IsRevoked(entity, generation, command.KeyId))
         {

@@ -156,6 +156,7 @@ public static class CommandPolicy
             return true;
         }
 
+        // A service, which is a client with 'allow rx', may store and remove secrets of its own.
         bool isAboutSecret = command.ActionCase is Action.SecretPut or Action.SecretRemove;
         if (isAboutSecret && caps.IsService)
         {
@@ -171,7 +172,10 @@ public static class CommandPolicy
         return IsAllowedByRole(state, client, caps, command) || IsAllowedByVolumeProfile(state.Map, caps, command);
     }
 
-    /// <summary>Whether the client has a role that the table lists for the command, and is within its limits.</summary>
+    /// <summary>
+    /// Whether the client has a role that <see cref="Classify"/> lists for the command, and the command is within that
+    /// role's limits.
+    /// </summary>
     private static bool IsAllowedByRole(MonitorState state, string client, MonCaps caps, Command command)
     {
         Role listedRoles = Classify(command.ActionCase)?.Roles ?? Role.None;

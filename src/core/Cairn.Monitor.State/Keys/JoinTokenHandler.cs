@@ -26,6 +26,10 @@ internal static class JoinTokenHandler
     private const int MaxHostLength = 253;
     private const ulong MaxDurationMs = 30L * 86_400_000;
 
+    /// <summary>
+    /// Registers a join token by its hash. Unless the token keeps the entity's certificates, redeeming it will revoke
+    /// them, so it must pass the checks of a revocation now.
+    /// </summary>
     public static ChangeResult Create(Draft draft, AuthCreateToken command)
     {
         JoinTokenEntry? requested = command.Token;
@@ -34,19 +38,8 @@ internal static class JoinTokenHandler
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
 
-        if (command.DurationMs is 0 or > MaxDurationMs)
-        {
-            return ChangeResult.Invalid("join token lifetime must be positive and no more than 30 days");
-        }
-
-        if (requested.Hosts.Count > MaxHosts || !requested.Hosts.All(IsValidHost))
-        {
-            return ChangeResult.Invalid(
-                $"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address"
-            );
-        }
-
-        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(requested.Entity);
+        ChangeResult? refusal = ValidateLifetimeAndHosts(command.DurationMs, requested);
+        refusal ??= KeyRevocationHandler.ValidateEntityName(requested.Entity);
         if (!requested.KeepExisting)
         {
             refusal ??= KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm);
@@ -81,6 +74,10 @@ internal static class JoinTokenHandler
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
     }
 
+    /// <summary>
+    /// Uses up a join token, and records the certificate that is issued for it. The result has the generation of that
+    /// certificate.
+    /// </summary>
     public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
     {
         JoinTokenEntry? token = FindUnexpiredToken(draft, command);
@@ -137,6 +134,24 @@ internal static class JoinTokenHandler
         draft.Map = draft.Map with { Revocations = revocations };
     }
 
+    /// <summary>Returns the refusal if the lifetime or the hosts of a new token are invalid, or null.</summary>
+    private static ChangeResult? ValidateLifetimeAndHosts(ulong durationMs, JoinTokenEntry requested)
+    {
+        if (durationMs is 0 or > MaxDurationMs)
+        {
+            return ChangeResult.Invalid("join token lifetime must be positive and no more than 30 days");
+        }
+
+        if (requested.Hosts.Count > MaxHosts || !requested.Hosts.All(IsValidHost))
+        {
+            return ChangeResult.Invalid(
+                $"a certificate can list at most {MaxHosts} hosts, and each must be a DNS name or an IP address"
+            );
+        }
+
+        return null;
+    }
+
     private static JoinTokenEntry? FindUnexpiredToken(Draft draft, AuthRedeemToken command) =>
         draft.Map.Revocations.JoinTokens.FirstOrDefault(token =>
             token.TokenHash == command.TokenHash
@@ -167,11 +182,14 @@ internal static class JoinTokenHandler
     /// </summary>
     private static bool IsCreatorAuthorized(OsdMap map, JoinTokenEntry token)
     {
+        // Only clients have capabilities that can be taken away.
         if (!token.CreatedBy.StartsWith("client.", StringComparison.Ordinal))
         {
             return true;
         }
 
+        // A token that was created through a gateway also needs that gateway to still be allowed to act for the
+        // creator.
         if (token.Via.Length > 0 && MonCaps.GetActAsDenial(map, token.Via, token.CreatedBy) is not null)
         {
             return false;
@@ -183,6 +201,7 @@ internal static class JoinTokenHandler
             return true;
         }
 
+        // Otherwise the creator must be an OSD host, and the token must be for a new OSD.
         if (!caps.Has(Role.OsdHost))
         {
             return false;

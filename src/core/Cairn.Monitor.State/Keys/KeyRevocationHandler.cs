@@ -40,9 +40,13 @@ internal static partial class KeyRevocationHandler
         return ChangeResult.Ok($"revoked all certificates for {command.Entity}") with { Generation = generation };
     }
 
-    /// <summary>Revokes the certificates of a host's client, monitor and OSDs.</summary>
+    /// <summary>
+    /// Revokes the certificates of a host's client, monitor and OSDs. This needs a confirmation, and is refused if the
+    /// quorum depends on that monitor.
+    /// </summary>
     public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
     {
+        // The client and the monitor are found by the host's name, and the OSDs by their CRUSH location.
         string monitor = command.Host.Replace('.', '-');
         string[] candidates = [$"client.{command.Host}", $"mon.{monitor}"];
         string[] namedAfterHost = [.. candidates.Where(CanBelongToHost)];
@@ -60,8 +64,8 @@ internal static partial class KeyRevocationHandler
             );
         }
 
-        // The host may have a key that the monitors have no record of, and the keys of OSDs that have not booted and so
-        // have no location.
+        // The entities that are named after the host are revoked even if the monitors have no record of them. The host
+        // may also have the keys of OSDs that have not booted, and so have no location.
         List<string> osdsWithoutLocation = FindOsdsByParent(draft.Map, parent: null);
         string[] entities = [.. namedAfterHost, .. osds, .. osdsWithoutLocation];
         if (!command.Confirm)
@@ -106,6 +110,8 @@ internal static partial class KeyRevocationHandler
         bool InvolvesEntity(JoinTokenEntry token) =>
             token.Entity == entity || token.CreatedBy == entity || token.Via == entity;
 
+        // Raising the oldest valid generation revokes every certificate so far. The entries for the entity's
+        // individually revoked keys are then redundant.
         uint oldestValid = draft.Map.GetNextCertGeneration(entity) + 1;
         RevocationList revocations = draft.Map.Revocations;
         revocations = revocations with
@@ -139,9 +145,11 @@ internal static partial class KeyRevocationHandler
     }
 
     /// <summary>
-    /// Checks that a revocation is allowed. A daemon is disconnected when its certificate is revoked, and an
-    /// administrator who only wants to renew it must not stop the cluster by mistake.
+    /// Checks that an entity's certificates can be revoked. That disconnects the entity, so it needs a confirmation if
+    /// the entity is in use: an administrator who only wants to renew a certificate must not stop the cluster by
+    /// mistake.
     /// </summary>
+    /// <returns>The refusal, or null if the revocation is allowed.</returns>
     public static ChangeResult? ValidateRevocation(Draft draft, string entity, bool isConfirmed)
     {
         ImmutableSortedDictionary<string, uint> generations = draft.Map.Revocations.Generations;
@@ -153,11 +161,35 @@ internal static partial class KeyRevocationHandler
             );
         }
 
-        if (isConfirmed)
+        return isConfirmed ? null : CheckNotInUse(draft, entity);
+    }
+
+    /// <summary>Returns the ID in a valid entity name such as "osd.3", or null if the entity is not an OSD.</summary>
+    public static OsdId? ParseOsdEntity(string entity)
+    {
+        const string Prefix = "osd.";
+        if (!entity.StartsWith(Prefix, StringComparison.Ordinal))
         {
             return null;
         }
 
+        int id = int.Parse(entity.AsSpan(Prefix.Length), CultureInfo.InvariantCulture);
+        return new OsdId(id);
+    }
+
+    /// <summary>Whether the OSD exists, and has not been up since it was created.</summary>
+    public static bool HasNeverBeenUp(OsdMap map, OsdId osd)
+    {
+        OsdState? state = map.GetOsd(osd);
+        return state is not null && state.UpFrom < state.CreatedIn;
+    }
+
+    /// <summary>
+    /// Asks for a confirmation if the entity has volumes open, is the administrator, or is a daemon in service.
+    /// </summary>
+    /// <returns>The refusal, or null if no confirmation is needed.</returns>
+    private static ChangeResult? CheckNotInUse(Draft draft, string entity)
+    {
         string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
         if (openVolumes is not null)
         {
@@ -192,26 +224,6 @@ internal static partial class KeyRevocationHandler
         }
 
         return null;
-    }
-
-    /// <summary>Returns the ID in a valid entity name such as "osd.3", or null if the entity is not an OSD.</summary>
-    public static OsdId? ParseOsdEntity(string entity)
-    {
-        const string Prefix = "osd.";
-        if (!entity.StartsWith(Prefix, StringComparison.Ordinal))
-        {
-            return null;
-        }
-
-        int id = int.Parse(entity.AsSpan(Prefix.Length), CultureInfo.InvariantCulture);
-        return new OsdId(id);
-    }
-
-    /// <summary>Whether the OSD exists, and has not been up since it was created.</summary>
-    public static bool HasNeverBeenUp(OsdMap map, OsdId osd)
-    {
-        OsdState? state = map.GetOsd(osd);
-        return state is not null && state.UpFrom < state.CreatedIn;
     }
 
     private static List<OsdId> FindUnstartedOsds(Draft draft, string creator)

@@ -26,6 +26,8 @@ internal static class OpenVolumeGuard
     /// needs.
     /// </summary>
     /// <param name="cause">Why the change has that effect.</param>
+    /// <param name="next">The map as it would be after the change.</param>
+    /// <returns>The refusal, which asks for a confirmation, or null if no open volume is affected.</returns>
     public static ChangeResult? CheckAccess(Draft draft, OsdMap next, string cause)
     {
         CatalogView view = new(draft.Map, draft.Volumes);
@@ -105,7 +107,7 @@ internal static class OpenVolumeGuard
         return open;
     }
 
-    /// <summary>Returns the ancestors that a client reads through its handles of a volume.</summary>
+    /// <summary>Returns the ancestors that a client reads through its handles of a volume. They may repeat.</summary>
     private static IEnumerable<CatalogVolume> GetNeededAncestors(
         Draft draft,
         CatalogView view,
@@ -140,6 +142,7 @@ internal static class OpenVolumeGuard
         MonCaps monCaps = MonCaps.Parse(caps.Mon);
         OsdCaps osdCaps = OsdCaps.Parse(caps.Osd);
 
+        // A publication counts only while the client has the volume-host role on both the monitors and the OSDs.
         NamespaceState? state = map.Namespaces.GetValueOrDefault(volume.Namespace);
         bool isPublished = state is not null && state.Publications.Any(p => p.Entity == client);
         if (isPublished && monCaps.Has(Role.VolumeHost) && osdCaps.IsVolumeHost)

@@ -8,6 +8,7 @@ namespace Cairn.Monitor.State.Membership;
 /// </summary>
 public static class MembershipPolicy
 {
+    /// <summary>Checks that a majority of the remaining monitors is reachable if one is removed.</summary>
     /// <param name="inQuorum">The names of the monitors that the leader can reach, including itself.</param>
     /// <returns>The reason why the monitor cannot be removed, or null if it can.</returns>
     public static string? ValidateRemoval(MonitorMap monitors, string name, IReadOnlyCollection<string> inQuorum)

@@ -27,7 +27,8 @@ internal static class MonitorMembershipHandler
     public static ChangeResult Initialize(Draft draft, MonitorMapInit change)
     {
         MonitorMap current = draft.Map.Monitors;
-        if (current.Version == 0)
+        bool isFirstMap = current.Version == 0;
+        if (isFirstMap)
         {
             if (change.Monitors is { Version: 1 } && change.Monitors.Members.Count > 0)
             {
@@ -48,7 +49,9 @@ internal static class MonitorMembershipHandler
         return ChangeResult.Ok();
     }
 
-    /// <summary>Lists a new monitor, or the new address of a member, as joining.</summary>
+    /// <summary>
+    /// Lists a new monitor, or the new address of a member, as joining. It becomes a member once it has caught up.
+    /// </summary>
     public static ChangeResult Add(Draft draft, MonAdd add)
     {
         MonitorMap monitors = draft.Map.Monitors;
@@ -72,34 +75,10 @@ internal static class MonitorMembershipHandler
             return ChangeResult.Ok($"mon.{add.Name} is already a member at {add.Address}");
         }
 
-        if (existing is null && add.IsMove)
+        refusal = CheckCanJoin(monitors, add, entry);
+        if (refusal is not null)
         {
-            return ChangeResult.NotFound(
-                ErrorCode.MonitorNotFound,
-                $"mon.{add.Name} does not exist; use 'cairn mon add' to add it"
-            );
-        }
-
-        if (existing is not null && !add.IsMove)
-        {
-            return ChangeResult.Exists(
-                $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address"
-            );
-        }
-
-        IEnumerable<MonitorEntry> allMonitors = monitors.Members.Concat(monitors.Joining);
-        MonitorEntry? conflicting = allMonitors.FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry));
-        if (conflicting is not null)
-        {
-            return ChangeResult.Exists($"address {add.Address} is already in use by mon.{conflicting.Name}");
-        }
-
-        if (monitors.Members.Length + monitors.Joining.Length >= MaxMonitors)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"cannot add another monitor: the limit of {MaxMonitors} monitors has been reached"
-            );
+            return refusal;
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithJoining(entry) };
@@ -126,10 +105,12 @@ internal static class MonitorMembershipHandler
             return refusal;
         }
 
+        // A monitor that is not a member has no vote, so it can be dropped without any check of the quorum.
         if (monitors.FindMember(remove.Name) is null)
         {
             draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(remove.Name) };
-            if (monitors.FindJoining(remove.Name) is null)
+            bool wasJoining = monitors.FindJoining(remove.Name) is not null;
+            if (!wasJoining)
             {
                 return ChangeResult.Ok($"mon.{remove.Name} does not exist");
             }
@@ -138,6 +119,7 @@ internal static class MonitorMembershipHandler
             return ChangeResult.Ok($"canceled the addition of mon.{remove.Name}");
         }
 
+        // The leader has checked the quorum against this version, so that only one member is removed at a time.
         if (remove.Version != monitors.Version)
         {
             return ChangeResult.RetryLater("the monitor map was changed concurrently");
@@ -197,6 +179,47 @@ internal static class MonitorMembershipHandler
                 + "because some monitors have not replied yet or their configured monitor lists differ; "
                 + "see 'cairn versions'"
         );
+    }
+
+    /// <summary>
+    /// Checks that the name is a member's only if the command is a move, that no other monitor uses the addresses, and
+    /// that the map has room.
+    /// </summary>
+    /// <returns>The refusal, or null if the entry can be listed as joining.</returns>
+    private static ChangeResult? CheckCanJoin(MonitorMap monitors, MonAdd add, MonitorEntry entry)
+    {
+        MonitorEntry? existing = monitors.FindMember(add.Name);
+        if (existing is null && add.IsMove)
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.MonitorNotFound,
+                $"mon.{add.Name} does not exist; use 'cairn mon add' to add it"
+            );
+        }
+
+        if (existing is not null && !add.IsMove)
+        {
+            return ChangeResult.Exists(
+                $"mon.{add.Name} already exists at {existing.Address}; use 'cairn mon replace' to change its address"
+            );
+        }
+
+        IEnumerable<MonitorEntry> allMonitors = monitors.Members.Concat(monitors.Joining);
+        MonitorEntry? conflicting = allMonitors.FirstOrDefault(m => m.Name != add.Name && HasAddressConflict(m, entry));
+        if (conflicting is not null)
+        {
+            return ChangeResult.Exists($"address {add.Address} is already in use by mon.{conflicting.Name}");
+        }
+
+        if (monitors.Members.Length + monitors.Joining.Length >= MaxMonitors)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"cannot add another monitor: the limit of {MaxMonitors} monitors has been reached"
+            );
+        }
+
+        return null;
     }
 
     private static bool HaveSameMemberNames(MonitorMap first, MonitorMap second)

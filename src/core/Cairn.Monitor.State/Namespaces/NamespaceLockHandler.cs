@@ -16,6 +16,10 @@ internal static class NamespaceLockHandler
     private const int MaxWriters = 64;
     private const int MaxTextLength = 255;
 
+    /// <summary>
+    /// Makes the calling process a writer of a namespace. It replaces the current writers, unless the command keeps
+    /// them.
+    /// </summary>
     public static ChangeResult Acquire(Draft draft, NamespaceAcquire command)
     {
         var id = new NamespaceId(command.Pool, command.Namespace);
@@ -26,6 +30,7 @@ internal static class NamespaceLockHandler
             return refusal;
         }
 
+        // Printable names, handles and the map budget apply only in pools that have a volume catalog.
         bool hasCatalog = draft.Volumes.Pools.ContainsKey(id.Pool);
         if (hasCatalog && (command.Host + command.Endpoint).Any(char.IsControl))
         {
@@ -44,8 +49,8 @@ internal static class NamespaceLockHandler
             IsShared = command.Shared,
             HasHandle = hasCatalog && command.HasOpenedVersion,
         };
-        ImmutableArray<NamespaceWriter> others = command.KeepWriters ? GetOtherWriters(state, writer) : [];
-        if (others.Length >= MaxWriters)
+        ImmutableArray<NamespaceWriter> keptWriters = command.KeepWriters ? GetOtherWriters(state, writer) : [];
+        if (keptWriters.Length >= MaxWriters)
         {
             return ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
@@ -57,8 +62,8 @@ internal static class NamespaceLockHandler
         bool preservesContent = hasCatalog && command.PreservesContent;
         ImmutableArray<PreviousServer> previousServers = preservesContent
             ? GetPreviousServersAfterReleasingAll(state)
-            : PreviousServer.UpdateAfterAcquire(state, writer, others);
-        NamespaceState next = state with { Writers = others.Add(writer), PreviousServers = previousServers };
+            : PreviousServer.UpdateAfterAcquire(state, writer, keptWriters);
+        NamespaceState next = state with { Writers = keptWriters.Add(writer), PreviousServers = previousServers };
         if (hasCatalog && !MapBudget.AllowsLockChange(draft.Map, state, next))
         {
             return ChangeResult.Refused(
@@ -71,6 +76,10 @@ internal static class NamespaceLockHandler
         return ChangeResult.Ok($"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}");
     }
 
+    /// <summary>
+    /// Removes a process from the writers of a namespace, and forgets the endpoint that it has left. It is not an error
+    /// if the process does not hold the lock.
+    /// </summary>
     public static ChangeResult Release(Draft draft, NamespaceRelease command)
     {
         if (!HasValidNames(command))
@@ -97,7 +106,8 @@ internal static class NamespaceLockHandler
         {
             PreviousServers = updated.PreviousServers.RemoveAll(server => server.Name == command.LeftEndpoint),
         };
-        if (writer is not null || updated.PreviousServers.Length != state.PreviousServers.Length)
+        bool hasChanged = writer is not null || updated.PreviousServers.Length != state.PreviousServers.Length;
+        if (hasChanged)
         {
             draft.SetNamespace(updated);
         }
@@ -111,6 +121,7 @@ internal static class NamespaceLockHandler
         return ChangeResult.Ok($"released the lock held by {writer} on {name}");
     }
 
+    /// <summary>Runs the checks of an acquisition in order, and stops at the first that fails.</summary>
     /// <returns>The refusal, or null if the state of the namespace allows the caller to acquire its lock.</returns>
     private static ChangeResult? CheckAcquire(Draft draft, NamespaceState state, NamespaceAcquire command)
     {

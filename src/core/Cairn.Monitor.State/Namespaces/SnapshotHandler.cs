@@ -18,6 +18,7 @@ internal static class SnapshotHandler
     public const int MaxNamespacesPerCommand = 1000;
     public const int MaxRemovalsPerCommand = 10_000;
 
+    /// <summary>Creates one snapshot that covers all of the command's namespaces. The result has its ID.</summary>
     public static ChangeResult Create(Draft draft, SnapshotCreate command)
     {
         if (command.Namespaces.Count is 0 or > MaxNamespacesPerCommand)
@@ -47,6 +48,7 @@ internal static class SnapshotHandler
         return ChangeResult.Ok($"created snapshot {snapshot} of {names}") with { Snapshot = snapshot };
     }
 
+    /// <summary>Checks the budget for snapshots of each of these pools, and that of the whole map.</summary>
     /// <returns>The refusal, or null if the map has room for more snapshots in these pools.</returns>
     public static ChangeResult? CheckCapacity(OsdMap map, IEnumerable<long> pools)
     {
@@ -105,6 +107,7 @@ internal static class SnapshotHandler
         };
     }
 
+    /// <summary>Removes snapshots of a namespace from the map. IDs that do not exist are ignored.</summary>
     public static ChangeResult Remove(Draft draft, SnapshotRemove command)
     {
         if (command.Namespace is null)

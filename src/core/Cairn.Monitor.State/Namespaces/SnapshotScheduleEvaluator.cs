@@ -21,6 +21,7 @@ public static class SnapshotScheduleEvaluator
             return true;
         }
 
+        // The remaining conditions apply only to volumes in a pool that has a catalog.
         if (VolumeKey.FromNamespace(schedule.Id) is not { } key)
         {
             return false;
@@ -31,6 +32,7 @@ public static class SnapshotScheduleEvaluator
             return false;
         }
 
+        // The volume's state must be known before a snapshot is taken.
         VolumeRecord? record = catalog.Find(key)?.Record;
         if (!pool.IsLoaded || record is null)
         {

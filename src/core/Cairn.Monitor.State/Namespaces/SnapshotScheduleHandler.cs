@@ -17,6 +17,9 @@ internal static class SnapshotScheduleHandler
 {
     private const int MaxRules = 16;
 
+    /// <summary>
+    /// Sets the retention rules of a namespace's schedule, or removes the schedule if the command has none.
+    /// </summary>
     public static ChangeResult Set(Draft draft, SnapshotScheduleSet command)
     {
         if (command.Namespace is null)
@@ -50,6 +53,7 @@ internal static class SnapshotScheduleHandler
             return ChangeResult.Invalid(error);
         }
 
+        // An existing schedule keeps the snapshots that it has created, and gets only new rules.
         SnapshotSchedule schedule = draft.Map.SnapshotSchedules.GetValueOrDefault(id)
             ?? new SnapshotSchedule(id, rules);
         SetSchedule(draft, schedule with { Rules = rules });
@@ -99,6 +103,7 @@ internal static class SnapshotScheduleHandler
     /// </summary>
     public static ChangeResult RunSchedules(Draft draft)
     {
+        // One snapshot covers a whole batch of namespaces, and each of their schedules then records its ID.
         SnapshotSchedule[] runnable = FindRunnableSchedules(draft);
         foreach (SnapshotSchedule[] batch in runnable.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {

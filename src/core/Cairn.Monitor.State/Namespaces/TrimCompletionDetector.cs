@@ -11,6 +11,9 @@ namespace Cairn.Monitor.State.Namespaces;
 /// </summary>
 public static class TrimCompletionDetector
 {
+    /// <summary>
+    /// Returns a change for each pool whose PGs have all trimmed the snapshots that were removed from it.
+    /// </summary>
     /// <param name="getPgs">Lists the PGs. This is expensive, so it is called only while trimming is pending.</param>
     public static ImmutableArray<SnapshotsTrimmed> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
@@ -21,7 +24,7 @@ public static class TrimCompletionDetector
 
         IReadOnlyList<PgView> pgs = getPgs();
         var changes = ImmutableArray.CreateBuilder<SnapshotsTrimmed>();
-        foreach ((long pool, Epoch since) in map.SnapshotTrims)
+        foreach ((long pool, Epoch lastRemoval) in map.SnapshotTrims)
         {
             // A map can lack a pool that was not removed. No PG reports on such a pool.
             if (!map.Pools.ContainsKey(pool))
@@ -29,11 +32,13 @@ public static class TrimCompletionDetector
                 continue;
             }
 
-            // A PG's report of a completed trim stays true, because no clones are created for a removed snapshot.
-            uint through = pgs.Where(v => v.Pg.Pool == pool).Min(static v => v.Stat?.SnapshotsTrimmedThrough ?? 0);
-            if (through >= since.Value)
+            // The pool is as far as its slowest PG, and a PG without a report counts as 0. A report of a completed trim
+            // stays true, because no clones are created for a removed snapshot.
+            uint trimmedThrough = pgs.Where(v => v.Pg.Pool == pool)
+                .Min(static v => v.Stat?.SnapshotsTrimmedThrough ?? 0);
+            if (trimmedThrough >= lastRemoval.Value)
             {
-                changes.Add(new SnapshotsTrimmed { Pool = pool, Through = through });
+                changes.Add(new SnapshotsTrimmed { Pool = pool, Through = trimmedThrough });
             }
         }
 

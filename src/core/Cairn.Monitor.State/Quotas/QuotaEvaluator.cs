@@ -14,6 +14,7 @@ namespace Cairn.Monitor.State.Quotas;
 /// </remarks>
 public static class QuotaEvaluator
 {
+    /// <summary>Returns a change for each pool whose full flag does not match its usage.</summary>
     /// <param name="getPgs">
     /// Lists the PGs. That is expensive, so it is only called if a pool has a quota or is flagged full.
     /// </param>

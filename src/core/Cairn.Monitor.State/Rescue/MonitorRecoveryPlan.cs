@@ -70,6 +70,9 @@ public sealed class MonitorRecoveryPlan
 
     private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
 
+    /// <summary>
+    /// Plans a recovery that continues from the newest map, which is either the saved one or that of an OSD.
+    /// </summary>
     /// <param name="saved">
     /// The state from a backup or a surviving monitor, or <see cref="MonitorState.Empty"/> if none is left.
     /// </param>
@@ -90,7 +93,10 @@ public sealed class MonitorRecoveryPlan
             return saved.Map is null ? null : new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
         }
 
+        // The saved state is preferred only if it is a later state of the same history as the OSDs' newest map.
         bool isSavedNewer = saved.Epoch > newest.Newest.Epoch && IsConsistentWith(saved, newest.Newest.Version);
+
+        // The map of every OSD must be part of the history that the recovery continues.
         foreach ((string where, MapVersion map) in others)
         {
             bool isInHistory = isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map);
@@ -108,6 +114,7 @@ public sealed class MonitorRecoveryPlan
             return new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
         }
 
+        // The OSDs' maps are used. If they do not descend from the saved map, much of the saved state is discarded.
         bool isDivergent = saved.Map is not null && !newest.DescendsFrom(saved.Map.Version);
         return new MonitorRecoveryPlan(saved, newest, isDivergent);
     }
@@ -121,7 +128,12 @@ public sealed class MonitorRecoveryPlan
         OsdMap map = Map;
         long clockMs = IsClockLost ? EstimateClock(map) : _saved.ClockMs;
         OsdMap next = BuildNextMap(monitor);
+
+        // The catalog is marked as not loaded below, because the volume directories on the OSDs may be newer.
         VolumeCatalog savedCatalog = IsDivergent ? VolumeCatalog.Empty : _saved.Volumes;
+
+        // Saved operations continue only if no map is newer than the saved one, because they may have been canceled
+        // since.
         bool isSavedCurrent = _saved.Map?.Version == map.Version;
         return _saved with
         {
@@ -176,11 +188,14 @@ public sealed class MonitorRecoveryPlan
     /// </summary>
     private MapHistory BuildHistory()
     {
+        // Without maps from the OSDs, the recovery continues from the saved state alone.
         if (_maps is null)
         {
             return _saved.History;
         }
 
+        // The saved history is extended if it starts no later than the recovered maps, and leaves no gap before them.
+        // Otherwise the history starts with the oldest recovered map.
         bool continuesSaved =
             !IsDivergent
             && _saved.Map is not null

@@ -61,6 +61,10 @@ internal static class EncryptionHandler
     }
 
     /// <summary>Sets the recovery key, if the current one is the key that the caller expects to replace.</summary>
+    /// <param name="key">The new key.</param>
+    /// <param name="replaced">
+    /// The key that the caller expects to replace, or empty if it is creating the first one.
+    /// </param>
     private static ChangeResult SetRecoveryKey(Draft draft, ByteString key, ByteString replaced)
     {
         if (key.IsEmpty)

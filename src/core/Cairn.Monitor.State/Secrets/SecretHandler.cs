@@ -42,6 +42,10 @@ public static partial class SecretHandler
         return DiskKeyName.Parse(secret.Name)?.Osd == state.Uuid;
     }
 
+    /// <summary>
+    /// Stores a secret of an OSD or a client. A client can overwrite its secrets, but an OSD cannot overwrite a disk
+    /// key.
+    /// </summary>
     internal static ChangeResult Put(Draft draft, Secret secret)
     {
         OsdId? owningOsd = KeyRevocationHandler.ParseOsdEntity(secret.Owner);
@@ -67,6 +71,8 @@ public static partial class SecretHandler
         }
 
         draft.Secrets = draft.Secrets.With(secret);
+
+        // The secret itself stays out of the map, which records only who has secrets and when they last changed.
         if (owningOsd is { } osd)
         {
             RecordEncryptedOsd(draft, osd);
@@ -104,6 +110,7 @@ public static partial class SecretHandler
         }
     }
 
+    /// <summary>Returns the refusal if a secret's name, size or owner is invalid, or null.</summary>
     private static ChangeResult? Validate(OsdMap map, Secret secret)
     {
         if (!NamePattern().IsMatch(secret.Name))

@@ -144,7 +144,9 @@ internal sealed class CatalogEditor : CatalogView
         return DropHandles(volume, static h => h.Snapshot == 0, mayReconnect: true);
     }
 
-    /// <summary>Drops handles, and removes the temporary snapshots that they own.</summary>
+    /// <summary>
+    /// Drops the selected handles, removes the temporary snapshots that they own, and returns the stored volume.
+    /// </summary>
     /// <param name="mayReconnect">
     /// Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone.
     /// </param>
@@ -157,6 +159,8 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
 
+        // A tombstone is a handle that is marked as lapsed. The new ones come first, so that the limit drops the
+        // oldest.
         List<VolumeHandle> tombstones = [];
         if (mayReconnect)
         {
@@ -165,6 +169,7 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         tombstones.AddRange(kept.Where(static h => h.Lapsed));
+
         IEnumerable<VolumeHandle> live = kept.Where(static h => !h.Lapsed);
         volume = Put(volume with { Handles = [.. live, .. LimitTombstones(tombstones)] });
 
@@ -204,7 +209,10 @@ internal sealed class CatalogEditor : CatalogView
         }
     }
 
-    /// <summary>Requires that none of these handles is open, unless the caller forces the change.</summary>
+    /// <summary>
+    /// Requires that none of these handles is open, unless the caller forces the change. The reply then counts them as
+    /// evicted, and the caller must drop them.
+    /// </summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
     public void RequireClosed(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool force, string action)
     {
@@ -259,7 +267,10 @@ internal sealed class CatalogEditor : CatalogView
         RequireNoClones(snapshots, action);
     }
 
-    /// <summary>Requires that no clone depends on these snapshots.</summary>
+    /// <summary>
+    /// Requires that no clone depends on these snapshots. Clones in <paramref name="exceptInPool"/>, which is a pool
+    /// that is being removed, do not count.
+    /// </summary>
     /// <inheritdoc cref="RequireClosed"/>
     public void RequireNoClones(
         IReadOnlyCollection<VolumeSnapshotKey> snapshots,
@@ -272,6 +283,7 @@ internal sealed class CatalogEditor : CatalogView
             return;
         }
 
+        // A clone can be in any pool, so the volumes of all pools must be known.
         RequireAllPoolsLoaded(exceptInPool);
         CatalogVolume[] clones = snapshots
             .SelectMany(key => GetClones(key.Volume, key.Snapshot))

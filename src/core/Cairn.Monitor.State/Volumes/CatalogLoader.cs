@@ -46,8 +46,12 @@ public static class CatalogLoader
     public static bool HasVolumeState(OsdMap map, long pool) => GetVolumeNamespaces(map, pool).Any();
 
     /// <summary>
-    /// Drops the links of an untrusted directory to parents in other pools, whose data a forged link would expose.
+    /// Drops the links of an untrusted directory to parents in other pools, whose data a forged link would expose. The
+    /// records in <paramref name="volumes"/> are modified in place.
     /// </summary>
+    /// <param name="own">
+    /// The monitors' own catalog of the pool, which says whether the directory is trusted, or null.
+    /// </param>
     public static void DropUntrustedParents(OsdMap map, long pool, PoolCatalog? own, IEnumerable<VolumeState> volumes)
     {
         if (own is not { IsUntrusted: true })
@@ -62,6 +66,7 @@ public static class CatalogLoader
                 continue;
             }
 
+            // A clone that has not been flattened cannot be read without its parent.
             if (clone.Parent.Size > 0)
             {
                 clone.Damage = "the link to its parent in another pool cannot be verified";
@@ -72,9 +77,11 @@ public static class CatalogLoader
     }
 
     /// <summary>
-    /// Returns the changes that load a directory, or that keep the monitors' own copy if it is newer.
+    /// Returns the changes that load the volumes of a pool's directory in parts. If the monitors' own copy is newer, a
+    /// single change keeps that copy instead.
     /// </summary>
     /// <param name="versionEntry">The value of <see cref="VolumeDirectory.VersionKey"/>, or null.</param>
+    /// <param name="own">The monitors' own copy of the pool's catalog, or null if they have none.</param>
     public static IEnumerable<Change> CreateChanges(
         long pool,
         PoolCatalog? own,
@@ -82,16 +89,18 @@ public static class CatalogLoader
         byte[]? versionEntry
     )
     {
-        ulong version = own is { IsUntrusted: true } ? 0 : ParseVersion(versionEntry);
-        bool keep = own is not null && own.Version > version;
-        if (keep || volumes.Count == 0)
+        // A client may have forged the version of an untrusted directory, so that version is ignored.
+        ulong directoryVersion = own is { IsUntrusted: true } ? 0 : ParseVersion(versionEntry);
+        bool keepsOwnCopy = own is not null && own.Version > directoryVersion;
+        if (keepsOwnCopy || volumes.Count == 0)
         {
+            // There is nothing to load, but a last part is still needed to mark the pool as loaded.
             CatalogLoad empty = new()
             {
                 Pool = pool,
                 Last = true,
-                Version = version,
-                Keep = keep,
+                Version = directoryVersion,
+                Keep = keepsOwnCopy,
             };
             return [new Change { CatalogLoad = empty }];
         }
@@ -106,7 +115,7 @@ public static class CatalogLoader
                 Offset = (uint)offset,
                 Volumes = { part },
                 Last = offset + part.Length == volumes.Count,
-                Version = version,
+                Version = directoryVersion,
             };
             changes.Add(new Change { CatalogLoad = load });
             offset += part.Length;
@@ -201,6 +210,10 @@ public static class CatalogLoader
         }
     }
 
+    /// <summary>
+    /// Adds one part of a directory to its pool's catalog. The first part discards what the monitors have, unless they
+    /// keep their own copy. The last part marks the pool as loaded, and reconciles it with the map.
+    /// </summary>
     private static void LoadPart(CatalogEditor editor, CatalogLoad load)
     {
         PoolCatalog before = editor.Catalog.Pools.GetValueOrDefault(load.Pool, PoolCatalog.Empty);
@@ -212,7 +225,8 @@ public static class CatalogLoader
             );
         }
 
-        if (load.Offset == 0 && !load.Keep)
+        bool isFirstPart = load.Offset == 0;
+        if (isFirstPart && !load.Keep)
         {
             PoolCatalog empty = PoolCatalog.Empty with { IsUntrusted = before.IsUntrusted };
             editor.EditCatalog(catalog => catalog.WithoutPool(load.Pool).WithPool(load.Pool, _ => empty));
@@ -223,9 +237,24 @@ public static class CatalogLoader
             Add(editor, CatalogVolume.FromWire(volume));
         }
 
+        RecordProgress(editor, load, previousVersion: before.Version);
+
+        if (load.Last)
+        {
+            Reconcile(editor, load.Pool);
+        }
+    }
+
+    /// <summary>Sets the version, the flags and the grace period of a catalog after a part has been added.</summary>
+    /// <param name="previousVersion">The version of the monitors' own copy before this part.</param>
+    private static void RecordProgress(CatalogEditor editor, CatalogLoad load, ulong previousVersion)
+    {
         // A partial catalog has version 0, so that it never counts as newer than the directory.
         PoolCatalog loaded = editor.Catalog.Pools[load.Pool];
-        ulong version = load.Last ? ChooseVersion(editor.Draft, loaded, Math.Max(load.Version, before.Version)) : 0;
+        ulong knownVersion = Math.Max(load.Version, previousVersion);
+        ulong version = load.Last ? ChooseVersion(editor.Draft, loaded, knownVersion) : 0;
+
+        // The directory has no handles, so clients need time to register theirs again.
         bool needsGracePeriod = !loaded.IsUntrusted && !loaded.Volumes.IsEmpty;
         PoolCatalog after = loaded.WithVersion(version) with
         {
@@ -234,11 +263,6 @@ public static class CatalogLoader
             GraceEndsMs = needsGracePeriod ? editor.Draft.ClockMs + GraceMs : 0,
         };
         editor.EditCatalog(catalog => catalog.WithPool(load.Pool, _ => after));
-
-        if (load.Last)
-        {
-            Reconcile(editor, load.Pool);
-        }
     }
 
     /// <summary>Whether the pool has changed since the leader read its directory.</summary>
@@ -285,6 +309,9 @@ public static class CatalogLoader
     {
         PoolCatalog pool = editor.Catalog.Pools[volume.Pool];
         VolumeRecord record = volume.Record.Clone();
+
+        // A client may have forged the record, so its versions are capped, and its fences and its links to other
+        // volumes through moves are dropped.
         if (pool.IsUntrusted)
         {
             record.Version = Math.Min(record.Version, MaxLoadedVersion);
@@ -294,6 +321,7 @@ public static class CatalogLoader
             record.Job?.MoveSource = null;
         }
 
+        // If the map lists the volume as removed, that takes precedence over the directory.
         NamespaceTrashInfo? removal = editor.GetLock(volume).Removal;
         if (removal is not null)
         {
@@ -347,10 +375,15 @@ public static class CatalogLoader
         }
     }
 
+    /// <summary>
+    /// Makes the catalog agree with what the map says about one volume that has a lock, snapshots or a schedule.
+    /// </summary>
     private static void ReconcileNamespace(CatalogEditor editor, VolumeKey key)
     {
         NamespaceTrashInfo? removal = editor.Map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
         bool isInCatalog = editor.Catalog.Find(key) is not null;
+
+        // A volume that the OSDs are purging is listed only in the map.
         if (removal is { IsBeingDeleted: true })
         {
             if (isInCatalog)
@@ -369,6 +402,7 @@ public static class CatalogLoader
             return;
         }
 
+        // The volume may have data although its record is lost. It is listed as damaged, so that it can be removed.
         if (!isInCatalog)
         {
             VolumeRecord damaged = VolumeDirectory.CreateDamagedRecord(

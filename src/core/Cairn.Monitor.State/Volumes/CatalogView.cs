@@ -126,7 +126,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>
-    /// Finds a volume that is not in the trash. A caller without access does not learn whether it exists.
+    /// Finds a volume by its ID or name, and requires that the caller has the needed access. A volume in the trash
+    /// counts as missing. A caller without access does not learn whether the volume exists.
     /// </summary>
     /// <param name="orIfPublished">Whether a publication to the caller also gives it access.</param>
     /// <param name="orIfKept">Whether to find a removed volume that is kept for its snapshots.</param>
@@ -143,20 +144,11 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         CatalogVolume? volume = pool.Volumes.GetValueOrDefault(id);
         string name = target.Name.Length > 0 ? target.Name : target.Id;
 
+        // A volume host whose capabilities do not cover the volume can use it only through a publication.
         bool needsPublication = orIfPublished && IsVolumeHost && !Allows(needed, target.Pool, volume?.Record.Id);
         if (needsPublication)
         {
-            // A host is answered as if an unpublished volume did not exist, because a denial would make it wait for
-            // access.
-            if (volume is null || FindPublication(volume) is null)
-            {
-                throw new VolumeRefusedException(
-                    ErrorCode.VolumeNotFound,
-                    $"volume '{name}' is not published to {entity}"
-                );
-            }
-
-            return volume;
+            return RequirePublished(volume, name);
         }
 
         Require(needed, target.Pool, volume?.Record.Id, action);
@@ -253,46 +245,60 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return volume.LiveHandles.Concat(withoutHandle.Select(CreatePlaceholderHandle));
     }
 
-    /// <summary>Follows the parent links of a volume.</summary>
+    /// <summary>
+    /// Follows the parent links of a volume, and lists its ancestors, starting with the parent. The result also says
+    /// how many of them the content still reads from. The walk ends early at a parent that is unusable or whose pool
+    /// has not been loaded, which is a problem only if the content reads from that parent.
+    /// </summary>
     /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
     public VolumeAncestry GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
         List<CatalogVolume> ancestors = [];
-        int needed = 0;
+        int neededCount = 0;
         string ownDamage = volume.Record.Damage;
         VolumeRecord child = volume.Record;
         ulong childSnapshot = snapshot;
         while (child.Parent is not null)
         {
             VolumeParent link = child.Parent;
-            bool isChildNeeded = needed == ancestors.Count;
+
+            // A parent is needed if the whole chain below it is, and its child has not been flattened (which sets the
+            // parent overlap to 0).
+            bool isChildNeeded = neededCount == ancestors.Count;
             bool isParentNeeded = isChildNeeded && SizeHistory.GetAtSnapshot(child, childSnapshot).ParentSize > 0;
+
             if (IsLoading(link.Pool))
             {
                 // Any record of the parent comes from a backup, and may have an outdated size.
-                return new VolumeAncestry(ancestors, needed, ownDamage, PendingPool: isParentNeeded ? link.Pool : null);
+                return new VolumeAncestry(
+                    ancestors,
+                    neededCount,
+                    ownDamage,
+                    PendingPool: isParentNeeded ? link.Pool : null
+                );
             }
 
+            // The limit on the length of the chain also ends a cycle of forged links.
             CatalogVolume? parent = FindIntactParent(child);
             if (parent is null || ancestors.Count == VolumeRecord.MaxAncestors)
             {
                 string damage = isParentNeeded
                     ? $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt"
                     : ownDamage;
-                return new VolumeAncestry(ancestors, needed, damage, PendingPool: null);
+                return new VolumeAncestry(ancestors, neededCount, damage, PendingPool: null);
             }
 
             ancestors.Add(parent);
             if (isParentNeeded)
             {
-                needed++;
+                neededCount++;
             }
 
             child = parent.Record;
             childSnapshot = link.Snapshot;
         }
 
-        return new VolumeAncestry(ancestors, needed, ownDamage, PendingPool: null);
+        return new VolumeAncestry(ancestors, neededCount, ownDamage, PendingPool: null);
     }
 
     /// <summary>
@@ -305,11 +311,14 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <summary>
     /// Requires that the content can be read, and that the caller has access to it and to every ancestor that it needs.
     /// </summary>
+    /// <param name="snapshot">The snapshot to read, or 0 for the current content.</param>
+    /// <param name="isWrite">Whether the caller must also be able to write to the volume.</param>
     public void RequireReadable(CatalogVolume volume, ulong snapshot, bool isWrite = false)
     {
         VolumeAncestry ancestry = GetAncestors(volume, snapshot);
         if (ancestry.PendingPool is not null)
         {
+            // A needed ancestor is in a pool that is still being loaded, so this call refuses the command.
             RequireLoaded(ancestry.PendingPool.Value);
         }
 
@@ -332,6 +341,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             return;
         }
 
+        // Any other caller needs capabilities for the volume and for each of those ancestors.
         RequireObjectAccess(volume, isWrite ? Access.Read | Access.Write : Access.Read);
         foreach (CatalogVolume ancestor in ancestry.All.Take(ancestry.Needed))
         {
@@ -536,6 +546,20 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return new VolumeRefusedException(ErrorCode.VolumeNotFound, message);
     }
 
+    /// <summary>
+    /// Returns the volume if it is published to the caller. Otherwise the caller is answered as if the volume did not
+    /// exist, because a denial would make it wait for access.
+    /// </summary>
+    private CatalogVolume RequirePublished(CatalogVolume? volume, string name)
+    {
+        if (volume is null || FindPublication(volume) is null)
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeNotFound, $"volume '{name}' is not published to {entity}");
+        }
+
+        return volume;
+    }
+
     /// <summary>Returns the parent of a clone, or null if the clone cannot read from it.</summary>
     private CatalogVolume? FindIntactParent(VolumeRecord clone)
     {
@@ -557,10 +581,13 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return ancestry.Damage.Length == 0 && !isOwnAncestor;
     }
 
+    /// <summary>Returns the name of a volume's unfinished job, and the advice on how to complete it.</summary>
     private JobText GetJobText(CatalogVolume volume)
     {
         // A record can show an unfinished shrink by its previous size alone, without a job.
         VolumeJob job = volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink };
+
+        // Moves and the synchronizations of a mirror are recorded as imports, but have names of their own.
         if (job.Kind == VolumeJobKind.Import && job.MoveSource is not null)
         {
             return new JobText("move", GetMoveAdvice(volume, job.MoveSource));
@@ -619,6 +646,9 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return "";
     }
 
+    /// <summary>
+    /// Describes the selected snapshots of a volume, combining what the map and the catalog know of each.
+    /// </summary>
     private IEnumerable<SnapshotDescription> DescribeSnapshots(CatalogVolume volume, Func<SnapshotRecord, bool> include)
     {
         SnapshotSchedule? schedule = Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace);

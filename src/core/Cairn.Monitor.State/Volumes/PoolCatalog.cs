@@ -78,7 +78,9 @@ public sealed record PoolCatalog
     public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
         Compare(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
 
-    /// <summary>Adds, replaces or removes a volume, and updates the version, the journal and the indexes.</summary>
+    /// <summary>
+    /// Returns the catalog with a volume added, replaced or removed, and with its version, journal and indexes updated.
+    /// </summary>
     /// <param name="volume">The volume, or null to remove it.</param>
     internal PoolCatalog With(string id, CatalogVolume? volume)
     {
@@ -86,11 +88,14 @@ public sealed record PoolCatalog
         PoolCatalog next = this with { Volumes = volume is null ? Volumes.Remove(id) : Volumes.SetItem(id, volume) };
 
         // The volume directory does not store handles, so a change that affects only them needs no new version.
-        if (ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots))
+        bool hasSameRecords =
+            ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots);
+        if (hasSameRecords)
         {
             return next;
         }
 
+        // A full journal drops its oldest entry to make room.
         ImmutableList<JournalEntry> journal = Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0);
         return next with
         {
@@ -122,18 +127,19 @@ public sealed record PoolCatalog
         IEnumerable<KeyValuePair<string, byte[]>> after
     )
     {
-        Dictionary<string, byte[]> stale = new(before);
+        Dictionary<string, byte[]> unmatched = new(before);
         SortedDictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
         foreach ((string key, byte[] value) in after)
         {
-            bool existed = stale.Remove(key, out byte[]? old);
+            bool existed = unmatched.Remove(key, out byte[]? old);
             if (!existed || !old.AsSpan().SequenceEqual(value))
             {
                 changes[key] = value;
             }
         }
 
-        foreach (string key in stale.Keys)
+        // The earlier entries that no new entry has matched were removed.
+        foreach (string key in unmatched.Keys)
         {
             changes[key] = null;
         }

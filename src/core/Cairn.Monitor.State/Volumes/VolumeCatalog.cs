@@ -82,6 +82,7 @@ public sealed record VolumeCatalog
     /// <summary>Returns the pools whose volumes are not known yet. Any snapshot may have clones in them.</summary>
     public IEnumerable<Pool> GetPendingPools(OsdMap map) => map.Pools.Values.Where(pool => !IsLoaded(pool.Id));
 
+    /// <summary>Rebuilds the catalog and its indexes from a Raft snapshot.</summary>
     internal static VolumeCatalog FromWire(MonitorSnapshot snapshot)
     {
         VolumeCatalog catalog = Empty;
@@ -211,9 +212,11 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>
-    /// Updates <see cref="Released"/> for the snapshots that the change of a volume may have affected: its own, and the
-    /// one that it was cloned from. The change has already been made.
+    /// Updates <see cref="Released"/> after a volume was added, changed or removed. That can affect its own removed
+    /// snapshots, and the one that it was cloned from. This catalog already contains the change.
     /// </summary>
+    /// <param name="before">The volume before the change, or null if it was added.</param>
+    /// <param name="after">The volume after the change, or null if it was removed.</param>
     private VolumeCatalog IndexReleased(CatalogVolume? before, CatalogVolume? after)
     {
         ImmutableSortedSet<VolumeSnapshotKey> released = Released;
@@ -278,9 +281,10 @@ public sealed record VolumeCatalog
         ImmutableArray<VolumeHandle> after
     )
     {
-        int unchanged = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
-        VolumeHandle[] removed = Subtract(before.Skip(unchanged), after.Skip(unchanged));
-        VolumeHandle[] added = Subtract(after.Skip(unchanged), before.Skip(unchanged));
+        // Both arrays usually start with the same handles, which need no comparison.
+        int prefixLength = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
+        VolumeHandle[] removed = Subtract(before.Skip(prefixLength), after.Skip(prefixLength));
+        VolumeHandle[] added = Subtract(after.Skip(prefixLength), before.Skip(prefixLength));
 
         VolumeCatalog next = this;
         foreach (VolumeHandle handle in removed)
@@ -306,17 +310,22 @@ public sealed record VolumeCatalog
         ImmutableArray<VolumeHandle> remaining
     )
     {
-        HashSet<VolumeSession> sessions = [.. removed.Select(VolumeSession.Of)];
-        HashSet<string> exports = [.. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0)];
+        HashSet<VolumeSession> sessionsToRestore = [.. removed.Select(VolumeSession.Of)];
+        HashSet<string> exportsToRestore =
+        [
+            .. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0),
+        ];
 
         VolumeCatalog next = this;
+
+        // Each entry is restored only once, by the first handle that shares it. A tombstone has no session entry.
         foreach (VolumeHandle handle in remaining)
         {
-            bool restoresExport = exports.Remove(handle.ExportName);
+            bool restoresExport = exportsToRestore.Remove(handle.ExportName);
             bool restoresSession = false;
             if (!handle.Lapsed)
             {
-                restoresSession = sessions.Remove(VolumeSession.Of(handle));
+                restoresSession = sessionsToRestore.Remove(VolumeSession.Of(handle));
             }
 
             if (restoresExport || restoresSession)

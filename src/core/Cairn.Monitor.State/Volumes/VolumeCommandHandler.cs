@@ -44,9 +44,13 @@ internal static class VolumeCommandHandler
         });
     }
 
+    /// <summary>
+    /// Checks the parts of a command that do not depend on the catalog: its targets, client and names.
+    /// </summary>
     /// <returns>The validation error, or null.</returns>
     public static string? Validate(VolumeCommand command)
     {
+        // A heartbeat needs no target, and snapshots can be listed for only one volume at a time.
         int targets = command.Volumes.Count;
         int minTargets = command.Heartbeat is null ? 1 : 0;
         int maxTargets = command.Describe is { Snapshots: true } ? 1 : MaxTargets;
@@ -165,6 +169,8 @@ internal static class VolumeCommandHandler
                 continue;
             }
 
+            // A catalog that is already over the limit may still be changed, as long as it does not grow. The draft has
+            // the catalog from before the command.
             long bytesBefore = editor.Draft.Volumes.Pools[pool].Bytes;
             if (bytes > bytesBefore)
             {

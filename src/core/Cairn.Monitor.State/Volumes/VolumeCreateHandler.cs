@@ -16,6 +16,8 @@ internal static class VolumeCreateHandler
     /// <summary>
     /// Creates the command's first target. If the command has a second target, it is the parent of a clone.
     /// </summary>
+    /// <param name="id">The ID of the new volume, which is derived from the command's ID.</param>
+    /// <returns>The result message.</returns>
     public static string Create(CatalogEditor editor, VolumeCommand command, VolumeCreate create, string id)
     {
         long pool = command.Volumes[0].Pool;
@@ -36,22 +38,19 @@ internal static class VolumeCreateHandler
             );
         }
 
-        bool isClone = command.Volumes.Count == 2;
-        VolumeRecord record = isClone ? CreateCloneRecord(editor, command) : CreateEmptyRecord(create);
-        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(record.Size));
-        VolumeRefusedException.ThrowIf(VolumeNames.ValidateObjectSize(record.ObjectSize));
-        record.Id = id;
-        record.Name = name;
-        record.CreatedUnixMs = editor.Draft.StampUnixMs;
-        record.Size = VolumeNames.AlignSize(record.Size);
-
+        VolumeRecord record = CreateRecord(editor, command, create, id);
         CatalogVolume volume = new(pool, record);
-        if (catalog.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty)
+
+        // A volume that is being purged has left the catalog, but still has state in the map.
+        bool isIdInUse = catalog.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty;
+        if (isIdInUse)
         {
             throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the command ID has been used before");
         }
 
         editor.ClaimDirectory(pool);
+
+        // Updating the volume adds it to the catalog, and gives it its first version.
         volume = editor.Update(volume, static r => r.ValidFrom = r.Version);
         editor.Reply.Id = id;
         if (create.Import is not null)
@@ -125,31 +124,37 @@ internal static class VolumeCreateHandler
         VolumeTrashHandler.MoveToTrash(editor, existing, retentionMs: 0);
     }
 
+    /// <summary>Builds and validates the record of a new volume, which is either empty or a clone.</summary>
+    private static VolumeRecord CreateRecord(
+        CatalogEditor editor,
+        VolumeCommand command,
+        VolumeCreate create,
+        string id
+    )
+    {
+        bool isClone = command.Volumes.Count == 2;
+        VolumeRecord record = isClone ? CreateCloneRecord(editor, command) : CreateEmptyRecord(create);
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(record.Size));
+        VolumeRefusedException.ThrowIf(VolumeNames.ValidateObjectSize(record.ObjectSize));
+
+        record.Id = id;
+        record.Name = command.Volumes[0].Name;
+        record.CreatedUnixMs = editor.Draft.StampUnixMs;
+        record.Size = VolumeNames.AlignSize(record.Size);
+        return record;
+    }
+
     private static VolumeRecord CreateEmptyRecord(VolumeCreate create) =>
         new() { Size = create.Size, ObjectSize = create.ObjectSize == 0 ? DefaultObjectBytes : create.ObjectSize };
 
+    /// <summary>
+    /// Builds the record of a clone of the command's second target, with the sizes of the parent snapshot.
+    /// </summary>
     private static VolumeRecord CreateCloneRecord(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume parent;
-        ulong snapshot;
-        bool usesTemporarySnapshot = command.Provision is not null && command.Snapshot.Length == 0;
-        if (usesTemporarySnapshot)
-        {
-            parent = editor.Find(command.Volumes[1], VolumeAccess.Use, "clone this volume");
-            VolumeHandle handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
-            snapshot = handle.Snapshot;
-
-            // The handle is closed, and its snapshot is kept hidden for as long as the clone needs it.
-            parent = VolumeSnapshotHandler.MarkRemoved(parent, [snapshot]);
-            parent = editor.Put(parent with { Handles = parent.Handles.Remove(handle) });
-        }
-        else
-        {
-            parent = editor.Find(command.Volumes[1], VolumeAccess.Read, "clone this volume", orIfKept: true);
-            snapshot = editor.FindSnapshot(parent, command.Snapshot);
-        }
-
+        (CatalogVolume parent, ulong snapshot) = ClaimParentSnapshot(editor, command);
         editor.RequireReadable(parent, snapshot);
+
         int ancestorsOfClone = editor.GetAncestors(parent).All.Count + 1;
         if (ancestorsOfClone >= VolumeRecord.MaxAncestors)
         {
@@ -173,5 +178,29 @@ internal static class VolumeCreateHandler
                 Size = size,
             },
         };
+    }
+
+    /// <summary>
+    /// Finds the snapshot to clone. A provisioning command that names none clones the temporary snapshot of its handle.
+    /// That handle is closed, and its snapshot is kept hidden for as long as the clone needs it.
+    /// </summary>
+    private static (CatalogVolume Parent, ulong Snapshot) ClaimParentSnapshot(
+        CatalogEditor editor,
+        VolumeCommand command
+    )
+    {
+        VolumeTarget target = command.Volumes[1];
+        bool usesTemporarySnapshot = command.Provision is not null && command.Snapshot.Length == 0;
+        if (!usesTemporarySnapshot)
+        {
+            CatalogVolume volume = editor.Find(target, VolumeAccess.Read, "clone this volume", orIfKept: true);
+            return (volume, editor.FindSnapshot(volume, command.Snapshot));
+        }
+
+        CatalogVolume parent = editor.Find(target, VolumeAccess.Use, "clone this volume");
+        VolumeHandle handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
+        parent = VolumeSnapshotHandler.MarkRemoved(parent, [handle.Snapshot]);
+        parent = editor.Put(parent with { Handles = parent.Handles.Remove(handle) });
+        return (parent, handle.Snapshot);
     }
 }

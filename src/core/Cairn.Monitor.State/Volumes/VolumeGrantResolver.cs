@@ -11,10 +11,12 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal static partial class VolumeGrantResolver
 {
+    /// <summary>Adds the volume's ID to each grant in <paramref name="caps"/> that names a single volume.</summary>
     /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
     public static ChangeResult? Resolve(Draft draft, ref ClientCaps caps)
     {
-        if (draft.Map.VolumeFences is null)
+        bool isCatalogEnabled = draft.Map.VolumeFences is not null;
+        if (!isCatalogEnabled)
         {
             bool needsCatalog = CatalogProfile().IsMatch($"{caps.Mon},{caps.Osd}");
             if (needsCatalog)

@@ -15,9 +15,15 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     /// <summary>A reply takes no more volume records once they have reached this size.</summary>
     private const int MaxRecordBytes = 1 << 20;
 
+    /// <summary>
+    /// Checks each handle that a process reports, and returns a status for those that need its attention. A regular
+    /// heartbeat also records the load, keeps the process's handles alive, and lists those that it has forgotten.
+    /// </summary>
     public VolumeReply Answer(CatalogView view, VolumeCommand command, long nowMs)
     {
         VolumeSession session = new(view.Entity, command.Client.Id);
+
+        // A confirmation lists only some of the handles, so it says nothing about the others.
         bool isRegular = !command.Heartbeat.Confirm;
         VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
         Dictionary<VolumeKey, string> waitReasons = [];
@@ -25,6 +31,8 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
         {
             ReportedHandle handle = Resolve(view.Catalog, session, report);
+
+            // A handle that is valid and up to date has no status, and is left out of the reply.
             HandleStatus? status = CheckValidity(view, handle, command.Client.Host)
                 ?? CheckForUpdate(handle, isReplyFull: recordBytes >= MaxRecordBytes);
             if (status is not null)
@@ -71,6 +79,10 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         return new ReportedHandle(report, key, volume, pace, isRegistered);
     }
 
+    /// <summary>
+    /// Checks whether the client may keep using a handle. The status <c>Unknown</c> withholds the answer for now,
+    /// whereas <c>Invalid</c> is permanent.
+    /// </summary>
     /// <returns>
     /// The status of a handle that cannot be confirmed, or null if it is valid and its volume exists.
     /// </returns>
@@ -82,6 +94,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
+        // An unpublished host has lost the volume for good. Any other client may still be granted access.
         if (!handle.IsRegistered && IsDenied(view, handle))
         {
             return view.IsVolumeHost
@@ -102,6 +115,8 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
+        // The handle is valid, but the catalog does not list it, so the client must register it again. If the volume
+        // has moved, the client must first learn its new location.
         if (!handle.IsRegistered && !handle.HasMoved)
         {
             return new HandleStatus { Unregistered = true };
@@ -116,6 +131,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         && !view.Allows(VolumeAccess.Read, handle.Key.Pool, handle.Key.Id)
         && view.FindPublication(handle.Volume) is null;
 
+    /// <summary>Sends the volume's record to a client whose copy is outdated, or whose volume is being moved.</summary>
     /// <returns>The status that brings a valid handle up to date, or null if it is up to date.</returns>
     private static HandleStatus? CheckForUpdate(in ReportedHandle handle, bool isReplyFull)
     {

@@ -55,6 +55,11 @@ internal static class VolumeJobHandler
         Start(editor, command, volume, job);
     }
 
+    /// <summary>
+    /// Completes a job: sets the volume's final sizes, removes the job from its record, and closes the handle that ran
+    /// it. A writer that has flattened a clone in the background sends this command too, without a recorded job.
+    /// </summary>
+    /// <returns>The result message.</returns>
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
         VolumeFinishJob finish = command.FinishJob;
@@ -66,17 +71,10 @@ internal static class VolumeJobHandler
         );
         editor.RequireValidHandle(volume, snapshot: 0, finish.OpenedVersion, command.Client.Host);
 
-        // A writer that took over in the meantime may have changed what the job has already processed.
-        NamespaceState state = editor.GetLock(volume);
-        NamespaceWriter? writer = state.FindWriter(editor.Entity, command.Client.Id);
-        if (writer is null || writer.Since.Value != finish.LockEpoch)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.VolumeFenced,
-                $"volume '{editor.GetPath(volume)}' has been taken over by another process"
-            );
-        }
+        NamespaceState lockState = editor.GetLock(volume);
+        NamespaceWriter writer = RequireUninterruptedWriter(editor, command, volume);
 
+        // The job is null after a flatten in the background. Any other job that is recorded then stays unfinished.
         VolumeJob? job = FindJobToFinish(volume.Record, finish.Kind);
         SnapshotSet snapshots = editor.GetSnapshots(volume);
         volume = editor.Update(volume, record =>
@@ -88,7 +86,8 @@ internal static class VolumeJobHandler
             }
         });
 
-        // After a flatten, a missing object no longer means that the data is in the parent.
+        // Readers must fetch the new record: after a flatten, a missing object no longer means that the data is in the
+        // parent.
         editor.FenceReaders(volume);
         editor.Reply.Id = volume.Record.Id;
         if (job is not null)
@@ -97,9 +96,10 @@ internal static class VolumeJobHandler
         }
 
         // A handle that was opened for the job ends with it. A writer that flattened in the background keeps its lock.
-        if (volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h)))
+        bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
+        if (hasJobHandle)
         {
-            editor.SetLock(state with { Writers = state.Writers.Remove(writer) });
+            editor.SetLock(lockState with { Writers = lockState.Writers.Remove(writer) });
             editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
         }
 
@@ -140,7 +140,9 @@ internal static class VolumeJobHandler
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         VolumeUpdateHandler.RequireSizeHistoryCapacity(editor, volume);
 
-        if (begin.MirrorId.Length > 0)
+        // A secondary copy accepts a diff or a shrink only from the synchronization of its mirror.
+        bool isFromMirror = begin.MirrorId.Length > 0;
+        if (isFromMirror)
         {
             RequireStandby(editor, volume, begin.MirrorId);
         }
@@ -169,6 +171,28 @@ internal static class VolumeJobHandler
         }
     }
 
+    /// <summary>
+    /// Returns the caller's entry in the lock, which it must have held throughout its job. A writer that took over in
+    /// the meantime may have changed what the job has already processed.
+    /// </summary>
+    private static NamespaceWriter RequireUninterruptedWriter(
+        CatalogView view,
+        VolumeCommand command,
+        CatalogVolume volume
+    )
+    {
+        NamespaceWriter? writer = view.GetLock(volume).FindWriter(view.Entity, command.Client.Id);
+        if (writer is null || writer.Since.Value != command.FinishJob.LockEpoch)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeFenced,
+                $"volume '{view.GetPath(volume)}' has been taken over by another process"
+            );
+        }
+
+        return writer;
+    }
+
     /// <summary>In a full pool, the job would block while the volume is unavailable.</summary>
     private static void RequireQuota(CatalogEditor editor, CatalogVolume volume)
     {
@@ -189,6 +213,11 @@ internal static class VolumeJobHandler
         VolumeOpenHandler.Register(editor, command, volume, new VolumeHandle { Writable = true, RunsJob = true });
     }
 
+    /// <summary>
+    /// Prepares the restore of a snapshot: fills in the job's target and undo snapshots, invalidates the volume's
+    /// handles, and gives the volume the sizes that it had at the target.
+    /// </summary>
+    /// <returns>The stored volume.</returns>
     private static CatalogVolume BeginRestore(
         CatalogEditor editor,
         VolumeCommand command,
@@ -198,14 +227,15 @@ internal static class VolumeJobHandler
     {
         // After an interrupted job, the last consistent content is in that job's undo snapshot.
         VolumeRecord before = volume.Record;
-        job.UndoSnapshot = before.IsInconsistent ? before.Job.UndoSnapshot : 0;
+        bool hasInterruptedJob = before.IsInconsistent;
+        job.UndoSnapshot = hasInterruptedJob ? before.Job.UndoSnapshot : 0;
 
         // A restore that names no snapshot undoes the interrupted job.
         string label = command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}";
         job.Snapshot = editor.FindSnapshot(volume, label);
 
         volume = TakeOver(editor, command, volume, "restore");
-        if (!before.IsInconsistent)
+        if (!hasInterruptedJob)
         {
             volume = AddUndoSnapshot(editor, volume, job, VolumeDirectory.BeforeRestorePrefix);
         }
@@ -218,8 +248,10 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// The client compares the undo snapshot with the diff's base. Both are immutable, so the result remains valid.
+    /// Prepares the import of a diff: fills in the job, invalidates the volume's handles, and takes the undo snapshot.
+    /// The client compares that snapshot with the diff's base. Both are immutable, so the result remains valid.
     /// </summary>
+    /// <returns>The stored volume.</returns>
     private static CatalogVolume BeginDiffImport(
         CatalogEditor editor,
         VolumeCommand command,
@@ -255,6 +287,10 @@ internal static class VolumeJobHandler
         return editor.Resize(volume, size, previousSize);
     }
 
+    /// <summary>
+    /// Requires that the volume can be flattened, and returns it unchanged. A flatten does not change the content, so
+    /// readers may keep the volume open.
+    /// </summary>
     private static CatalogVolume BeginFlatten(CatalogEditor editor, CatalogVolume volume)
     {
         RequireSettled(editor, volume);
@@ -265,6 +301,8 @@ internal static class VolumeJobHandler
         [
             .. editor.GetUsers(volume).Where(h => h.RunsJob || VolumeLockHandler.IsOwner(state, h)),
         ];
+
+        // The client retries briefly on VolumeBusy, because the handle of a killed job expires within seconds.
         if (writers.Length > 0)
         {
             throw new VolumeRefusedException(
@@ -328,7 +366,11 @@ internal static class VolumeJobHandler
         SizeHistory.Set(record, snapshots, size, previousSize: 0, overlap: record.Parent?.Size ?? 0);
     }
 
-    /// <summary>Creates a diff's end snapshot, and removes the undo snapshot of a completed or undone import.</summary>
+    /// <summary>
+    /// Creates a diff's end snapshot, and removes the undo snapshot of a completed or undone import. The reply names
+    /// the end snapshot if there is one, and otherwise the undo snapshot.
+    /// </summary>
+    /// <returns>The stored volume.</returns>
     private static CatalogVolume CompleteSnapshots(CatalogEditor editor, CatalogVolume volume, VolumeJob job)
     {
         editor.Reply.Snapshot = job.UndoSnapshot;
@@ -339,6 +381,8 @@ internal static class VolumeJobHandler
             editor.Reply.Snapshot = endSnapshot;
         }
 
+        // The undo snapshot of a restore is kept for the user. That of an import is known by its name, and has served
+        // its purpose once the import is complete, or a restore has returned to it.
         string undoName = volume.GetSnapshot(job.UndoSnapshot).Name;
         bool isFromImport = undoName.StartsWith(BeforeImportPrefix, StringComparison.Ordinal);
         bool isCompletedOrUndone = job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot;

@@ -22,7 +22,8 @@ internal sealed class VolumeLoadTracker
     private readonly SortedDictionary<VolumeKey, TrackedVolume> _volumes = [];
 
     /// <summary>
-    /// Records a handle's I/O since its last report. The new rate replaces the handle's previous one.
+    /// Adds a handle's I/O since its last report to the volume's total, and replaces the handle's rate. A report
+    /// without a load means that the handle has no rate.
     /// </summary>
     public void Record(VolumeKey volume, VolumeSession session, ulong handle, VolumeLoad? load, long nowMs)
     {
@@ -32,6 +33,7 @@ internal sealed class VolumeLoadTracker
             _volumes.Add(volume, tracked);
         }
 
+        // This handle's previous rate is dropped, and so are the expired rates of all handles.
         tracked.Rates.RemoveAll(rate => rate.IsOf(session, handle) || rate.UntilMs < nowMs);
         if (load?.Reads is null || load.Writes is null)
         {
@@ -49,6 +51,7 @@ internal sealed class VolumeLoadTracker
         };
         tracked.Total.Add(sums);
 
+        // The sums cover the interval since the last report. The rate is valid until the next report is overdue.
         double intervalsPerSecond = MsPerSecond / Math.Max(load.IntervalMs, 1);
         ClientLoad perSecond = new ClientLoad().Add(sums, factor: intervalsPerSecond);
         long untilMs = nowMs + (long)Math.Min(load.IntervalMs, MaxIntervalMs) + GraceMs;

@@ -32,6 +32,7 @@ internal static class VolumeLockHandler
         return null;
     }
 
+    /// <summary>Checks that the catalog allows the caller to acquire the write lock of a namespace.</summary>
     /// <returns>
     /// The refusal, or null if the caller may write, or if the namespace is not a volume in the catalog.
     /// </returns>
@@ -48,6 +49,7 @@ internal static class VolumeLockHandler
             return ChangeResult.Invalid("cannot lock a volume without a handle; open the volume first");
         }
 
+        // The checks change nothing. They run in a transaction because it turns their exceptions into a result.
         ChangeResult result = CatalogEditor.Run(draft, command.Entity, editor =>
         {
             RequireCanAcquire(editor, key, command);
@@ -57,6 +59,7 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>Fences all writers of a volume or, if the command names a host, all handles of that host.</summary>
+    /// <returns>The result message.</returns>
     public static string BreakLock(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "break the lock of this volume");
@@ -68,6 +71,8 @@ internal static class VolumeLockHandler
 
         string path = editor.GetPath(volume);
         NamespaceState state = editor.GetLock(volume);
+
+        // Clients are refused if their server has exported another volume under this path. That record is dropped too.
         VolumeOpenHandler.ForgetExportName(editor, volume, path, static _ => true);
         if (state.Writers.IsEmpty)
         {
@@ -85,7 +90,7 @@ internal static class VolumeLockHandler
     /// </summary>
     public static void FenceUnpublished(CatalogEditor editor, CatalogVolume volume, string[] entities)
     {
-        ulong oldestRemaining = volume
+        ulong oldestVersionOfOtherHosts = volume
             .LiveHandles.Where(h => h.Snapshot == 0 && !entities.Contains(h.Entity))
             .Select(static h => h.OpenedVersion)
             .DefaultIfEmpty(ulong.MaxValue)
@@ -93,7 +98,7 @@ internal static class VolumeLockHandler
         foreach (string entity in entities)
         {
             // The handles of other hosts must stay valid, even if the list of fences is full.
-            ulong validFrom = Math.Min(oldestRemaining, GetValidFromAfterFence(volume, entity));
+            ulong validFrom = Math.Min(oldestVersionOfOtherHosts, GetValidFromAfterFence(volume, entity));
             volume = AddFence(editor, volume, entity, validFrom);
         }
 
@@ -104,6 +109,9 @@ internal static class VolumeLockHandler
     public static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
         handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
 
+    /// <summary>
+    /// Requires that the caller has a valid handle, is allowed to write, and may take the lock from its current owners.
+    /// </summary>
     private static void RequireCanAcquire(CatalogEditor editor, VolumeKey key, NamespaceAcquire command)
     {
         CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
@@ -112,11 +120,13 @@ internal static class VolumeLockHandler
         // The caller's access was checked before the command entered the log, and the volume may have been unpublished
         // since.
         Publication? publication = editor.FindPublication(volume);
-        if (editor.IsVolumeHost && publication is not { ReadOnly: false })
+        bool isPublishedForWriting = publication is { ReadOnly: false };
+        if (editor.IsVolumeHost && !isPublishedForWriting)
         {
             editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
         }
 
+        // Only its hosts may change the content of a published volume. A flatten job does not change it.
         bool isPublishedToOthers = publication is null && editor.GetPublications(volume).Any();
         if (isPublishedToOthers && !command.PreservesContent)
         {
@@ -126,6 +136,7 @@ internal static class VolumeLockHandler
             );
         }
 
+        // A lock that is held can normally be taken over, except by a flatten job or if it is a strict lock.
         bool isLocked = !editor.GetLock(volume).Writers.IsEmpty;
         if (!isLocked)
         {
@@ -191,33 +202,43 @@ internal static class VolumeLockHandler
         }
     }
 
-    /// <summary>Fences writers and drops handles, and makes the caller wait for their leases.</summary>
+    /// <summary>
+    /// Fences the selected writers and drops the selected handles. The reply counts the evicted handles, so that the
+    /// caller waits for their leases to expire.
+    /// </summary>
     private static void Evict(
         CatalogEditor editor,
         CatalogVolume volume,
-        Func<VolumeHandle, bool> handles,
-        Func<NamespaceWriter, bool> writers
+        Func<VolumeHandle, bool> isEvictedHandle,
+        Func<NamespaceWriter, bool> isEvictedWriter
     )
     {
-        NamespaceState state = editor.GetLock(volume);
-        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(handles);
+        NamespaceState lockBeforeFence = editor.GetLock(volume);
+        editor.Reply.Evicted = (uint)editor.GetUsers(volume).Count(isEvictedHandle);
         editor.CountBrokenLock(volume);
-        editor.FenceWriters(volume, writers);
+        editor.FenceWriters(volume, isEvictedWriter);
         editor.FenceReaders(volume);
-        DropFencedHandles(editor, volume, state, handles);
+        DropFencedHandles(editor, volume, lockBeforeFence, isEvictedHandle);
     }
 
+    /// <summary>
+    /// Invalidates the handles that a host or entity has on a volume, and takes the lock away from it.
+    /// </summary>
+    /// <returns>The result message.</returns>
     private static string FenceHost(CatalogEditor editor, CatalogVolume volume, string host)
     {
         editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "fence a host");
         string path = editor.GetPath(volume);
 
+        // A handle on a snapshot is affected only if it owns that (temporary) snapshot.
         bool IsToBeFenced(VolumeHandle handle)
         {
             bool isOnHost = handle.Client.Host == host || handle.Entity == host;
             return isOnHost && (handle.Snapshot == 0 || handle.OwnsSnapshot);
         }
 
+        // If the list of fences is full, making room invalidates the handles that any host opened before validFrom. The
+        // command is refused if that would affect a host that is not being fenced.
         ulong validFrom = GetValidFromAfterFence(volume, host);
         VolumeHandle[] bystanders = volume
             .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsToBeFenced(h))
@@ -268,18 +289,19 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>
-    /// Drops handles. If one owned the lock, adds a tombstone for <see cref="CatalogEditor.CountBrokenLock"/>.
+    /// Drops the selected handles. If one of them owned the lock, a tombstone records when the lock was broken, so that
+    /// later commands wait for that owner's lease too (see <see cref="CatalogEditor.CountBrokenLock"/>).
     /// </summary>
-    /// <param name="state">The lock before it was broken.</param>
+    /// <param name="lockBeforeFence">The lock before it was broken.</param>
     private static void DropFencedHandles(
         CatalogEditor editor,
         CatalogVolume volume,
-        NamespaceState state,
-        Func<VolumeHandle, bool> predicate
+        NamespaceState lockBeforeFence,
+        Func<VolumeHandle, bool> isFenced
     )
     {
-        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(h => predicate(h) && IsOwner(state, h));
-        volume = editor.DropHandles(volume, predicate, mayReconnect: true);
+        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(h => isFenced(h) && IsOwner(lockBeforeFence, h));
+        volume = editor.DropHandles(volume, isFenced, mayReconnect: true);
         if (owner is not null)
         {
             VolumeHandle tombstone = new(owner)

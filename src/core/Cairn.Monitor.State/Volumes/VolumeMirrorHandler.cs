@@ -9,7 +9,12 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal static class VolumeMirrorHandler
 {
+    /// <summary>
+    /// Replaces the mirror state of a volume, if that state still has the version that the caller has seen. The command
+    /// may create the volume first.
+    /// </summary>
     /// <param name="newVolumeId">The ID to use if the command creates the volume first.</param>
+    /// <returns>The result message.</returns>
     public static string SetMirror(CatalogEditor editor, VolumeCommand command, string newVolumeId)
     {
         VolumeMirrorState wanted = command.SetMirror.Mirror ?? new VolumeMirrorState();
@@ -37,6 +42,7 @@ internal static class VolumeMirrorHandler
             );
         }
 
+        // A secondary copy is read-only, so a volume that becomes one must lose its writers in the same step.
         bool wasWritable = create is null && !volume.Record.IsSecondary;
         bool becomesSecondary = wanted.Role > VolumeMirrorRole.Primary;
         if (wasWritable && becomesSecondary)

@@ -21,13 +21,17 @@ internal static class VolumeMoveHandler
     private const ulong RetentionMs = 60_000;
 
     /// <summary>
-    /// Opens or replaces the handle with which the mover throttles or pauses the clients of the source.
+    /// Opens or replaces the handle with which the mover throttles or pauses the clients of the source. The command's
+    /// targets are the source and the destination.
     /// </summary>
+    /// <returns>An empty result message.</returns>
     public static string Pace(CatalogEditor editor, VolumeCommand command)
     {
         VolumeMovePace requested = command.MovePace;
         VolumeTarget destination = command.Volumes[1];
         CatalogVolume source = FindSource(editor, command.Volumes[0], destination.Pool);
+
+        // Once the mover's own earlier handle has been dropped, any remaining pace belongs to another move.
         source = editor.DropHandles(source, h => VolumeOpenHandler.IsSame(editor, command, h));
         if (source.Pace is not null)
         {
@@ -38,9 +42,13 @@ internal static class VolumeMoveHandler
         }
 
         VolumeCommandHandler.RequireValidLimits(requested.OperationsPerSecond, requested.BytesPerSecond);
+
+        // Pausing stops all I/O, so it is refused if the move could not be committed afterward.
         if (requested.Paused)
         {
-            RequireMovable(editor, source, destination.Pool, h => !IsOwnCopySource(editor, command, h));
+            RequireMovable(editor, source, destination.Pool, isBlockingHandle: h =>
+                !IsOwnCopySource(editor, command, h)
+            );
             VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
             SuspendClients(editor, source);
         }
@@ -56,13 +64,18 @@ internal static class VolumeMoveHandler
         return "";
     }
 
-    /// <summary>Creates the copy as an import under a temporary name.</summary>
+    /// <summary>
+    /// Begins a move by creating the copy: an import under a temporary name that records which volume it will replace.
+    /// The command's targets are the destination and the source.
+    /// </summary>
+    /// <param name="id">The ID of the copy.</param>
+    /// <returns>The result message.</returns>
     public static string Begin(CatalogEditor editor, VolumeCommand command, string id)
     {
         long pool = command.Volumes[0].Pool;
         string name = command.Volumes[0].Name;
         CatalogVolume source = FindSource(editor, command.Volumes[1], pool);
-        RequireMovable(editor, source, pool, openSnapshots: static _ => false);
+        RequireMovable(editor, source, pool, isBlockingHandle: static _ => false);
         editor.RequireReadable(source, snapshot: 0);
         VolumeCreateHandler.RequireUnusedName(editor, pool, name);
 
@@ -77,23 +90,9 @@ internal static class VolumeMoveHandler
             RequireAccess(editor, source, pool, clients, advice: ", or use --force if they do not need it");
         }
 
-        VolumeTarget temporary = new() { Pool = pool, Name = $"moving-{source.Record.Id}" };
-        VolumeCreate create = new()
-        {
-            Size = source.Record.Size,
-            ObjectSize = source.Record.ObjectSize,
-            Import = new VolumeBeginJob(),
-        };
-        VolumeCommand import = new()
-        {
-            Volumes = { temporary },
-            Client = command.Client,
-            Handle = command.Handle,
-            Create = create,
-        };
-        VolumeCreateHandler.Create(editor, import, create, id);
+        CatalogVolume copy = CreateCopy(editor, command, source, pool, id);
 
-        CatalogVolume copy = editor.Catalog.Find(new VolumeKey(pool, id))!;
+        // The job records the volume to replace, together with the name that the copy will get at the commit.
         VolumeTarget replaced = new()
         {
             Pool = source.Pool,
@@ -125,6 +124,7 @@ internal static class VolumeMoveHandler
     /// <summary>
     /// Replaces the paused source by the copy, which takes over its record, snapshots, handles, lock and schedule.
     /// </summary>
+    /// <returns>The result message.</returns>
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         (CatalogVolume copy, CatalogVolume source) = FindMove(editor, command);
@@ -137,21 +137,19 @@ internal static class VolumeMoveHandler
 
         // Claiming the name has changed the source's record if the source had that name before an earlier move.
         source = editor.Catalog.Find(source.Key)!;
+
+        // The mover's handle ends here, and handles on snapshots cannot follow the volume.
         source = editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
-        ulong[] unusedCopies = [.. copy.Snapshots.Keys.Except(snapshots.Select(static s => s.Copy))];
-        editor.RemoveSnapshots(copy, unusedCopies);
-
-        // The handles keep the versions at which they were opened, so the version of the new pool must not be lower.
-        ulong version = Math.Max(editor.Catalog.Pools[source.Pool].Version, editor.Catalog.Pools[copy.Pool].Version);
-        editor.EditCatalog(catalog => catalog.WithPool(copy.Pool, p => p with { Version = version }));
-
+        RemoveUnmatchedSnapshots(editor, copy, snapshots);
+        RaisePoolVersion(editor, copy.Pool, source.Pool);
         CopyLock(editor, source, copy);
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
 
-        // The handles and the former locations now belong to the moved volume.
+        // The source goes to the trash without its handles and former locations, which belong to the moved volume.
         CatalogVolume remains = editor.Update(source with { Handles = [] }, static record => record.Former.Clear());
         VolumeTrashHandler.MoveToTrash(editor, remains, RetentionMs);
 
+        // The source's record replaces the copy's. It lists the old location, so that clients can follow the move.
         FormerVolume former = new()
         {
             Pool = source.Pool,
@@ -183,6 +181,34 @@ internal static class VolumeMoveHandler
         );
         editor.SetLock(state with { Writers = [.. suspended] });
         editor.FenceReaders(source);
+    }
+
+    /// <summary>Creates an empty volume with the geometry of the source, and begins an import into it.</summary>
+    private static CatalogVolume CreateCopy(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume source,
+        long pool,
+        string id
+    )
+    {
+        VolumeTarget temporary = new() { Pool = pool, Name = $"moving-{source.Record.Id}" };
+        VolumeCreate create = new()
+        {
+            Size = source.Record.Size,
+            ObjectSize = source.Record.ObjectSize,
+            Import = new VolumeBeginJob(),
+        };
+        VolumeCommand import = new()
+        {
+            Volumes = { temporary },
+            Client = command.Client,
+            Handle = command.Handle,
+            Create = create,
+        };
+        VolumeCreateHandler.Create(editor, import, create, id);
+
+        return editor.Catalog.Find(new VolumeKey(pool, id))!;
     }
 
     /// <summary>Creates a hidden snapshot of the copy that has the creation time of the original.</summary>
@@ -219,7 +245,8 @@ internal static class VolumeMoveHandler
     )
     {
         NamespaceWriter? writer = editor.GetLock(copy).FindWriter(editor.Entity, command.Client.Id);
-        if (writer is null || writer.Since.Value != command.MoveCommit.LockEpoch)
+        bool hasKeptLock = writer is not null && writer.Since.Value == command.MoveCommit.LockEpoch;
+        if (!hasKeptLock)
         {
             throw new VolumeRefusedException(
                 ErrorCode.VolumeFenced,
@@ -227,7 +254,7 @@ internal static class VolumeMoveHandler
             );
         }
 
-        RequireMovable(editor, source, copy.Pool, h => !IsOwnCopySource(editor, command, h));
+        RequireMovable(editor, source, copy.Pool, isBlockingHandle: h => !IsOwnCopySource(editor, command, h));
 
         bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && IsOwn(editor, command, h));
         bool hasAllSnapshots = snapshots.All(static s => s.Copy != 0);
@@ -240,6 +267,23 @@ internal static class VolumeMoveHandler
         }
     }
 
+    /// <summary>Removes the snapshots of the copy that no longer have an original in the source.</summary>
+    private static void RemoveUnmatchedSnapshots(CatalogEditor editor, CatalogVolume copy, SnapshotCopy[] matched)
+    {
+        ulong[] unmatched = [.. copy.Snapshots.Keys.Except(matched.Select(static s => s.Copy))];
+        editor.RemoveSnapshots(copy, unmatched);
+    }
+
+    /// <summary>
+    /// Raises the catalog version of the new pool to at least that of the old one, because the moved handles keep the
+    /// versions at which they were opened.
+    /// </summary>
+    private static void RaisePoolVersion(CatalogEditor editor, long newPool, long oldPool)
+    {
+        ulong version = Math.Max(editor.Catalog.Pools[oldPool].Version, editor.Catalog.Pools[newPool].Version);
+        editor.EditCatalog(catalog => catalog.WithPool(newPool, p => p with { Version = version }));
+    }
+
     private static void CopyLock(CatalogEditor editor, CatalogVolume source, CatalogVolume copy)
     {
         NamespaceState state = editor.GetLock(source);
@@ -249,7 +293,8 @@ internal static class VolumeMoveHandler
     }
 
     /// <summary>
-    /// Returns the source with the key of the copy, with the IDs of the copied snapshots, and without a parent.
+    /// Builds the volume as it is after the move: the source's record, handles and snapshot records under the key of
+    /// the copy. The copy has all of the data, so the result has no parent.
     /// </summary>
     private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, SnapshotCopy[] snapshots)
     {
@@ -261,6 +306,7 @@ internal static class VolumeMoveHandler
             record.Former.RemoveAt(1);
         }
 
+        // The snapshots have new IDs in the new pool, so the size history and the snapshot records are rebuilt.
         record.SizeHistory.Clear();
         VolumeState moved = new()
         {
@@ -339,14 +385,18 @@ internal static class VolumeMoveHandler
     private static bool IsOwnCopySource(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
         handle.OwnsSnapshot && IsOwn(view, command, handle);
 
-    /// <param name="openSnapshots">
+    /// <summary>
+    /// Requires that nothing prevents moving the volume to a pool: an unfinished job, clones, publications, a full
+    /// pool, an open snapshot, or a user that would lose access.
+    /// </summary>
+    /// <param name="isBlockingHandle">
     /// Selects the handles on snapshots that prevent the move, because they cannot follow it.
     /// </param>
     private static void RequireMovable(
         CatalogEditor editor,
         CatalogVolume source,
         long pool,
-        Func<VolumeHandle, bool> openSnapshots
+        Func<VolumeHandle, bool> isBlockingHandle
     )
     {
         string action = $"move volume '{editor.GetPath(source)}'";
@@ -366,7 +416,7 @@ internal static class VolumeMoveHandler
             );
         }
 
-        VolumeHandle[] snapshotReaders = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && openSnapshots(h))];
+        VolumeHandle[] snapshotReaders = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && isBlockingHandle(h))];
         if (snapshotReaders.Length > 0)
         {
             throw new VolumeRefusedException(
@@ -406,7 +456,10 @@ internal static class VolumeMoveHandler
         );
     }
 
-    /// <summary>Whether a client that can read or write the source could not do so in the destination pool.</summary>
+    /// <summary>
+    /// Whether a client that can read or write the source could not do so in the destination pool. A client needs both
+    /// its OSD and its monitor capabilities, so losing either counts.
+    /// </summary>
     private static bool LosesAccess(CatalogView view, string client, CatalogVolume source, long destination)
     {
         string from = view.GetPoolName(source.Pool);
@@ -417,17 +470,21 @@ internal static class VolumeMoveHandler
 
         bool Loses(VolumeAccess onMonitors, Access onOsds)
         {
-            if (!osd.Allows(onOsds, from, source.Key.Namespace.Name, ""))
+            bool hasOsdAccessNow = osd.Allows(onOsds, from, source.Key.Namespace.Name, "");
+            if (!hasOsdAccessNow)
             {
                 return false;
             }
 
-            if (!osd.Allows(onOsds, to, VolumeNamespace.Prefix, ""))
+            // The volume gets a new ID, so only the capabilities for all volumes of the destination pool count.
+            bool keepsOsdAccess = osd.Allows(onOsds, to, VolumeNamespace.Prefix, "");
+            if (!keepsOsdAccess)
             {
                 return true;
             }
 
-            return mon.GetVolumeAccess(from, source.Key.Id) >= onMonitors && mon.GetVolumeAccess(to, null) < onMonitors;
+            bool hasMonitorAccessNow = mon.GetVolumeAccess(from, source.Key.Id) >= onMonitors;
+            return hasMonitorAccessNow && mon.GetVolumeAccess(to, id: null) < onMonitors;
         }
 
         return Loses(VolumeAccess.Read, Access.Read) || Loses(VolumeAccess.Use, Access.Write);

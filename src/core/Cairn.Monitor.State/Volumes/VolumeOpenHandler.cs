@@ -23,6 +23,11 @@ internal static class VolumeOpenHandler
 
     private const int MaxHandlesPerVolume = 1000;
 
+    /// <summary>
+    /// Opens a handle on a volume or on one of its snapshots. If the command has the version at which the handle was
+    /// first opened, it registers an existing handle again that the monitors have dropped.
+    /// </summary>
+    /// <returns>An empty result message. The handle is described in the reply.</returns>
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
         VolumeOpen open = command.Open;
@@ -32,6 +37,8 @@ internal static class VolumeOpenHandler
             "open this volume",
             orIfPublished: command.Snapshot.Length == 0
         );
+
+        // Snapshot 0 stands for the current content.
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
         if (snapshot == 0 && volume.Pace is { Paused: true })
         {
@@ -63,12 +70,15 @@ internal static class VolumeOpenHandler
         }
 
         volume = DropReplacedHandles(editor, command, volume, snapshot);
+
+        // Only a server has an endpoint. Its handle will leave a tombstone if it expires.
         if (open.Endpoint.Length > 0)
         {
             RequireTombstoneCapacity(editor);
         }
 
-        Register(editor, command, volume, handle, isRegisteringAgain ? open.OpenedVersion : null);
+        ulong? openedVersion = isRegisteringAgain ? open.OpenedVersion : null;
+        Register(editor, command, volume, handle, openedVersion);
         return "";
     }
 
@@ -105,7 +115,10 @@ internal static class VolumeOpenHandler
         });
     }
 
-    /// <summary>Removes an export name from the handles of the volumes that had it before this one.</summary>
+    /// <summary>
+    /// Removes an export name from the selected handles of all volumes other than <paramref name="volume"/>, which has
+    /// that name now.
+    /// </summary>
     /// <returns>Whether any of the selected handles had it.</returns>
     public static bool ForgetExportName(
         CatalogEditor editor,
@@ -138,6 +151,7 @@ internal static class VolumeOpenHandler
 
     /// <summary>Completes a handle with the caller's identity, adds it to the volume, and fills in the reply.</summary>
     /// <param name="openedVersion">The version at which the handle was first opened, or null if it is new.</param>
+    /// <returns>The stored volume.</returns>
     public static CatalogVolume Register(
         CatalogEditor editor,
         VolumeCommand command,
@@ -148,7 +162,8 @@ internal static class VolumeOpenHandler
     {
         RequireHandleCapacity(editor, volume);
 
-        // Whatever this client writes is a user's data, which must not be taken for the remains of an interrupted mkfs.
+        // A writer that is not one of the volume's hosts ends the formatting state. What it writes is a user's data,
+        // which must not be taken for the remains of an interrupted mkfs.
         if (handle.Writable && volume.Record.Formatting && editor.FindPublication(volume) is null)
         {
             volume = editor.Update(volume, static r => r.Formatting = false);
@@ -191,12 +206,14 @@ internal static class VolumeOpenHandler
         VolumeOpen open = command.Open;
         bool IsPredecessor(VolumeHandle other) => other.Snapshot == snapshot && WasServedHere(editor, command, other);
 
+        // A new handle takes its export name from any other volume that an earlier server here exported under it.
         bool isNameReused = false;
         if (!open.HasOpenedVersion)
         {
             isNameReused = ForgetExportName(editor, volume, open.ExportName, h => WasServedHere(editor, command, h));
         }
 
+        // A resuming client continues with what it has cached, so it must get the same volume with the same content.
         if (open.Resuming)
         {
             if (isNameReused)

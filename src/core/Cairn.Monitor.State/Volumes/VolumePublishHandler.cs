@@ -15,6 +15,8 @@ internal static class VolumePublishHandler
 {
     private const int MaxHosts = 1000;
 
+    /// <summary>Gives a host access to a volume. Repeating a publication in the same mode is not an error.</summary>
+    /// <returns>The result message.</returns>
     public static string Publish(CatalogEditor editor, VolumeCommand command)
     {
         VolumePublish publish = command.Publish;
@@ -27,7 +29,8 @@ internal static class VolumePublishHandler
         Publication? existing = state.FindPublication(host);
         if (existing is not null)
         {
-            if (existing.ReadOnly != publish.ReadOnly || existing.Shared != publish.Shared)
+            bool isSameMode = existing.ReadOnly == publish.ReadOnly && existing.Shared == publish.Shared;
+            if (!isSameMode)
             {
                 throw new VolumeRefusedException(
                     ErrorCode.VolumeExists,
@@ -38,16 +41,7 @@ internal static class VolumePublishHandler
             return $"volume '{path}' is already published to {host}";
         }
 
-        RequireNoConflictingUse(editor, volume, publish);
-        editor.RequireConsistent(volume);
-        editor.RequireReadable(volume, snapshot: 0, isWrite: !publish.ReadOnly);
-        if (editor.GetPublications(volume).Count() >= MaxHosts)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.LimitExceeded,
-                $"volume '{path}' is already published to {MaxHosts} hosts"
-            );
-        }
+        RequireCanAddPublication(editor, volume, publish);
 
         Publication added = CreatePublication(editor, volume, publish);
         NamespaceState next = state with { Publications = state.Publications.Add(added) };
@@ -60,6 +54,8 @@ internal static class VolumePublishHandler
         }
 
         editor.SetLock(next);
+
+        // If the volume is a clone, the host also needs access to the snapshots that it reads from.
         UpdateCloneCounts(editor, added, change: +1);
         return $"published volume '{path}' to {host}";
     }
@@ -103,7 +99,9 @@ internal static class VolumePublishHandler
     public static string UnpublishAll(CatalogEditor editor, string entity)
     {
         NamespaceState[] published = FindPublishedNamespaces(editor, entity);
-        int count = published.Count(state => state.FindPublication(entity) is not null);
+        int volumeCount = published.Count(state => state.FindPublication(entity) is not null);
+
+        // Each volume in the catalog is unpublished as if by a command, which also fences the client.
         foreach (NamespaceState state in published)
         {
             CatalogVolume? volume = editor.Catalog.FindByNamespace(state.Id);
@@ -126,7 +124,7 @@ internal static class VolumePublishHandler
             editor.SetLock(state with { Publications = state.Publications.RemoveAll(p => p.Entity == entity) });
         }
 
-        return count > 0 ? $", and unpublished {count} volume(s) from it" : "";
+        return volumeCount > 0 ? $", and unpublished {volumeCount} volume(s) from it" : "";
     }
 
     public static string MarkFormatting(CatalogEditor editor, VolumeCommand command)
@@ -183,13 +181,31 @@ internal static class VolumePublishHandler
     }
 
     /// <summary>
+    /// Requires that the volume is usable in the requested mode, and can be published to another host.
+    /// </summary>
+    private static void RequireCanAddPublication(CatalogEditor editor, CatalogVolume volume, VolumePublish publish)
+    {
+        RequireNoConflictingUse(editor, volume, publish);
+        editor.RequireConsistent(volume);
+        editor.RequireReadable(volume, snapshot: 0, isWrite: !publish.ReadOnly);
+        if (editor.GetPublications(volume).Count() >= MaxHosts)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"volume '{editor.GetPath(volume)}' is already published to {MaxHosts} hosts"
+            );
+        }
+    }
+
+    /// <summary>
     /// Requires that the volume is published to several hosts only if all of them share it, and that only those hosts
     /// are writing to it.
     /// </summary>
     private static void RequireNoConflictingUse(CatalogView view, CatalogVolume volume, VolumePublish publish)
     {
         string path = view.GetPath(volume);
-        if (view.GetPublications(volume).Any(other => !other.Shared || !publish.Shared))
+        bool conflictsWithPublication = view.GetPublications(volume).Any(other => !other.Shared || !publish.Shared);
+        if (conflictsWithPublication)
         {
             throw new VolumeRefusedException(
                 ErrorCode.VolumeInUse,
@@ -198,6 +214,8 @@ internal static class VolumePublishHandler
         }
 
         NamespaceState state = view.GetLock(volume);
+
+        // No process may be writing to the volume, unless the volume is published to its host.
         VolumeHandle[] writers = view.GetUsers(volume)
             .Where(h => VolumeLockHandler.IsOwner(state, h) && state.FindPublication(h.Entity) is null)
             .ToArray();
@@ -211,7 +229,8 @@ internal static class VolumePublishHandler
     }
 
     /// <summary>
-    /// The publication of a clone also lists the snapshots of the ancestors that the clone reads from.
+    /// Builds the publication of a volume. For a clone, it also lists the snapshots of the ancestors that the clone
+    /// reads from.
     /// </summary>
     private static Publication CreatePublication(CatalogView view, CatalogVolume volume, VolumePublish publish)
     {
@@ -222,6 +241,7 @@ internal static class VolumePublishHandler
             Shared = publish.Shared,
         };
 
+        // Each child's parent link names the snapshot that it reads, so the loop walks up the chain in pairs.
         VolumeAncestry ancestry = view.GetAncestors(volume);
         CatalogVolume child = volume;
         foreach (CatalogVolume parent in ancestry.All.Take(ancestry.Needed))
@@ -244,31 +264,33 @@ internal static class VolumePublishHandler
     /// Updates a host's access to the snapshots that a published clone depends on. A snapshot has one entry for each
     /// host, which counts the clones that are published there.
     /// </summary>
+    /// <param name="change">+1 if the clone has been published, or -1 if it has been unpublished.</param>
     private static void UpdateCloneCounts(CatalogEditor editor, Publication clone, int change)
     {
         foreach (PublishedAncestor ancestor in clone.Ancestors)
         {
             NamespaceId id = new(ancestor.Pool, ancestor.Name);
             NamespaceState state = editor.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
-            Publication? old = state.FindPublication(clone.Entity, ancestor.Snapshot);
-            uint clones = (uint)Math.Max(0, (old?.Clones ?? 0) + change);
+            Publication? oldEntry = state.FindPublication(clone.Entity, ancestor.Snapshot);
+            uint cloneCount = (uint)Math.Max(0, (oldEntry?.Clones ?? 0) + change);
 
             // The ancestor may have been purged after the clone was flattened, and then has no entry to remove.
-            if (old is null && clones == 0)
+            if (oldEntry is null && cloneCount == 0)
             {
                 continue;
             }
 
-            var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, old));
-            if (clones > 0)
+            // The entry is replaced by one with the new count, or dropped if no published clone needs the snapshot.
+            var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, oldEntry));
+            if (cloneCount > 0)
             {
-                Publication counted = new()
+                Publication newEntry = new()
                 {
                     Entity = clone.Entity,
                     Snapshot = ancestor.Snapshot,
-                    Clones = clones,
+                    Clones = cloneCount,
                 };
-                publications = publications.Add(counted);
+                publications = publications.Add(newEntry);
             }
 
             editor.SetLock(state with { Publications = publications });

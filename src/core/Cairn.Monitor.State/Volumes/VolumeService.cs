@@ -62,7 +62,8 @@ public sealed class VolumeService
     }
 
     /// <summary>
-    /// Adds the descriptions of its volumes to the result of a command. The log's result cache does not store them.
+    /// Returns the result of a command with the descriptions of its volumes added, as far as the caller may read them.
+    /// The log's result cache does not store descriptions.
     /// </summary>
     public static CommandResult Complete(MonitorState state, string entity, VolumeCommand command, CommandResult result)
     {
@@ -72,10 +73,13 @@ public sealed class VolumeService
             return result;
         }
 
+        // A group snapshot is about all targets. Any other command is about the one volume that its reply names.
         bool isSnapshotCommit = command.SnapshotCommit is not null;
         IEnumerable<VolumeKey> keys = isSnapshotCommit
             ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct()
             : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
+
+        // Of the snapshots, only the one that the reply names is described.
         Func<SnapshotRecord, bool>? includeSnapshot = reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot;
 
         CatalogView view = new(state.Map!, state.Volumes, entity);
@@ -94,8 +98,8 @@ public sealed class VolumeService
             VolumeDescription description = view.Describe(volume, includeSnapshot);
             if (isSnapshotCommit)
             {
-                // The command has checked that the records alone fit into a reply, so only a replayed command ID can
-                // reach the limit.
+                // The command has checked that the records alone fit into a reply, so the larger parts are left out.
+                // Only a replayed command ID can reach the limit.
                 description.Ancestors.Clear();
                 description.Handles.Clear();
             }
@@ -235,7 +239,8 @@ public sealed class VolumeService
         snapshot.Name.Length > 0 && (list.SnapshotName.Length == 0 || snapshot.Name == list.SnapshotName);
 
     /// <summary>
-    /// Describes the volumes that the OSDs are purging. They have left the catalog, and are only in the map.
+    /// Describes the volumes of a pool that the OSDs are purging, as far as the caller may read them. They have left
+    /// the catalog, so only the ID, name and removal time in the map are known.
     /// </summary>
     private static IEnumerable<VolumeDescription> DescribePurging(CatalogView view, long pool)
     {
@@ -271,6 +276,8 @@ public sealed class VolumeService
     private VolumeReply List(CatalogView view, long poolId, VolumeList list)
     {
         PoolCatalog pool = view.GetPool(poolId);
+
+        // A grant for a single volume is enough to list that volume. Without any, Require throws the refusal.
         if (!view.HasAnyAccess(poolId))
         {
             view.Require(VolumeAccess.Read, poolId, id: null, "list volumes");
@@ -298,6 +305,7 @@ public sealed class VolumeService
             }
         }
 
+        // The volumes that are being purged are no longer in the catalog, and are all listed on the first page.
         bool isFirstPage = list.AfterId.Length == 0;
         if (list.Trash && isFirstPage)
         {

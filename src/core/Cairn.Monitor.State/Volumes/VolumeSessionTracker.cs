@@ -120,6 +120,10 @@ internal sealed class VolumeSessionTracker
         }
     }
 
+    /// <summary>
+    /// Returns the processes that have been silent for too long. A process that runs a job times out sooner, but loses
+    /// only its job handles until the full session timeout has passed.
+    /// </summary>
     private List<HandlesExpired> FindExpired(VolumeCatalog catalog, long nowMs)
     {
         List<HandlesExpired> expiries = [];
@@ -128,6 +132,8 @@ internal sealed class VolumeSessionTracker
         {
             long silentMs = nowMs - _sessions[session].SeenMs;
             long timeoutMs = _jobs.Contains(session) ? VolumeService.JobTimeoutMs : VolumeService.SessionTimeoutMs;
+
+            // The sessions that exceed their entity's share of this tick expire in a later one.
             int alreadyExpiring = expiringVolumesByEntity.GetValueOrDefault(session.Entity);
             if (silentMs <= timeoutMs || alreadyExpiring >= MaxExpiriesPerTick)
             {

@@ -28,6 +28,7 @@ internal static class VolumeSnapshotHandler
     /// <summary>
     /// Creates one temporary snapshot of all targets, and opens a handle that owns it on each of them.
     /// </summary>
+    /// <returns>An empty result message.</returns>
     public static string Create(CatalogEditor editor, VolumeCommand command)
     {
         VolumeSnapshotCreate create = command.SnapshotCreate;
@@ -37,6 +38,8 @@ internal static class VolumeSnapshotHandler
         {
             editor.RequireConsistent(volume);
             editor.RequireSnapshotName(volume, create.Name);
+
+            // A read-only snapshot exists only to be read. For a damaged volume, this check reports the damage.
             if (create.ReadOnly || volume.Record.Damage.Length > 0)
             {
                 editor.RequireReadable(volume, snapshot: 0);
@@ -58,10 +61,13 @@ internal static class VolumeSnapshotHandler
     }
 
     /// <summary>Makes the temporary snapshot permanent, and closes the handles that own it.</summary>
+    /// <returns>The result message.</returns>
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         string name = command.SnapshotCommit.Name;
         CatalogVolume[] volumes = FindAll(editor, command, name, VolumeAccess.Use);
+
+        // The reply will include the record of each volume, so they must fit into it with room to spare.
         long recordBytes = volumes.Sum(static v => (long)v.Record.CalculateSize());
         if (recordBytes > VolumeService.MaxReplyBytes / 2)
         {
@@ -75,7 +81,8 @@ internal static class VolumeSnapshotHandler
         {
             VolumeHandle handle = FindOwningHandle(editor, command, volume);
 
-            // An unfinished import will give this name to its end snapshot.
+            // An unfinished import will give this name to its end snapshot, so RequireConsistent refuses the command
+            // with a description of that import.
             bool isNameReserved = name.Length > 0 && volume.Record.Job?.NewSnapshot == name;
             if (isNameReserved)
             {
@@ -107,12 +114,14 @@ internal static class VolumeSnapshotHandler
     /// <summary>
     /// Removes snapshots. A deferred removal only hides them, and so is allowed even if they have clones.
     /// </summary>
+    /// <returns>The result message.</returns>
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
         VolumeTarget target = command.Volumes[0];
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
 
+        // A backup service may remove its own snapshots with read access. Any other removal needs a manager.
         bool isPlainRemoval = !command.Force && !isDeferred && labels.Count > 0;
         bool isBackup = isPlainRemoval && labels.All(label => editor.IsBackupSnapshot(target, label));
         VolumeAccess needed = isBackup ? VolumeAccess.Read : VolumeAccess.Manage;
@@ -128,18 +137,7 @@ internal static class VolumeSnapshotHandler
         SortedSet<ulong> ids = [.. labels.Select(label => editor.FindSnapshot(volume, label))];
         foreach (ulong id in ids)
         {
-            string action = $"remove snapshot '{editor.GetPath(volume, id)}'";
-            if (volume.IsUsedByJob(id))
-            {
-                editor.RequireConsistent(volume);
-            }
-
-            if (!isDeferred)
-            {
-                editor.RequireNoClones([new VolumeSnapshotKey(volume.Key, id)], action);
-            }
-
-            editor.RequireClosed(volume, h => h.Snapshot == id, command.Force, action);
+            RequireRemovable(editor, command, volume, id);
         }
 
         volume = editor.DropHandles(volume, h => ids.Contains(h.Snapshot));
@@ -188,6 +186,7 @@ internal static class VolumeSnapshotHandler
     }
 
     /// <summary>Sets the snapshot schedule of a volume, or stops it if the command has no rules.</summary>
+    /// <returns>The result message.</returns>
     public static string Schedule(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Manage, "change snapshot schedules");
@@ -220,6 +219,7 @@ internal static class VolumeSnapshotHandler
 
         editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.SetItem(id, schedule) });
 
+        // The reply reports how many of the existing snapshots the next run will remove.
         ImmutableArray<ulong> expiring = PredictExpired(editor, schedule, editor.GetSnapshots(volume));
         editor.Reply.Expired = (uint)expiring.Count(snapshot => CanExpire(editor, volume, snapshot));
         return $"set the snapshot schedule of volume '{editor.GetPath(volume)}' to {string.Join(' ', rules)}";
@@ -242,6 +242,8 @@ internal static class VolumeSnapshotHandler
         }
 
         ulong newBase = editor.FindSnapshot(volume, command.Snapshot);
+
+        // The bases are ordered by snapshot ID, oldest first. Any that exceed the limit with the new one are released.
         SnapshotRecord[] otherBases =
         [
             .. volume.Snapshots.Values.Where(s => marker.IsMarked(s) && s.Snapshot != newBase),
@@ -290,6 +292,27 @@ internal static class VolumeSnapshotHandler
 
         editor.Put(volume);
         editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.Remove(id) });
+    }
+
+    /// <summary>
+    /// Requires that no job, clone or handle needs a snapshot. A deferred removal ignores the clones, and a forced one
+    /// counts the handles as evicted instead.
+    /// </summary>
+    private static void RequireRemovable(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, ulong id)
+    {
+        bool isDeferred = command.SnapshotRemoveDeferred is not null;
+        string action = $"remove snapshot '{editor.GetPath(volume, id)}'";
+        if (volume.IsUsedByJob(id))
+        {
+            editor.RequireConsistent(volume);
+        }
+
+        if (!isDeferred)
+        {
+            editor.RequireNoClones([new VolumeSnapshotKey(volume.Key, id)], action);
+        }
+
+        editor.RequireClosed(volume, h => h.Snapshot == id, command.Force, action);
     }
 
     /// <summary>

@@ -29,6 +29,7 @@ internal static class VolumeTrashHandler
     /// <summary>
     /// Moves a volume to the trash. A deferred removal keeps it there for as long as it has named snapshots or clones.
     /// </summary>
+    /// <returns>The result message.</returns>
     public static string Remove(CatalogEditor editor, VolumeCommand command)
     {
         bool isDeferred = command.RemoveDeferred is not null;
@@ -48,6 +49,7 @@ internal static class VolumeTrashHandler
         volume = MoveToTrash(editor, volume, retentionMs);
         if (isDeferred)
         {
+            // The retention period starts only when no snapshot needs the volume, which may be the case at once.
             CatalogVolume kept = editor.Update(volume, record =>
             {
                 record.Trash.PurgeAtMs = NeverMs;
@@ -79,6 +81,7 @@ internal static class VolumeTrashHandler
     /// <summary>
     /// Starts the retention period of a volume that was kept for its snapshots, if none has a name or a clone.
     /// </summary>
+    /// <returns>The volume as it is now stored.</returns>
     public static CatalogVolume ReleaseIfUnneeded(CatalogEditor editor, CatalogVolume volume)
     {
         if (!volume.Record.IsKeptForSnapshots)
@@ -86,7 +89,9 @@ internal static class VolumeTrashHandler
             return volume;
         }
 
-        if (volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed))
+        // A snapshot that is marked as removed exists only because it still has clones.
+        bool hasNeededSnapshot = volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed);
+        if (hasNeededSnapshot)
         {
             return volume;
         }
@@ -104,7 +109,8 @@ internal static class VolumeTrashHandler
         return editor.Update(volume, record => record.Trash = expiring);
     }
 
-    /// <summary>Restores a volume from the trash.</summary>
+    /// <summary>Restores a volume from the trash, under its old name or a new one.</summary>
+    /// <returns>The result message.</returns>
     public static string Undelete(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = FindInTrash(
@@ -143,7 +149,8 @@ internal static class VolumeTrashHandler
             record.Trash = null;
         });
 
-        // The new epoch reveals a later monitor rollback, after which the volume would be purged.
+        // The fence is added for the new epoch that it creates. That epoch reveals a later monitor rollback, after
+        // which the volume would be purged.
         editor.FenceReaders(volume);
         editor.Reply.Id = volume.Record.Id;
         return $"restored volume '{editor.GetPath(volume)}' from the trash";
@@ -176,12 +183,15 @@ internal static class VolumeTrashHandler
     {
         foreach ((long id, PoolCatalog pool) in draft.Volumes.Pools)
         {
-            if (!pool.IsLoaded || pool.Trash.IsEmpty || pool.Trash.Min.PurgeAtMs > draft.ClockMs)
+            // The trash is sorted by purge time, so its first entry shows whether any has expired.
+            bool hasExpiredEntry = !pool.Trash.IsEmpty && pool.Trash.Min.PurgeAtMs <= draft.ClockMs;
+            if (!pool.IsLoaded || !hasExpiredEntry)
             {
                 continue;
             }
 
-            int purging = draft.Map.Namespaces.Values.Count(n =>
+            // Each volume that is being purged takes room in the map, so their number is limited.
+            int purgingCount = draft.Map.Namespaces.Values.Count(n =>
                 n.Id.Pool == id && n.Removal is { IsBeingDeleted: true }
             );
             CatalogView view = new(draft.Map, draft.Volumes);
@@ -189,7 +199,7 @@ internal static class VolumeTrashHandler
                 .Trash.TakeWhile(entry => entry.PurgeAtMs <= draft.ClockMs)
                 .Select(entry => pool.Volumes[entry.Id])
                 .Where(volume => !MayHaveClones(view, volume));
-            foreach (CatalogVolume volume in purgeable.Take(MaxPurging - purging))
+            foreach (CatalogVolume volume in purgeable.Take(MaxPurging - purgingCount))
             {
                 StartPurging(draft, volume);
             }
@@ -245,12 +255,17 @@ internal static class VolumeTrashHandler
         draft.Volumes = draft.Volumes.Without(volume.Key);
     }
 
+    /// <summary>
+    /// Requires that no clone in another pool depends on this one. Unless the removal is forced, also requires that no
+    /// volume is in use, and that the caller has confirmed the loss of the volumes.
+    /// </summary>
     private static void RequireRemovablePool(CatalogEditor editor, Pool pool, PoolRemove command)
     {
         string action = $"remove pool '{pool.Name}'";
         bool isCatalogEnabled = editor.Map.VolumeFences is not null;
         if (isCatalogEnabled)
         {
+            // The checks below rely on knowing all volumes of the pool, and all of their handles.
             if (!command.Force)
             {
                 editor.RequireLoaded(pool.Id);
@@ -265,6 +280,23 @@ internal static class VolumeTrashHandler
             return;
         }
 
+        RequireNoVolumesInUse(editor, pool, action);
+
+        PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
+        if (!catalog.Volumes.IsEmpty && !command.Confirm)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConfirmationRequired,
+                $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), "
+                    + $"plus {catalog.Trash.Count} in the trash; "
+                    + "use --yes-i-really-mean-it to delete them and all other objects permanently"
+            );
+        }
+    }
+
+    /// <summary>Requires that no volume of a pool is open or published.</summary>
+    private static void RequireNoVolumesInUse(CatalogEditor editor, Pool pool, string action)
+    {
         // After a monitor recovery, there may be writers but no catalog yet, so the map is searched too.
         PoolCatalog catalog = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
         string? open = ListVolumesInUse(editor, catalog)
@@ -275,16 +307,6 @@ internal static class VolumeTrashHandler
                 ErrorCode.VolumeInUse,
                 $"cannot {action}: volumes are open: {open}; close them, "
                     + "or use --force to delete them and all other data in the pool"
-            );
-        }
-
-        if (!catalog.Volumes.IsEmpty && !command.Confirm)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.ConfirmationRequired,
-                $"pool '{pool.Name}' contains {catalog.Names.Count} volume(s), "
-                    + $"plus {catalog.Trash.Count} in the trash; "
-                    + "use --yes-i-really-mean-it to delete them and all other objects permanently"
             );
         }
     }
@@ -351,6 +373,10 @@ internal static class VolumeTrashHandler
         return mayHaveUnknownClones || snapshots.All.Any(s => view.GetClones(volume.Key, s.Id).Any());
     }
 
+    /// <summary>
+    /// Finds the one volume in the trash that a target refers to, and requires that the caller has the needed access to
+    /// the pool.
+    /// </summary>
     private static CatalogVolume FindInTrash(
         CatalogEditor editor,
         VolumeTarget target,
@@ -362,7 +388,8 @@ internal static class VolumeTrashHandler
         editor.Require(needed, target.Pool, id: null, action);
         string wanted = target.Id.Length > 0 ? target.Id : target.Name;
 
-        // A name may look like an ID. If it is another volume's, preferring either could purge the wrong one.
+        // A target's name may also be an ID. If it is one volume's name and another's ID, both match and the command is
+        // refused, because preferring either could purge the wrong one.
         bool Matches(CatalogVolume volume) =>
             volume.Record.Id == wanted || (target.Id.Length == 0 && volume.Record.Name == wanted);
 

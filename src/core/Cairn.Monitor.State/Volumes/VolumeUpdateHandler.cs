@@ -14,8 +14,11 @@ internal static class VolumeUpdateHandler
 
     private const int MaxLabels = 32;
 
+    /// <summary>Applies whichever of a new name, size, limits, lock mode and labels the update specifies.</summary>
+    /// <returns>The result message.</returns>
     public static string Update(CatalogEditor editor, VolumeTarget target, VolumeUpdate update)
     {
+        // The limits and the lock mode can be changed only by a manager, and everything else by any user.
         bool setsPolicy = update.HasOperationsPerSecond || update.HasBytesPerSecond || update.HasStrictLock;
         CatalogVolume volume = setsPolicy
             ? editor.Find(target, VolumeAccess.Manage, "change the limits or the lock mode of a volume")
@@ -36,6 +39,7 @@ internal static class VolumeUpdateHandler
         }
         else if (update.HasSizeIncrement)
         {
+            // The increment is capped so that the sum cannot overflow. Grow refuses a size that is too large.
             ulong increment = Math.Min(update.SizeIncrement, VolumeNames.MaxSize);
             volume = Grow(editor, volume, volume.Record.Size + increment);
         }
@@ -58,6 +62,7 @@ internal static class VolumeUpdateHandler
         }
     }
 
+    /// <summary>Increases the size of a volume, and returns the stored volume. A smaller size is refused.</summary>
     private static CatalogVolume Grow(CatalogEditor editor, CatalogVolume volume, ulong requestedSize)
     {
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(requestedSize));
@@ -107,6 +112,7 @@ internal static class VolumeUpdateHandler
         SetLabels(record, update.Labels);
     }
 
+    /// <summary>Merges changes into the labels of a record, which stay sorted by name.</summary>
     /// <param name="changes">
     /// The labels to set. The last one of each name counts, and an empty value removes the label.
     /// </param>
