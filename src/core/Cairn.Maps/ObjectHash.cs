@@ -29,6 +29,7 @@ public static class ObjectHash
     /// </summary>
     public static uint Compute(string nspace, string name)
     {
+        // Short names are encoded on the stack, and long ones in a pooled buffer.
         int maxBytes = Encoding.UTF8.GetMaxByteCount(nspace.Length + name.Length + 1);
         byte[]? rented = maxBytes > MaxStackBytes ? ArrayPool<byte>.Shared.Rent(maxBytes) : null;
         Span<byte> bytes = rented is null ? stackalloc byte[MaxStackBytes] : rented;
@@ -66,13 +67,15 @@ public static class ObjectHash
         return Rjenkins(bytes);
     }
 
-    /// <summary>Computes the raw string hash.</summary>
+    /// <summary>Computes Bob Jenkins's 1996 string hash, whose state is the three words a, b and c.</summary>
     public static uint Rjenkins(ReadOnlySpan<byte> key)
     {
         uint a = GoldenRatio;
         uint b = GoldenRatio;
         uint c = 0;
         uint totalLength = (uint)key.Length;
+
+        // Each full block adds one little-endian word to each part of the state.
         while (key.Length >= BlockBytes)
         {
             a += BinaryPrimitives.ReadUInt32LittleEndian(key);
@@ -82,6 +85,7 @@ public static class ObjectHash
             key = key[BlockBytes..];
         }
 
+        // The remaining bytes form a partial block: bytes 0 to 3 go into a, 4 to 7 into b, and the rest into c.
         c += totalLength;
         for (int i = key.Length - 1; i >= 0; i--)
         {

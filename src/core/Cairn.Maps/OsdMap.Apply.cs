@@ -43,6 +43,7 @@ public sealed partial record OsdMap
         return pending is null ? map : map.Apply(pending, verifyCrc: true);
     }
 
+    /// <summary>Checks that an incremental directly follows this map, and returns the map that it produces.</summary>
     private OsdMap Apply(OsdMapIncremental incremental, bool verifyCrc)
     {
         if (incremental.Fsid != Fsid)
@@ -63,7 +64,7 @@ public sealed partial record OsdMap
             throw new DivergentMapException($"incremental {incremental.Epoch} is not based on the local map {Version}");
         }
 
-        OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, Apply);
+        OsdMap next = MapFormatException.DecodeOrThrow("OSDMap incremental", incremental.Wire, ApplyDelta);
         if (verifyCrc)
         {
             VerifyCrc(next, incremental);
@@ -94,7 +95,8 @@ public sealed partial record OsdMap
         }
     }
 
-    private OsdMap Apply(Wire.OsdMapDelta delta) =>
+    /// <summary>Returns this map with the delta's changes. A field that the delta omits keeps its value.</summary>
+    private OsdMap ApplyDelta(Wire.OsdMapDelta delta) =>
         this with
         {
             Epoch = new Epoch(delta.Epoch),
@@ -181,6 +183,9 @@ public sealed partial record OsdMap
         return ErasureProfiles.RemoveRange(delta.RemovedErasureProfiles).SetItems(changed);
     }
 
+    /// <summary>
+    /// Returns the OSD states, indexed by ID, after the delta has resized the array and removed or changed OSDs.
+    /// </summary>
     private ImmutableArray<OsdState?> ApplyOsdChanges(Wire.OsdMapDelta delta)
     {
         if (delta.Osds.Count == 0 && delta.RemovedOsds.Count == 0 && !delta.HasMaxOsd)

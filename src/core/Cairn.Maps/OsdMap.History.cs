@@ -67,7 +67,8 @@ public sealed partial record OsdMap
     public OsdMap AsSuccessorOf(OsdMap previous)
     {
         IdRangeSet removed = RemovedPools;
-        if (previous.Parent == 0)
+        bool previousListsRemovedPools = previous.Parent != 0;
+        if (!previousListsRemovedPools)
         {
             // This is the first map to list removed pools explicitly. Older maps only omit them.
             for (long id = 1; id <= previous.MaxPoolId; id++)

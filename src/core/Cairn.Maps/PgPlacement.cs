@@ -115,6 +115,7 @@ public static class PgPlacement
     /// <returns>The new length of the set, including holes.</returns>
     public static int RemoveUnavailableOsds(this OsdMap map, Pool pool, Span<int> set, int count, bool mustBeUp)
     {
+        // The set is compacted as it is read. This is the number of positions that have been written.
         int kept = 0;
         for (int i = 0; i < count; i++)
         {
@@ -161,6 +162,7 @@ public static class PgPlacement
         {
             foreach ((OsdId from, OsdId to) in items)
             {
+                // A pair is ignored if its source is not in the set, or if its target is out or already a member.
                 Span<int> members = set[..count];
                 int position = members.IndexOf(from.Value);
                 if (position >= 0 && !map.IsOut(to) && !members.Contains(to.Value))

@@ -146,16 +146,19 @@ public sealed class PoolMapping
             return new PoolMapping(this, next);
         }
 
+        // A change of the CRUSH settings, or a higher weight, can move any PG.
         if (!HasSameCrushSettings(next, pool) || !TryFindLoweredWeights(next, out HashSet<int> lowered))
         {
             return Compute(next, Pool.Id);
         }
 
+        // If no weight has changed, the CRUSH results are still valid, and only the up sets are derived again.
         if (lowered.Count == 0)
         {
             return new PoolMapping(next, pool, _crush, _crushCounts);
         }
 
+        // A lower weight can move only the PGs that were mapped to that OSD.
         return RerunCrush(next, pool, FindAffectedPgs(lowered));
     }
 
@@ -190,6 +193,7 @@ public sealed class PoolMapping
         var resultCounts = new int[inputs.Length];
         next.Crush.Mapper.MapMany(pool.CrushRule, inputs, pool.Size, results, resultCounts, next.Weights, pool.Id);
 
+        // The arrays are shared with earlier epochs, so the new results go into copies. Each PG has pool.Size slots.
         int[] crush = [.. _crush];
         int[] counts = [.. _crushCounts];
         for (int i = 0; i < inputs.Length; i++)

@@ -24,7 +24,10 @@ public sealed class RedundantPgTempFinder
     /// <summary>The PGs whose entries are redundant.</summary>
     public IReadOnlyList<PgId> Redundant { get; }
 
-    /// <summary>Checks another map, whose entries must all refer to existing PGs.</summary>
+    /// <summary>
+    /// Returns a finder whose <see cref="Redundant"/> lists the <c>pg_temp</c> entries of a map that equal their up
+    /// sets. All entries must refer to existing PGs.
+    /// </summary>
     public RedundantPgTempFinder Update(OsdMap map)
     {
         if (map.PgTemp.IsEmpty)
@@ -32,31 +35,34 @@ public sealed class RedundantPgTempFinder
             return None;
         }
 
+        // Each PG's raw CRUSH result is reused from the previous check, unless the inputs of CRUSH have changed.
         bool isCacheValid = _map is not null && map.HasSameCrushInputs(_map);
         ImmutableDictionary<PgId, int[]> reusable = isCacheValid ? _rawSets : None._rawSets;
         ImmutableDictionary<PgId, int[]>.Builder rawSets = reusable.ToBuilder();
 
         List<PgId> redundant = [];
         Pool? pool = null;
-        int[] set = [];
+        int[] buffer = [];
         foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
         {
+            // The entries are sorted by pool, so one lookup and one buffer serve all PGs of a pool.
             if (pool is null || pool.Id != pg.Pool)
             {
                 pool = map.Pools[pg.Pool];
-                set = new int[map.GetMaxSetSize(pool)];
+                buffer = new int[map.GetMaxSetSize(pool)];
             }
 
             if (!rawSets.TryGetValue(pg, out int[]? raw))
             {
-                int rawCount = map.ComputeRawSet(pool, pg, set);
-                raw = set[..rawCount];
+                int rawCount = map.ComputeRawSet(pool, pg, buffer);
+                raw = buffer[..rawCount];
                 rawSets[pg] = raw;
             }
 
-            raw.CopyTo(set, 0);
-            int upCount = map.ConvertRawToUp(pool, pg, set, raw.Length, out _);
-            if (PgPlacement.AreSameSet(acting, set.AsSpan(0, upCount)))
+            // The up set is computed in place, so the cached raw set is copied first.
+            raw.CopyTo(buffer, 0);
+            int upCount = map.ConvertRawToUp(pool, pg, buffer, raw.Length, out _);
+            if (PgPlacement.AreSameSet(acting, buffer.AsSpan(0, upCount)))
             {
                 redundant.Add(pg);
             }

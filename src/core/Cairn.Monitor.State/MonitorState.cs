@@ -83,7 +83,10 @@ public sealed record MonitorState
     /// <summary>Applies a log entry, which creates at most one new epoch.</summary>
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
 
-    /// <summary>The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support.</summary>
+    /// <summary>
+    /// The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support. If there are no OSDs, it is
+    /// the active level of the monitors.
+    /// </summary>
     public uint MinOsdFeatureLevel
     {
         get
@@ -98,6 +101,7 @@ public sealed record MonitorState
             {
                 if (Map.Osds[i] is { Destroyed: false })
                 {
+                    // An OSD that has announced no level counts as supporting the oldest one.
                     uint announced = GetOsdRecord(new OsdId(i)).FeatureLevel;
                     uint level = Math.Max(announced, FeatureLevel.Oldest);
                     lowest = Math.Min(lowest ?? level, level);

@@ -16,6 +16,7 @@ namespace Cairn.Monitor.State;
 /// <summary>Serializes and deserializes the entire monitor state, as stored in a Raft snapshot.</summary>
 public static class MonitorStateCodec
 {
+    /// <summary>Serializes the entire state as a Raft snapshot.</summary>
     public static byte[] Encode(MonitorState state)
     {
         MonitorSnapshot snapshot = new()
@@ -75,6 +76,7 @@ public static class MonitorStateCodec
         return snapshot.ToByteArray();
     }
 
+    /// <summary>Rebuilds the entire state from a Raft snapshot.</summary>
     /// <exception cref="InvalidProtocolBufferException">The bytes are not a valid snapshot.</exception>
     /// <exception cref="MapFormatException">The snapshot contains an invalid map.</exception>
     /// <exception cref="UnsupportedFeatureLevelException">
@@ -95,7 +97,9 @@ public static class MonitorStateCodec
             ClockMs = snapshot.ClockMs,
             ActiveFeatureLevel = snapshot.FeatureLevel,
         };
-        if (!snapshot.OldestFull.IsEmpty)
+
+        bool hasMaps = !snapshot.OldestFull.IsEmpty;
+        if (hasMaps)
         {
             state = RestoreMaps(state, snapshot);
         }

@@ -97,6 +97,10 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         return entry;
     }
 
+    /// <summary>
+    /// Computes the entity's permissions in a map. It has no capabilities if its certificate has been revoked, or if
+    /// its gateway is not allowed to act for it.
+    /// </summary>
     private CacheEntry CreateCacheEntry(OsdMap map)
     {
         string certificateOwner = gateway ?? Entity;

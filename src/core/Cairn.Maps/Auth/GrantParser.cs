@@ -15,6 +15,9 @@ internal static class GrantParser
 {
     private const string RestrictionSyntax = "pool=NAME, namespace=NAME, object_prefix=TEXT";
 
+    /// <summary>
+    /// Parses a list of clauses. An empty text is valid. If any clause is invalid, there are no grants.
+    /// </summary>
     /// <param name="allowRestrictions">
     /// Whether grants can name a pool, namespace or prefix. True for OSD capabilities, false for monitor capabilities.
     /// </param>
@@ -31,6 +34,7 @@ internal static class GrantParser
         var parsed = ImmutableArray.CreateBuilder<Grant>();
         foreach (string clause in text.Split(',', ';'))
         {
+            // A null separator splits at any white space.
             string[] words = clause.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
             Grant? grant = ParseGrant(words, allowRestrictions, ref error);
             if (grant is null)
@@ -88,6 +92,7 @@ internal static class GrantParser
     }
 
     /// <summary>Adds restrictions to a grant. Each one is <c>KEY=VALUE</c> or the two words <c>KEY VALUE</c>.</summary>
+    /// <returns>The restricted grant, or null after setting the error.</returns>
     private static Grant? ParseRestrictions(
         Grant grant,
         ReadOnlySpan<string> words,
@@ -97,19 +102,7 @@ internal static class GrantParser
     {
         for (int i = 0; i < words.Length; i++)
         {
-            string[] keyAndValue = words[i].Split('=', 2);
-            string key = keyAndValue[0];
-            string value = "";
-            if (keyAndValue.Length == 2)
-            {
-                value = keyAndValue[1];
-            }
-            else if (i + 1 < words.Length)
-            {
-                i++;
-                value = words[i];
-            }
-
+            (string key, string value) = ReadRestriction(words, ref i);
             if (!allowRestrictions)
             {
                 error = $"unexpected '{words[i]}' after the permissions";
@@ -129,6 +122,31 @@ internal static class GrantParser
         return grant;
     }
 
+    /// <summary>
+    /// Reads the restriction that starts at <paramref name="index"/>, and leaves the index at the word that ends it.
+    /// The value is empty if it is missing.
+    /// </summary>
+    private static (string Key, string Value) ReadRestriction(ReadOnlySpan<string> words, ref int index)
+    {
+        string[] keyAndValue = words[index].Split('=', 2);
+        string key = keyAndValue[0];
+        if (keyAndValue.Length == 2)
+        {
+            return (key, keyAndValue[1]);
+        }
+
+        if (index + 1 < words.Length)
+        {
+            index++;
+            return (key, words[index]);
+        }
+
+        return (key, "");
+    }
+
+    /// <summary>Parses <c>profile NAME [ARGUMENT]</c> for a profile that confers a role.</summary>
+    /// <param name="isMonitor">Whether the clause is part of a mon capability rather than an osd capability.</param>
+    /// <returns>The grant, or null after setting the error.</returns>
     private static Grant? ParseRoleProfile(ReadOnlySpan<string> words, bool isMonitor, ref string error)
     {
         string profile = words[1];
@@ -175,7 +193,7 @@ internal static class GrantParser
     /// <summary>Parses <c>profile pool-owner pool=NAME</c>.</summary>
     private static Grant? ParsePoolOwnerProfile(ReadOnlySpan<string> words, bool isMonitor, ref string error)
     {
-        string? pool = GetValue(words, 2, "pool");
+        string? pool = GetValue(words, index: 2, "pool");
         if (words.Length != 3 || pool is null)
         {
             error = "expected 'profile pool-owner pool=NAME'";
@@ -193,7 +211,7 @@ internal static class GrantParser
     private static Grant? ParseUserProfile(ReadOnlySpan<string> words, ref string error)
     {
         string profile = words[1];
-        string? user = GetValue(words, 2, "user");
+        string? user = GetValue(words, index: 2, "user");
         if (words.Length != 3 || user is null || !IsUserPattern(user))
         {
             error = $"expected 'profile {profile} user=client.NAME', where NAME may end with *";
@@ -212,6 +230,7 @@ internal static class GrantParser
     }
 
     /// <summary>Parses <c>profile volumes pool=NAME [volume=NAME [id=ID]]</c> and its variants.</summary>
+    /// <returns>The grant, or null after setting the error.</returns>
     private static Grant? ParseVolumeProfile(ReadOnlySpan<string> words, ref string error)
     {
         string profile = words.Length > 1 ? words[1] : "";
@@ -223,9 +242,10 @@ internal static class GrantParser
             _ => VolumeAccess.None,
         };
 
-        string? pool = GetValue(words, 2, "pool");
-        string? volume = GetValue(words, 3, "volume");
-        string? id = GetValue(words, 4, "id");
+        // The arguments follow the two words "profile NAME" in a fixed order, and only the first is required.
+        string? pool = GetValue(words, index: 2, "pool");
+        string? volume = GetValue(words, index: 3, "volume");
+        string? id = GetValue(words, index: 4, "id");
         bool hasValidArguments = words.Length switch
         {
             3 => pool is not null,

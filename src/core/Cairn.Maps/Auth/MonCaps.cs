@@ -26,6 +26,9 @@ public sealed record MonCaps(Access Access)
 
     private ImmutableArray<Grant> UserGrants { get; init; } = [];
 
+    /// <summary>
+    /// Parses a capability string. If it is invalid, the result is false and the capabilities grant nothing.
+    /// </summary>
     public static bool TryParse(string text, out MonCaps caps, out string error)
     {
         bool isValid = GrantParser.TryParse(
@@ -40,6 +43,8 @@ public sealed record MonCaps(Access Access)
         foreach (Grant grant in grants)
         {
             roles |= grant.Role;
+
+            // A volume profile's access applies only to its volumes, not to the cluster.
             if (!grant.IsVolumeProfile)
             {
                 access |= grant.Access;

@@ -31,6 +31,7 @@ public static class CrushCodec
         return map;
     }
 
+    /// <summary>Encodes a CRUSH map. The tunables are stored as a list, so their order is part of the format.</summary>
     private static Wire.CrushMap ToWire(CrushMap map)
     {
         CrushTunables tunables = map.Tunables;
@@ -110,6 +111,7 @@ public static class CrushCodec
         return wire;
     }
 
+    /// <summary>Decodes and validates a CRUSH map. The tunables are stored as a list in a fixed order.</summary>
     private static CrushMap FromWire(Wire.CrushMap wire)
     {
         if (wire.Tunables.Count != TunableCount)

@@ -133,6 +133,7 @@ internal sealed class MapEncoding
                     entry.Osds.Add(osd.Value);
                 }
 
+                // The entry is written as one element of the repeated field in the full map.
                 output.WriteTag(Wire.OsdMapFull.PgTempFieldNumber, WireFormat.WireType.LengthDelimited);
                 output.WriteMessage(entry);
             }

@@ -150,13 +150,18 @@ internal static class OsdMapDiff
         }
     }
 
+    /// <summary>
+    /// Adds the OSDs that were removed, and the changed fields of the others. The arrays are indexed by OSD ID, and an
+    /// unused ID has a null entry.
+    /// </summary>
     private static void AddOsds(
         Wire.OsdMapDelta delta,
         ImmutableArray<OsdState?> old,
         ImmutableArray<OsdState?> current
     )
     {
-        if (old == current)
+        bool isSameArray = old == current;
+        if (isSameArray)
         {
             return;
         }
@@ -227,25 +232,29 @@ internal static class OsdMapDiff
             int order = before.Current.Key.CompareTo(after.Current.Key);
             if (order < 0)
             {
+                // Only the old dictionary has this PG.
                 yield return CreateRemovalEntry(before.Current.Key);
                 hasBefore = before.MoveNext();
-                continue;
             }
-
-            bool isNew = order > 0;
-            if (isNew || !areEqual(before.Current.Value, after.Current.Value))
+            else if (order > 0)
             {
+                // Only the current dictionary has this PG.
                 yield return encode(after.Current.Key, after.Current.Value);
+                hasAfter = after.MoveNext();
             }
-
-            if (!isNew)
+            else
             {
-                hasBefore = before.MoveNext();
-            }
+                if (!areEqual(before.Current.Value, after.Current.Value))
+                {
+                    yield return encode(after.Current.Key, after.Current.Value);
+                }
 
-            hasAfter = after.MoveNext();
+                hasBefore = before.MoveNext();
+                hasAfter = after.MoveNext();
+            }
         }
 
+        // One dictionary is exhausted, so the remaining entries of the other were all removed or are all new.
         while (hasBefore)
         {
             yield return CreateRemovalEntry(before.Current.Key);

@@ -10,6 +10,9 @@ internal static class OsdStateCodec
 {
     private static readonly OsdState Blank = new() { Uuid = Guid.Empty };
 
+    /// <summary>
+    /// Encodes only the fields that differ from <paramref name="from"/>, or from a blank state if that is null.
+    /// </summary>
     public static Wire.OsdState Encode(int id, OsdState state, OsdState? from)
     {
         OsdState old = from ?? Blank;
@@ -95,6 +98,9 @@ internal static class OsdStateCodec
         }
     }
 
+    /// <summary>
+    /// Decodes a state. Absent fields are taken from <paramref name="from"/>, or from a blank state if that is null.
+    /// </summary>
     public static OsdState Decode(Wire.OsdState wire, OsdState? from)
     {
         OsdState old = from ?? Blank;

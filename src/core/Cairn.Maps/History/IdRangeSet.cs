@@ -37,6 +37,7 @@ public sealed class IdRangeSet
             return this;
         }
 
+        // The new range belongs at this index, after all ranges that end below the ID.
         ImmutableArray<(long First, long Last)> ranges = All;
         int index = 0;
         while (index < ranges.Length && ranges[index].Last < id)
@@ -44,6 +45,7 @@ public sealed class IdRangeSet
             index++;
         }
 
+        // Adjacent ranges are removed, and the new range is extended to cover them.
         long last = id;
         bool touchesNextRange = index < ranges.Length && ranges[index].First == id + 1;
         if (touchesNextRange)
@@ -66,6 +68,7 @@ public sealed class IdRangeSet
 
     internal IEnumerable<long> ToWire() => All.SelectMany(static r => new[] { r.First, r.Last });
 
+    /// <summary>Decodes a flat list that has the first and the last ID of each range.</summary>
     /// <exception cref="MapFormatException">The bounds do not form ascending ranges.</exception>
     internal static IdRangeSet FromWire(IReadOnlyList<long> bounds)
     {

@@ -93,7 +93,10 @@ public sealed record NamespaceState(NamespaceId Id)
         return null;
     }
 
-    /// <inheritdoc cref="OsdMap.GetFenceReason"/>
+    /// <summary>
+    /// Returns the reason why a client process is fenced from writing this namespace, or null if it can write.
+    /// </summary>
+    /// <param name="startedIn">The epoch of the map with which the client started the write.</param>
     public string? GetFenceReason(string entity, ulong incarnation, Epoch startedIn)
     {
         if (Removal is not null)
@@ -101,6 +104,7 @@ public sealed record NamespaceState(NamespaceId Id)
             return $"namespace '{Id.Name}' is in the trash";
         }
 
+        // A current writer can write, except with operations that it started before it acquired the lock.
         NamespaceWriter? writer = FindWriter(entity, incarnation);
         if (writer is not null)
         {

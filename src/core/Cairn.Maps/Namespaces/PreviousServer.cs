@@ -30,12 +30,14 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
         ImmutableArray<NamespaceWriter> others
     )
     {
+        // The writers that are displaced become the newest previous servers.
         List<PreviousServer> servers = [];
         foreach (NamespaceWriter replaced in state.Writers.Except(others))
         {
             servers.Add(new PreviousServer(replaced.Endpoint, replaced.IsShared, IsTakenOver: true));
         }
 
+        // The new writer takes over from the earlier servers too, unless both allow concurrent writers.
         foreach (PreviousServer server in state.PreviousServers)
         {
             bool canShare = server.IsShared && writer.IsShared;

@@ -35,6 +35,9 @@ internal static class SnapshotSetCodec
         }
     }
 
+    /// <summary>
+    /// Applies the changes of each namespace. A namespace that has no snapshots left loses its entry.
+    /// </summary>
     public static ImmutableSortedDictionary<NamespaceId, SnapshotSet> Apply(
         ImmutableSortedDictionary<NamespaceId, SnapshotSet> old,
         IReadOnlyCollection<Wire.NamespaceSnapshots> changes
@@ -84,6 +87,7 @@ internal static class SnapshotSetCodec
         return wire;
     }
 
+    /// <summary>Returns a set without the snapshots that a change removes, and with those that it adds.</summary>
     private static SnapshotSet Apply(SnapshotSet before, Wire.NamespaceSnapshots change)
     {
         HashSet<ulong> removed = [.. DecodeDeltas(change.Removed)];
@@ -93,15 +97,17 @@ internal static class SnapshotSetCodec
             return kept;
         }
 
+        // The new snapshots follow the kept ones. Each ID and each time is stored as the difference from the previous
+        // one.
         ulong[] ids = [.. kept.Ids, .. DecodeDeltas(change.Ids)];
-        long[] created = new long[ids.Length];
-        kept.CreatedUnixS.CopyTo(created);
+        long[] createdUnixS = new long[ids.Length];
+        kept.CreatedUnixS.CopyTo(createdUnixS);
         long unixS = 0;
         for (int i = 0; i < change.Ids.Count; i++)
         {
             // The message is invalid if the two lists differ in length. A list that is too short throws here.
             unixS += change.CreatedUnixS[i];
-            created[kept.Count + i] = unixS;
+            createdUnixS[kept.Count + i] = unixS;
         }
 
         for (int i = 1; i < ids.Length; i++)
@@ -114,7 +120,7 @@ internal static class SnapshotSetCodec
             }
         }
 
-        return new SnapshotSet(ids, created);
+        return new SnapshotSet(ids, createdUnixS);
     }
 
     private static void AppendSnapshots(

@@ -41,17 +41,19 @@ public static class SizeHistory
     /// <summary>Drops entries that no snapshot uses any more, and the parent if nothing needs it.</summary>
     public static void Prune(VolumeRecord record, SnapshotSet snapshots)
     {
+        // An entry gives the sizes at the snapshots after the preceding entry, up to its own UpTo. Without it, they
+        // would get the next newer sizes, so it is needed only if those differ. The entries are visited newest first.
         List<SizeHistoryEntry> kept = [];
-        SizeHistoryEntry next = GetCurrent(record);
+        SizeHistoryEntry newerSizes = GetCurrent(record);
         for (int i = record.SizeHistory.Count - 1; i >= 0; i--)
         {
             SizeHistoryEntry entry = record.SizeHistory[i];
             ulong since = i > 0 ? record.SizeHistory[i - 1].UpTo : 0;
             bool coversSnapshot = snapshots.HasAnyInRange(since, entry.UpTo);
-            if (coversSnapshot && !HaveSameSizes(entry, next))
+            if (coversSnapshot && !HaveSameSizes(entry, newerSizes))
             {
                 kept.Add(entry);
-                next = entry; // The next earlier entry is compared with this one, not with a dropped one.
+                newerSizes = entry;
             }
         }
 
@@ -59,6 +61,7 @@ public static class SizeHistory
         record.SizeHistory.Clear();
         record.SizeHistory.AddRange(kept);
 
+        // The parent is no longer needed once neither the volume nor any snapshot overlaps it.
         if (record.Parent is { Size: 0 } && kept.TrueForAll(static entry => entry.ParentSize == 0))
         {
             record.Parent = null;

@@ -57,6 +57,7 @@ public static class VolumeDirectory
         List<SnapshotEntry> snapshots = [];
         foreach ((string key, byte[] value) in entries)
         {
+            // A key is volume/ID, trash/ID or snapshot/ID/SNAPSHOT.
             string[] parts = key.Split('/');
             if (parts is ["volume" or "trash", string id] && VolumeNames.IsValidId(id))
             {
@@ -64,6 +65,7 @@ public static class VolumeDirectory
             }
             else if (parts is ["snapshot", string volumeId, _])
             {
+                // A snapshot is ignored if it cannot be parsed, or if its record does not match its key.
                 SnapshotRecord? snapshot = TryParse(SnapshotRecord.Parser, value);
                 if (snapshot is not null && key == GetSnapshotKey(volumeId, snapshot.Snapshot))
                 {
@@ -127,6 +129,7 @@ public static class VolumeDirectory
         string? error = Validate(pool, id, record);
         if (error is not null)
         {
+            // The damaged volume keeps its name if at least that is valid.
             VolumeRecord damaged = ReplaceCorruptRecord(id, error);
             if (VolumeNames.Validate(record.Name) is null)
             {
@@ -136,6 +139,7 @@ public static class VolumeDirectory
             return damaged;
         }
 
+        // A larger previous size means that a shrink is unfinished, so the volume needs a job to finish it.
         if (record.PreviousSize > record.Size)
         {
             record.Job ??= new VolumeJob { Kind = VolumeJobKind.Shrink };

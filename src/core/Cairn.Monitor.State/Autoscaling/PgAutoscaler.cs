@@ -31,12 +31,14 @@ public static class PgAutoscaler
     {
         PgTargetCalculator calculator = new(map, pgs, options);
         PoolScalingPlan[] plans = [.. map.Pools.Values.Select(pool => CreatePlan(pool, calculator, options))];
-        PoolScalingPlan? first = ChooseFirstPlan(plans);
-        if (first is null)
+        PoolScalingPlan? chosenPlan = ChooseFirstPlan(plans);
+        if (chosenPlan is null)
         {
             return [.. plans];
         }
 
+        // A plan with a wait reason is no longer due. If the cluster is not ready, every plan gets one; otherwise all
+        // but the chosen plan do, because only one pool is scaled at a time.
         string? clusterWaitReason = GetClusterWaitReason(map, pgs, fullest);
         for (int i = 0; i < plans.Length; i++)
         {
@@ -50,9 +52,9 @@ public static class PgAutoscaler
             {
                 plans[i] = plan with { WaitReason = clusterWaitReason };
             }
-            else if (!ReferenceEquals(plan, first))
+            else if (!ReferenceEquals(plan, chosenPlan))
             {
-                plans[i] = plan with { WaitReason = $"waiting for pool '{first.Pool.Name}' to be scaled first" };
+                plans[i] = plan with { WaitReason = $"waiting for pool '{chosenPlan.Pool.Name}' to be scaled first" };
             }
         }
 

@@ -42,7 +42,7 @@ internal sealed class PgTargetCalculator
     public ulong GetStoredBytes(Pool pool) => _usageByPool.GetValueOrDefault(pool.Id).StoredBytes;
 
     /// <summary>Returns the pool's target PG count, and the reason why it is not higher.</summary>
-    public (uint Goal, string Reason) GetTargetPgNum(Pool pool)
+    public (uint Target, string Reason) GetTargetPgNum(Pool pool)
     {
         IReadOnlyDictionary<int, double> weights = GetOsdWeights(pool);
         if (weights.Count == 0)
@@ -51,12 +51,15 @@ internal sealed class PgTargetCalculator
         }
 
         (uint target, string reason) = GetTargetForStoredData(pool, weights);
+
+        // PGs cannot be merged, so a pool that is between two powers of two can only continue to the higher one.
         if (target < pool.PgNum && !BitOperations.IsPow2(pool.PgNum))
         {
             target = BitOperations.RoundUpToPowerOf2(pool.PgNum);
             reason = "pg_num is rounded to a power of two so that PGs are equal in size";
         }
 
+        // The target is halved, which keeps it a power of two, until it overloads no OSD.
         while (target > pool.PgNum)
         {
             string? overloadReason = GetOverloadReason(pool, target, weights);
@@ -108,8 +111,9 @@ internal sealed class PgTargetCalculator
     /// <summary>
     /// Returns the pool's share of its OSDs' PG budget, or fewer PGs if they would be below the minimum size.
     /// </summary>
-    private (uint Goal, string Reason) GetTargetForStoredData(Pool pool, IReadOnlyDictionary<int, double> weights)
+    private (uint Target, string Reason) GetTargetForStoredData(Pool pool, IReadOnlyDictionary<int, double> weights)
     {
+        // The pool's share is the fraction of the data on its OSDs that belongs to it, or 1 if they are empty.
         double poolBytes = _usageByPool.GetValueOrDefault(pool.Id).CountedBytes;
         double bytesOnOsds = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
         double share = 1;
@@ -119,6 +123,7 @@ internal sealed class PgTargetCalculator
             share = Math.Min(1, rawPoolBytes / bytesOnOsds);
         }
 
+        // The lower of the two limits applies. The budget counts replicas, so it is divided by the pool size.
         uint pgsBySize = RoundDownToPowerOf2(poolBytes / _options.MinPgBytes);
         uint pgsByShare = RoundDownToPowerOf2(share * weights.Count * _options.TargetPgsPerOsd / pool.Size);
         if (pgsBySize <= pgsByShare)
@@ -145,6 +150,7 @@ internal sealed class PgTargetCalculator
     /// </summary>
     private string? GetOverloadReason(Pool pool, uint target, IReadOnlyDictionary<int, double> weights)
     {
+        // The replicas of the new PGs are assumed to spread over the OSDs in proportion to their weights.
         double newCopies = (double)(target - pool.PgNum) * pool.Size;
         double newCopiesPerWeight = newCopies / weights.Values.Sum();
         double PredictPgs(int osd) => _pgsPerOsd[osd] + (newCopiesPerWeight * weights[osd]);

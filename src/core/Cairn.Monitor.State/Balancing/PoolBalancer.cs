@@ -61,6 +61,8 @@ internal sealed class PoolBalancer
     /// <returns>True if a replica was moved.</returns>
     public bool TryReduceDeviation(double maxDeviation)
     {
+        // The OSDs are tried as sources, fullest first. If a move from one is not needed or would not help, the same is
+        // true of all the emptier ones that follow it.
         foreach ((double deviation, int osd) in _osdsByDeviation.Reverse())
         {
             double lowestDeviation = _osdsByDeviation.Min.Deviation;
@@ -70,6 +72,7 @@ internal sealed class PoolBalancer
                 return false;
             }
 
+            // The search for a move is not repeated for an OSD until some other move has changed the placement.
             if (_unmovableOsds.Contains(osd))
             {
                 continue;
@@ -117,11 +120,13 @@ internal sealed class PoolBalancer
     {
         Span<int> buffer = stackalloc int[_maxSetSize];
         int count = _map.ComputeRawSet(_pool, pg, buffer);
-        if (_map.PgUpmap.ContainsKey(pg) || pg.Seed >= _pool.PgNum)
+        bool isPinnedByAdministrator = _map.PgUpmap.ContainsKey(pg);
+        if (isPinnedByAdministrator || pg.Seed >= _pool.PgNum)
         {
             return;
         }
 
+        // The pairs are applied to CRUSH's result in order, because each one sees the effect of those before it.
         Span<int> members = buffer[..count];
         List<UpmapPair> effectivePairs = [];
         foreach ((OsdId from, OsdId to) in items)
@@ -140,6 +145,7 @@ internal sealed class PoolBalancer
             _pairsByPg.Add(pg.Seed, effectivePairs);
         }
 
+        // Some pairs were dropped, so the entry in the map has to be updated even if no replica of this PG moves.
         if (effectivePairs.Count < items.Length)
         {
             _changedPgs.Add(pg.Seed);
@@ -194,19 +200,11 @@ internal sealed class PoolBalancer
         Move? best = null;
         foreach (uint seed in GetPgs(from))
         {
-            foreach ((double targetDeviation, int to) in _osdsByDeviation)
+            int? to = FindEmptiestTarget(seed, from, sourceDeviation, targetLimit);
+            if (to is not null)
             {
-                if (targetDeviation >= targetLimit || IsMoveUseless(sourceDeviation, targetDeviation))
-                {
-                    break;
-                }
-
-                if (CanMove(seed, from, to))
-                {
-                    best = new Move(seed, to);
-                    targetLimit = targetDeviation;
-                    break;
-                }
+                best = new Move(seed, to.Value);
+                targetLimit = _deviationByOsd[to.Value];
             }
 
             // No move is better than one to the emptiest OSD.
@@ -219,6 +217,30 @@ internal sealed class PoolBalancer
         return best;
     }
 
+    /// <summary>
+    /// Returns the emptiest OSD to which a PG's replica can usefully move, or null if there is none whose deviation is
+    /// below <paramref name="targetLimit"/>.
+    /// </summary>
+    private int? FindEmptiestTarget(uint seed, int from, double sourceDeviation, double targetLimit)
+    {
+        foreach ((double targetDeviation, int to) in _osdsByDeviation)
+        {
+            // The OSDs are sorted emptiest first, so if this one is too full, the rest are too.
+            if (targetDeviation >= targetLimit || IsMoveUseless(sourceDeviation, targetDeviation))
+            {
+                return null;
+            }
+
+            if (CanMove(seed, from, to))
+            {
+                return to;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether a PG's replica is allowed to move from one OSD to another.</summary>
     private bool CanMove(uint seed, int from, int to)
     {
         if (!_map.IsUp(new OsdId(to)))
@@ -264,6 +286,8 @@ internal sealed class PoolBalancer
             _pairsByPg.Add(seed, pairs);
         }
 
+        // A pair maps the OSD that CRUSH chose to its substitute. The OSD that the replica leaves may be such a
+        // substitute.
         int index = pairs.FindIndex(pair => pair.To == from);
         if (index < 0)
         {

@@ -14,6 +14,10 @@ internal sealed class RuleTopology
 {
     private readonly List<RuleSubtree> _subtrees = [];
 
+    /// <summary>
+    /// Reads the rule's steps. Each sequence of one take step, some choose steps and an emit step describes one subtree
+    /// in which the rule places data.
+    /// </summary>
     public RuleTopology(CrushMap crush, CrushRule rule, OsdMap map)
     {
         int? root = null;
@@ -68,6 +72,10 @@ internal sealed class RuleTopology
     public bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from) =>
         IsValidSubstitute(members, at, from, members[at]);
 
+    /// <summary>
+    /// Whether <paramref name="to"/> can take the place of <paramref name="from"/> at position <paramref name="at"/> of
+    /// a PG without breaking the rule.
+    /// </summary>
     private bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from, int to)
     {
         foreach (RuleSubtree subtree in _subtrees)
@@ -82,6 +90,7 @@ internal sealed class RuleTopology
                 continue;
             }
 
+            // The substitute must be able to store data, and may differ from the original only in its failure domain.
             if (substitute.Weight > 0 && substitute.Ancestors.AsSpan().SequenceEqual(original.Ancestors))
             {
                 return IsDomainUnused(subtree, members, at, substitute.Domain);
@@ -141,6 +150,7 @@ internal sealed class RuleTopology
         /// <param name="parentPath">For each chosen type, the bucket of that type above the item.</param>
         private void Walk(int id, uint crushWeight, int[] parentPath)
         {
+            // An item of a chosen type becomes part of the path. The path is copied, because its siblings share it.
             int[] path = parentPath;
             int level = _chosenTypes.IndexOf(_crush.Tree.GetTypeId(id));
             if (level >= 0)
@@ -149,7 +159,8 @@ internal sealed class RuleTopology
                 path[level] = id;
             }
 
-            if (id >= 0)
+            bool isOsd = id >= 0;
+            if (isOsd)
             {
                 OsdState? osd = _map.GetOsd(new OsdId(id));
                 double reweight = osd is null ? 0 : osd.Weight / (double)OsdState.FullWeight;

@@ -53,6 +53,9 @@ public static class UpmapBalancer
 
             var balancer = new PoolBalancer(map, pool, new RuleTopology(map.Crush, rule, map));
             deviationBefore = Math.Max(deviationBefore, balancer.MaxDeviation);
+
+            // All pools share one budget of moves. Once it is spent, the remaining pools are only measured and cleaned
+            // up.
             while (moves < maxMoves)
             {
                 bool hasMoved = balancer.TryReduceDeviation(maxDeviation);

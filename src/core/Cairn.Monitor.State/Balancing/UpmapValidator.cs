@@ -40,6 +40,9 @@ public static class UpmapValidator
     private static bool HasSamePlacement(OsdMap before, OsdMap map) =>
         ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasSameCrushInputs(before);
 
+    /// <summary>
+    /// Whether every OSD that a PG's upmap items substitute for one of CRUSH's choices satisfies the pool's rule.
+    /// </summary>
     private static bool IsValid(OsdMap map, Pool pool, RuleTopology topology, PgId pg)
     {
         if (map.PgUpmap.ContainsKey(pg))

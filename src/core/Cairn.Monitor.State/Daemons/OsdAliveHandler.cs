@@ -10,6 +10,9 @@ namespace Cairn.Monitor.State.Daemons;
 /// </summary>
 internal static class OsdAliveHandler
 {
+    /// <summary>
+    /// Raises an OSD's <c>up_thru</c> to the requested epoch, if the request is from its current process.
+    /// </summary>
     public static ChangeResult Apply(Draft draft, OsdAlive alive)
     {
         OsdId osd = new(alive.Osd);
@@ -29,6 +32,7 @@ internal static class OsdAliveHandler
             );
         }
 
+        // A late or repeated request succeeds, but never lowers the value.
         if (alive.UpThru > state.UpThru.Value)
         {
             draft.SetOsd(osd, state with { UpThru = new Epoch(alive.UpThru) });

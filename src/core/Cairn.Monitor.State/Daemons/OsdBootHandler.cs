@@ -18,6 +18,10 @@ internal static class OsdBootHandler
 {
     private const long BootRetryMs = 1000;
 
+    /// <summary>
+    /// Marks a booting OSD up, or returns the reason why it cannot come up. If its previous process is still marked up,
+    /// this only marks that one down, and the OSD has to retry.
+    /// </summary>
     public static ChangeResult Apply(Draft draft, OsdBooted boot)
     {
         OsdId osd = new(boot.Osd);
@@ -45,15 +49,18 @@ internal static class OsdBootHandler
         }
 
         OsdRecord record = draft.GetOsdRecord(osd);
-        if (state.Up && record.Incarnation == boot.Incarnation)
+        bool isRepeatedRequest = state.Up && record.Incarnation == boot.Incarnation;
+        if (isRepeatedRequest)
         {
             return ChangeResult.Ok($"{osd} is up") with { Epoch = state.UpFrom.Value };
         }
 
-        if (draft.PreviousMap.GetOsd(osd) is { Up: true })
+        // The previous process was never marked down. PGs must observe that it stopped, so the new one comes up in a
+        // later epoch.
+        bool wasUpInPreviousEpoch = draft.PreviousMap.GetOsd(osd) is { Up: true };
+        if (wasUpInPreviousEpoch)
         {
-            // The previous process was never marked down. PGs must observe that it stopped, so the new one comes up in
-            // a later epoch.
+            // An earlier change in the same log entry may have marked it down already.
             if (state.Up)
             {
                 OsdDownHandler.MarkDown(draft, osd, state, DownCause.ProcessGone, "the daemon restarted");
@@ -109,10 +116,16 @@ internal static class OsdBootHandler
         return null;
     }
 
+    /// <summary>
+    /// Marks an OSD up, and records what it announced in its boot request. Unless the noin flag is set, a new OSD or
+    /// one that was marked out automatically is marked in too.
+    /// </summary>
     private static void MarkUp(Draft draft, OsdId osd, OsdState state, OsdRecord record, OsdBooted boot)
     {
         bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
         uint weight = canMarkIn ? GetWeightAfterBoot(state, record) : state.Weight;
+
+        // An OSD that crashed reports no clean interval, so the previous one is kept.
         bool hasCleanInterval = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
 
         OsdState newState = state with
@@ -130,12 +143,14 @@ internal static class OsdBootHandler
         };
         draft.SetOsd(osd, newState);
 
+        // Once the OSD is in, the weight that was saved when it was marked out is no longer needed.
+        bool dropsSavedWeight = canMarkIn && weight > 0;
         OsdRecord newRecord = record with
         {
             DownSinceUnixMs = 0,
             DownByCommand = false,
             BootDelayedUntilUnixMs = 0,
-            WeightBeforeOut = canMarkIn && weight > 0 ? 0 : record.WeightBeforeOut,
+            WeightBeforeOut = dropsSavedWeight ? 0 : record.WeightBeforeOut,
             Incarnation = boot.Incarnation,
             Disk = boot.Disk,
             FeatureLevel = boot.FeatureLevel,
@@ -189,7 +204,8 @@ internal static class OsdBootHandler
         {
             ImmutableArray<CrushLocation> oldLocation = draft.Map.Crush.Tree.GetLocation(osd.Value);
             PlaceInCrushMap(draft, osd, boot);
-            if (oldLocation.Length > 0)
+            bool wasInCrushMap = oldLocation.Length > 0;
+            if (wasInCrushMap)
             {
                 ReportIfMoved(draft, osd, oldParent: oldLocation[0]);
             }

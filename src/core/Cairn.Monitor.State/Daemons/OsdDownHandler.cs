@@ -54,11 +54,13 @@ internal static class OsdDownHandler
         const int MaxDoublings = 5;
         Limits limits = draft.Limits;
         long periodStartMs = draft.ClockMs - (long)limits.FlapPeriodMs;
-        ImmutableArray<long> downs = record.FlapDownsUnixMs.RemoveAll(atMs => atMs < periodStartMs).Add(draft.ClockMs);
+        ImmutableArray<long> earlierDowns = record.FlapDownsUnixMs.RemoveAll(atMs => atMs < periodStartMs);
+        ImmutableArray<long> downs = earlierDowns.Add(draft.ClockMs);
 
         long delayedUntilMs = 0;
         int excessDowns = downs.Length - (int)limits.FlapDownsMax;
-        if (limits.FlapDownsMax > 0 && excessDowns > 0)
+        bool isDampingEnabled = limits.FlapDownsMax > 0;
+        if (isDampingEnabled && excessDowns > 0)
         {
             int doublings = Math.Min(excessDowns - 1, MaxDoublings);
             delayedUntilMs = draft.ClockMs + ((long)limits.FlapDelayMs << doublings);

@@ -31,8 +31,10 @@ internal static class PgTempHandler
         return ChangeResult.Ok();
     }
 
-    // Only the PG's primary in the current map may change its acting set. A late request from an earlier primary is
-    // dropped.
+    /// <summary>
+    /// Sets or clears the <c>pg_temp</c> entry of one PG, as <paramref name="osd"/> has requested. A request that does
+    /// not fit the current map is dropped silently.
+    /// </summary>
     private static void SetPgTemp(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
     {
         OsdMap map = draft.Map;
@@ -41,12 +43,14 @@ internal static class PgTempHandler
             return;
         }
 
+        // Only the PG's primary in the current map may change its acting set, not an earlier one whose request is late.
         PgMapping mapping = map.MapPg(pg);
         if (mapping.ActingPrimary != osd && mapping.UpPrimary != osd)
         {
             return;
         }
 
+        // Without an entry, the up set serves the PG.
         if (acting.IsEmpty || acting.SequenceEqual(mapping.Up))
         {
             draft.Map = map with { PgTemp = map.PgTemp.Remove(pg) };

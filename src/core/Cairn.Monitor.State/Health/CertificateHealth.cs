@@ -17,6 +17,7 @@ internal static class CertificateHealth
         "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
         + "and restart the daemons one at a time";
 
+    /// <summary>Checks the expiry of each daemon's own certificate, and of its copy of the CA certificate.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         List<Certificate> daemonCertificates = [];
@@ -41,18 +42,18 @@ internal static class CertificateHealth
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
-            "DAEMON_CERTIFICATE_EXPIRING",
-            "daemon certificate(s) need renewal",
+            code: "DAEMON_CERTIFICATE_EXPIRING",
+            description: "daemon certificate(s) need renewal",
             daemonCertificates,
             GetDaemonAdvice
         );
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
-            "CA_CERTIFICATE_EXPIRING",
-            "daemon(s) have a CA certificate that needs renewal",
+            code: "CA_CERTIFICATE_EXPIRING",
+            description: "daemon(s) have a CA certificate that needs renewal",
             caCertificates,
-            static _ => CaAdvice
+            getAdvice: static _ => CaAdvice
         );
     }
 
@@ -74,6 +75,8 @@ internal static class CertificateHealth
             return;
         }
 
+        // The first step adds the next CA. The second makes it the current one, and keeps the old one as the previous
+        // CA.
         int completedSteps = trustedCas.Next.IsEmpty ? 2 : 1;
         string advice =
             "run 'cairn auth renew' for each client that does not run continuously, "
@@ -156,6 +159,7 @@ internal static class CertificateHealth
             detail.Add($"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}; {getAdvice(holder)}");
         }
 
+        // The problem began when the earliest certificate entered the warning period.
         long earliestUnixMs = expiring[0].ExpiryUnixMs;
         long leftMs = earliestUnixMs - nowUnixMs;
         HealthSeverity severity = leftMs < ErrorMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn;

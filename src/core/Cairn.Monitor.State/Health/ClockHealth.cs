@@ -14,6 +14,7 @@ internal static class ClockHealth
         "on the affected host, check time synchronization with 'timedatectl', "
         + "enable it with 'timedatectl set-ntp true', and step the clock with 'chronyc makestep'";
 
+    /// <summary>Raises MON_CLOCK_SKEW if any clock differs from the leader's by more than the allowed drift.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         List<ClockSkew> clocks = GetClockSkews(input);

@@ -22,6 +22,9 @@ internal static class DiskHealth
     /// </summary>
     private const ulong MinReadLatencyUs = 200_000;
 
+    /// <summary>
+    /// Raises OSD_SLOW_DISK for the OSDs that write or read much more slowly than the others of their device class.
+    /// </summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         List<string> detail = [];
@@ -33,12 +36,14 @@ internal static class DiskHealth
             ulong[] readsUs = SortKnownLatencies(deviceClass.Select(static stat => stat.SustainedReadLatencyUs));
             foreach (OsdStat stat in deviceClass)
             {
+                // An OSD is listed only once, so its reads are compared only if its writes are not slow.
                 string? comparison = DescribeHighLatency(
                     stat.SustainedCommitLatencyUs,
                     commitsUs,
                     "write",
                     MinCommitLatencyUs
-                ) ?? DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
+                );
+                comparison ??= DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
                 if (comparison is null)
                 {
                     continue;

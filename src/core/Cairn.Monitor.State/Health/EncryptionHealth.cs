@@ -16,8 +16,10 @@ internal static class EncryptionHealth
         CheckUnencryptedOsds(input.Map, checks);
     }
 
+    /// <summary>Warns if traffic between hosts is only checksummed, not encrypted.</summary>
     private static void CheckNetwork(HealthInput input, HealthCheckCollector checks)
     {
+        // The mode in the map takes precedence over the leader's configuration.
         ConnectionMode mode = input.Map.Encryption.Mode;
         if (mode == ConnectionMode.Unspecified)
         {
@@ -61,34 +63,39 @@ internal static class EncryptionHealth
     private static void CheckDiskKeys(OsdMap map, SecretStore secrets, HealthCheckCollector checks)
     {
         bool holdsRecoveryKey = !secrets.Of(SecretStore.Monitors).IsEmpty;
-        List<string> missing = [];
-        List<string> pending = [];
+        List<string> missingKeys = [];
+        List<string> pendingRotations = [];
         foreach (OsdId osd in secrets.GetOsdsWithOldKeys(map))
         {
-            if (!holdsRecoveryKey && secrets.Of($"{osd}").IsEmpty)
+            bool cannotBeUnlocked = !holdsRecoveryKey && secrets.Of($"{osd}").IsEmpty;
+            if (cannotBeUnlocked)
             {
-                missing.Add($"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'");
+                missingKeys.Add($"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'");
             }
             else if (map.IsUp(osd))
             {
-                pending.Add($"{osd}: if this persists, see its log");
+                pendingRotations.Add($"{osd}: if this persists, see its log");
             }
             else
             {
-                pending.Add($"{osd} is down; see its host's log");
+                pendingRotations.Add($"{osd} is down; see its host's log");
             }
         }
 
-        checks.AddIfAny("OSD_KEY_MISSING", HealthSeverity.HealthErr, missing, static count =>
+        checks.AddIfAny("OSD_KEY_MISSING", HealthSeverity.HealthErr, missingKeys, static count =>
             $"the monitors lack the keys of {count} encrypted OSD(s), which cannot start after a reboot"
         );
 
         string consequence = holdsRecoveryKey ? ", so the monitors hold the recovery key" : "";
-        checks.AddIfAny("OSD_KEY_ROTATION_PENDING", HealthSeverity.HealthWarn, pending, count =>
+        checks.AddIfAny("OSD_KEY_ROTATION_PENDING", HealthSeverity.HealthWarn, pendingRotations, count =>
             $"{count} OSD(s) have not replaced their disk keys yet{consequence}"
         );
     }
 
+    /// <summary>
+    /// Reports the unencrypted OSDs of a cluster that uses encrypted ones. OSDs that are new or destroyed have no data,
+    /// and are ignored.
+    /// </summary>
     private static void CheckUnencryptedOsds(OsdMap map, HealthCheckCollector checks)
     {
         EncryptionPolicy policy = map.Encryption;
@@ -125,6 +132,7 @@ internal static class EncryptionHealth
         HashSet<string> hosts = [];
         foreach (string address in osdAddresses.Concat(monitorAddresses))
         {
+            // An address is HOST:PORT. It is empty if the OSD has never booted.
             string host = address[..Math.Max(0, address.LastIndexOf(':'))];
             bool isLoopback = host == "[::1]" || host.StartsWith("127.", StringComparison.Ordinal);
             if (host.Length == 0 || isLoopback)

@@ -16,7 +16,7 @@ public sealed class HealthHistory
     /// The start time of each check in the latest report, whether or not it was recorded. A check that clears and is
     /// raised again gets a new time.
     /// </summary>
-    private ImmutableDictionary<string, long> _since = ImmutableDictionary<string, long>.Empty;
+    private ImmutableDictionary<string, long> _startTimesByCode = ImmutableDictionary<string, long>.Empty;
 
     /// <summary>The checks that were raised as of the last call to <see cref="Record"/>, by code.</summary>
     private ImmutableSortedDictionary<string, HealthCheck> _raised = ImmutableSortedDictionary.Create<
@@ -32,22 +32,24 @@ public sealed class HealthHistory
     /// </param>
     public void SetStartTimes(HealthReport report, long nowUnixMs, ClusterLog log)
     {
+        // A provisional report comes from a new leader, which takes the start times that it does not know from the log.
         if (report.IsProvisional)
         {
             foreach (HealthRecord logged in log.RaisedChecks)
             {
-                if (!_since.ContainsKey(logged.Code))
+                if (!_startTimesByCode.ContainsKey(logged.Code))
                 {
-                    _since = _since.SetItem(logged.Code, logged.SinceUnixMs);
+                    _startTimesByCode = _startTimesByCode.SetItem(logged.Code, logged.SinceUnixMs);
                 }
             }
         }
 
+        // A start time of 0 means that the check cannot determine it by itself.
         foreach (HealthCheck check in report.Checks)
         {
             if (check.SinceUnixMs == 0)
             {
-                check.SinceUnixMs = _since.GetValueOrDefault(check.Code, nowUnixMs);
+                check.SinceUnixMs = _startTimesByCode.GetValueOrDefault(check.Code, nowUnixMs);
             }
         }
 
@@ -76,6 +78,7 @@ public sealed class HealthHistory
             HealthCheck? after = raised.GetValueOrDefault(code);
             if (after is null && report.IsProvisional)
             {
+                // A provisional report may be incomplete, so the missing check is carried over as still raised.
                 raised = raised.Add(code, before!);
             }
             else if (before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs)
@@ -86,6 +89,7 @@ public sealed class HealthHistory
             }
             else if (before?.Summary != after?.Summary || before?.Severity != after?.Severity)
             {
+                // The check was raised, was cleared, or has changed.
                 changes.Add(new HealthChange(before, after));
             }
         }
@@ -99,9 +103,9 @@ public sealed class HealthHistory
     private void UpdateStartTimes(HealthReport report)
     {
         // A provisional report may lack checks that are still raised, so their start times are kept.
-        ImmutableDictionary<string, long> kept = report.IsProvisional ? _since : _since.Clear();
+        ImmutableDictionary<string, long> kept = report.IsProvisional ? _startTimesByCode : _startTimesByCode.Clear();
         var reported = report.Checks.Select(static check => KeyValuePair.Create(check.Code, check.SinceUnixMs));
-        _since = kept.SetItems(reported);
+        _startTimesByCode = kept.SetItems(reported);
     }
 }
 

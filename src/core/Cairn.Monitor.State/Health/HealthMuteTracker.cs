@@ -14,17 +14,22 @@ namespace Cairn.Monitor.State.Health;
 public sealed class HealthMuteTracker
 {
     // This is the last count of each muted check, by code.
-    private readonly SortedDictionary<string, ulong> _counts = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, ulong> _lastCounts = new(StringComparer.Ordinal);
 
-    public void Clear() => _counts.Clear();
+    public void Clear() => _lastCounts.Clear();
 
+    /// <summary>
+    /// Finds the non-sticky mutes whose checks have cleared, or have a higher count than in the previous call. The
+    /// counts of the others are remembered for the next call.
+    /// </summary>
     /// <returns>The codes of the checks whose mutes should be cleared.</returns>
     public ImmutableArray<string> FindMutesToClear(MonitorState state, HealthReport report)
     {
-        string[] unmutedCodes = [.. _counts.Keys.Where(code => !state.Mutes.ContainsKey(code))];
+        // The counts of checks that are no longer muted are forgotten, so that a later mute starts afresh.
+        string[] unmutedCodes = [.. _lastCounts.Keys.Where(code => !state.Mutes.ContainsKey(code))];
         foreach (string code in unmutedCodes)
         {
-            _counts.Remove(code);
+            _lastCounts.Remove(code);
         }
 
         var cleared = ImmutableArray.CreateBuilder<string>();
@@ -36,14 +41,15 @@ public sealed class HealthMuteTracker
             }
 
             ulong count = report.Checks.FirstOrDefault(check => check.Code == code)?.Count ?? 0;
-            bool hasWorsened = _counts.TryGetValue(code, out ulong previousCount) && count > previousCount;
-            if (count == 0 || hasWorsened)
+            bool hasWorsened = _lastCounts.TryGetValue(code, out ulong previousCount) && count > previousCount;
+            bool hasCleared = count == 0;
+            if (hasCleared || hasWorsened)
             {
                 cleared.Add(code);
             }
             else
             {
-                _counts[code] = count;
+                _lastCounts[code] = count;
             }
         }
 

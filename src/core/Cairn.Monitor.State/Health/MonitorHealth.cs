@@ -52,6 +52,7 @@ internal static class MonitorHealth
         return $"mon.{name} is down (out of quorum); check '{journalCommand}' on its host";
     }
 
+    /// <summary>Reports the monitors whose free space is approaching the limit at which they shut down.</summary>
     private static void CheckDisks(HealthInput input, HealthCheckCollector checks)
     {
         List<string> low = [];
@@ -65,12 +66,13 @@ internal static class MonitorHealth
             }
 
             ulong available = stat.DataAvailableBytes;
-            ulong limit = stat.DataAvailableMinBytes;
-            if (available < CriticalSpaceFactor * limit)
+            ulong shutdownLimit = stat.DataAvailableMinBytes;
+            bool hasHighFreeRatio = available >= LowRatio * stat.DataTotalBytes;
+            if (available < CriticalSpaceFactor * shutdownLimit)
             {
                 critical.Add(FormatDiskDetail(name, stat));
             }
-            else if (available < LowSpaceFactor * limit && available < LowRatio * stat.DataTotalBytes)
+            else if (available < LowSpaceFactor * shutdownLimit && !hasHighFreeRatio)
             {
                 low.Add(FormatDiskDetail(name, stat));
             }

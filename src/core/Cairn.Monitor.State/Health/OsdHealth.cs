@@ -92,6 +92,9 @@ internal static class OsdHealth
         );
     }
 
+    /// <summary>
+    /// Reports each up OSD under the highest of the three usage thresholds that it has reached, if any.
+    /// </summary>
     private static void CheckFullOsds(HealthInput input, HealthCheckCollector checks)
     {
         List<string> nearfull = [];
@@ -99,6 +102,7 @@ internal static class OsdHealth
         List<string> full = [];
         foreach (OsdStat stat in input.GetUpOsdStats())
         {
+            // Without a capacity, the usage is unknown, unless the OSD itself reports that it is full.
             if (stat.CapacityBytes == 0 && !stat.Full)
             {
                 continue;
@@ -193,6 +197,7 @@ internal static class OsdHealth
             return;
         }
 
+        // An OSD that is down but in shortens the up sets too, which would be mistaken for a lack of OSDs.
         if (map.Osds.Any(static osd => osd is { Up: false, In: true }))
         {
             return;

@@ -17,6 +17,7 @@ internal static class OverdueScrubHealth
     private const long DefaultDeepScrubIntervalMs = 7 * DayMs;
     private const ulong YearSeconds = 365 * 86_400;
 
+    /// <summary>Lists the PGs whose regular scrub is overdue, and those whose deep scrub is.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         List<string> notScrubbed = [];
@@ -36,22 +37,14 @@ internal static class OverdueScrubHealth
             // Within the grace period, no scrub is overdue, so the primary's intervals need not be looked up.
             OsdStat? primary = deepAgeMs > GraceMs ? input.Stats.GetOsdStat(view.Mapping.ActingPrimary) : null;
 
-            ulong poolSeconds = PoolOptions.ScrubInterval.GetNumericValue(pool);
-            long intervalMs = GetIntervalMs(poolSeconds, primary?.ScrubIntervalMs, DefaultScrubIntervalMs);
-            if (IsOverdue(ageMs, intervalMs))
+            if (IsOverdue(ageMs, GetScrubIntervalMs(pool, primary)))
             {
                 notScrubbed.Add(
                     $"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago; run 'cairn scrub {view.Pg}'"
                 );
             }
 
-            ulong deepPoolSeconds = PoolOptions.DeepScrubInterval.GetNumericValue(pool);
-            long deepIntervalMs = GetIntervalMs(
-                deepPoolSeconds,
-                primary?.DeepScrubIntervalMs,
-                DefaultDeepScrubIntervalMs
-            );
-            if (IsOverdue(deepAgeMs, deepIntervalMs))
+            if (IsOverdue(deepAgeMs, GetDeepScrubIntervalMs(pool, primary)))
             {
                 notDeepScrubbed.Add(
                     $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; "
@@ -66,6 +59,18 @@ internal static class OverdueScrubHealth
         checks.AddIfAny("PG_NOT_DEEP_SCRUBBED", HealthSeverity.HealthWarn, notDeepScrubbed, count =>
             $"{count} pgs not deep-scrubbed in time"
         );
+    }
+
+    private static long GetScrubIntervalMs(Pool pool, OsdStat? primary)
+    {
+        ulong poolSeconds = PoolOptions.ScrubInterval.GetNumericValue(pool);
+        return GetIntervalMs(poolSeconds, primary?.ScrubIntervalMs, DefaultScrubIntervalMs);
+    }
+
+    private static long GetDeepScrubIntervalMs(Pool pool, OsdStat? primary)
+    {
+        ulong poolSeconds = PoolOptions.DeepScrubInterval.GetNumericValue(pool);
+        return GetIntervalMs(poolSeconds, primary?.DeepScrubIntervalMs, DefaultDeepScrubIntervalMs);
     }
 
     /// <summary>

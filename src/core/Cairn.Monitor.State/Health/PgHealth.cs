@@ -22,6 +22,7 @@ internal static class PgHealth
         CheckTooFull(input, checks);
     }
 
+    /// <summary>Raises PG_AVAILABILITY if any PG is inactive or stale, and counts those PGs by state.</summary>
     private static void CheckAvailability(HealthInput input, HealthCheckCollector checks)
     {
         IEnumerable<PgView> candidates = input.Pgs.Where(IsInactiveOrStale);
@@ -53,6 +54,7 @@ internal static class PgHealth
         );
     }
 
+    /// <summary>Raises PG_DEGRADED if any PG or object has fewer replicas than it should.</summary>
     private static void CheckRedundancy(HealthInput input, PgSummary summary, HealthCheckCollector checks)
     {
         PgView[] degraded = GetPgsInAnyState(input, PgStates.Degraded | PgStates.Undersized);
@@ -69,6 +71,8 @@ internal static class PgHealth
 
         AddStateCount(parts, degraded, "degraded", s => s.HasFlag(PgStates.Degraded));
         AddStateCount(parts, degraded, "undersized", s => s.HasFlag(PgStates.Undersized));
+
+        // Objects can be degraded although no PG is in that state, and the count of a raised check is at least 1.
         checks.Add(
             "PG_DEGRADED",
             HealthSeverity.HealthWarn,
@@ -155,6 +159,9 @@ internal static class PgHealth
 
     private static string[] FormatPgDetails(PgView[] pgs) => [.. pgs.Select(FormatPgDetail)];
 
+    /// <summary>
+    /// Describes an unhealthy PG in one line: its state, its acting set, and what it lacks or is waiting for.
+    /// </summary>
     private static string FormatPgDetail(PgView view)
     {
         string acting = string.Join(",", view.Mapping.Acting.Select(FormatActingMember));

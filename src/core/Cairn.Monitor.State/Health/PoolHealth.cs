@@ -32,6 +32,7 @@ internal static class PoolHealth
         );
     }
 
+    /// <summary>Reports the pools that have reached a quota, and those that are close to one.</summary>
     private static void CheckQuotas(HealthInput input, HealthCheckCollector checks)
     {
         List<string> full = [];

@@ -9,6 +9,9 @@ namespace Cairn.Monitor.State.Health;
 /// </summary>
 internal static class ScrubHealth
 {
+    /// <summary>
+    /// Raises OSD_SCRUB_ERRORS if scrubs have found bad replicas, with a detail line for each OSD that has some.
+    /// </summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         PgView[] inconsistent = [.. input.Pgs.Where(view => view.Stat is { ScrubErrors: > 0 })];
@@ -22,6 +25,7 @@ internal static class ScrubHealth
         List<string> detail = [.. byOsd.Select(osd => FormatOsdDetail(input.Map, osd))];
         string summary = $"{errors} scrub errors";
 
+        // The summary names the OSDs only if every error has been traced to one.
         ulong attributed = byOsd.Aggregate(0UL, (total, osd) => total + osd.Errors);
         if (attributed < errors)
         {

@@ -26,6 +26,7 @@ public static class AutoOutPolicy
             return [];
         }
 
+        // The OSDs are considered in order of ID, and each one that is chosen leaves one fewer in for the next.
         var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false });
         int remainingIn = map.Osds.Count(osd => osd is { In: true });
@@ -48,6 +49,8 @@ public static class AutoOutPolicy
                 continue;
             }
 
+            // If an entire subtree is down, the outage is probably temporary. If too few OSDs stayed in, the recovered
+            // data would overwhelm them.
             bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
             if (IsInDownSubtree(map, osd, options, isSubtreeDownByHost) || wouldLeaveTooFewIn)
             {

@@ -34,6 +34,8 @@ internal static class FailureDomainResolver
             return null;
         }
 
+        // The search climbs from the OSD toward the root for as long as everything below it is down. Larger kinds of
+        // buckets have higher type IDs.
         CrushTree tree = map.Crush.Tree;
         int item = osd.Value;
         while (!HasUpOsd(map, item))

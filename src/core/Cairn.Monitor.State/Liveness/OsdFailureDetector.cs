@@ -40,6 +40,7 @@ public sealed class OsdFailureDetector
             return;
         }
 
+        // The reporter withdraws its earlier report.
         if (report.Kind == FailureKind.StillAlive)
         {
             _reports.GetValueOrDefault(report.Osd)?.Remove(report.Reporter);
@@ -56,7 +57,7 @@ public sealed class OsdFailureDetector
             report.UpFrom,
             report.ReporterUpFrom,
             report.Kind,
-            nowMs,
+            AtMs: nowMs,
             report.FailedForMs,
             report.Network
         );
@@ -84,7 +85,7 @@ public sealed class OsdFailureDetector
         return null;
     }
 
-    /// <summary>Returns the OSDs to mark down now.</summary>
+    /// <summary>Discards the stale reports, and returns the OSDs to mark down now on the basis of the rest.</summary>
     public ImmutableArray<OsdMarkDown> Evaluate(OsdMap map, LivenessOptions options, long nowMs)
     {
         Invariant.Require(nowMs >= _evaluatedAtMs, "the failure detector requires a monotonic clock");
@@ -99,9 +100,12 @@ public sealed class OsdFailureDetector
         HashSet<OsdId> markedDown = [];
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false, New: false });
         int remainingUp = map.Osds.Count(osd => osd is { Up: true });
+
+        // The order matters, because the reports of an OSD no longer count once it has been chosen to be marked down.
         var mostReportedFirst = _reports.OrderByDescending(static entry => entry.Value.Count);
         foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in mostReportedFirst)
         {
+            // If most OSDs seem to be down, it is more likely that the reporters are wrong.
             if (remainingUp < options.MinUpRatio * totalOsds)
             {
                 break;
@@ -142,6 +146,7 @@ public sealed class OsdFailureDetector
             }
         }
 
+        // Reporters in the same failure domain, such as a host, count as one.
         int reporterDomains = received
             .Keys.Where(reporter => !markedDown.Contains(reporter))
             .Select(reporter => FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType))
@@ -152,6 +157,7 @@ public sealed class OsdFailureDetector
             return null;
         }
 
+        // A refused connection shows that the host is reachable but the process has exited.
         if (received.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
         {
             string reporters = string.Join(", ", received.Keys.Take(MaxListedReporters));

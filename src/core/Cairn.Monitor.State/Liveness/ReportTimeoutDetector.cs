@@ -22,7 +22,10 @@ public sealed class ReportTimeoutDetector
 
     public void Clear() => _incarnations.Clear();
 
-    /// <summary>Returns the OSDs to mark down now.</summary>
+    /// <summary>
+    /// Returns the OSDs to mark down now. An OSD that has stopped reporting is marked down if a peer confirms the
+    /// failure, if no peer was in a position to, or if it has been silent for the much longer statistics timeout.
+    /// </summary>
     public ImmutableArray<OsdMarkDown> Evaluate(
         OsdMap map,
         ClusterStats stats,
@@ -31,7 +34,7 @@ public sealed class ReportTimeoutDetector
         long nowMs
     )
     {
-        List<ReportAge> reportAges = GetTimesSinceLastReport(map, stats, nowMs);
+        List<ReportAge> reportAges = UpdateIncarnationsAndGetReportAges(map, stats, nowMs);
         List<ReportAge> silent = reportAges.FindAll(age => age.Ms >= options.ReportTimeoutMs);
         if (map.Flags.HasFlag(OsdMapFlags.NoDown) || silent.Count == 0)
         {
@@ -47,8 +50,11 @@ public sealed class ReportTimeoutDetector
         foreach ((OsdId osd, long silentForMs) in silent)
         {
             OsdId? reporter = failures.FindReporter(osd, reporting);
+
+            // The OSD was watched if one of its heartbeat peers would have noticed a failure when it went silent.
             long silentSinceMs = nowMs - silentForMs;
-            bool wasWatched = watchedSinceMs.GetValueOrDefault(osd.Value, long.MaxValue) <= silentSinceMs;
+            bool wasWatched =
+                watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
 
             string reason = $"no report to the monitors for {silentForMs / 1000} s";
             if (reporter is not null)
@@ -90,6 +96,9 @@ public sealed class ReportTimeoutDetector
         {
             long upSinceMs = _incarnations[peer].FirstSeenMs;
             bool knowsEarlierFailures = stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs;
+
+            // A peer that knows earlier failures counts as having watched forever. For each OSD, the peer that has
+            // watched longest decides.
             long peerStartMs = knowsEarlierFailures ? long.MinValue : upSinceMs;
             foreach (int osd in stats.GetOsdStat(peer)?.HeartbeatPeers ?? [])
             {
@@ -104,7 +113,7 @@ public sealed class ReportTimeoutDetector
     /// <summary>
     /// Returns how long each up OSD has gone without reporting. It also records the incarnations that are new.
     /// </summary>
-    private List<ReportAge> GetTimesSinceLastReport(OsdMap map, ClusterStats stats, long nowMs)
+    private List<ReportAge> UpdateIncarnationsAndGetReportAges(OsdMap map, ClusterStats stats, long nowMs)
     {
         List<ReportAge> reportAges = [];
         for (int i = 0; i < map.Osds.Length; i++)
@@ -124,6 +133,8 @@ public sealed class ReportTimeoutDetector
             }
 
             Invariant.Require(nowMs >= incarnation.FirstSeenMs, "report timeouts require a monotonic clock");
+
+            // A process cannot have been silent for longer than this leader has known it.
             long lastReportMs = stats.GetLastReportMs(osd) ?? incarnation.FirstSeenMs;
             long silentSinceMs = Math.Max(lastReportMs, incarnation.FirstSeenMs);
             reportAges.Add(new ReportAge(osd, nowMs - silentSinceMs));

@@ -72,6 +72,9 @@ public static class ClusterMetrics
         return true;
     }
 
+    /// <summary>
+    /// Adds the overall health status, and a series for every known check, which is 0 unless it is raised.
+    /// </summary>
     private static void AddHealthMetrics(MetricPage page, HealthReport health)
     {
         page.AddGauge("ceph_health_status", "Cluster health status (0 = HEALTH_OK, 1 = HEALTH_WARN, 2 = HEALTH_ERR).")
@@ -98,6 +101,7 @@ public static class ClusterMetrics
         page.AddGauge("ceph_healthcheck_slow_ops", "Number of slow client operations.").Add(slowOps);
     }
 
+    /// <summary>Adds the capacity and the usage of the OSDs that are in, in total and by device class.</summary>
     private static void AddCapacityMetrics(MetricPage page, HealthInput input)
     {
         OsdStat[] stats = [.. input.Stats.Osds.Where(stat => input.Map.GetOsd(new OsdId(stat.Osd)) is { In: true })];

@@ -7,6 +7,7 @@ namespace Cairn.Monitor.State.Metrics;
 /// <summary>Exports monitor metrics as seen by the leader.</summary>
 internal static class MonitorMetrics
 {
+    /// <summary>Adds each monitor's quorum status, metadata, leadership and certificate expiry.</summary>
     public static void AddTo(MetricPage page, HealthInput input, string leader)
     {
         MetricFamily quorum = page.AddGauge("ceph_mon_quorum_status", "Whether a monitor is in the quorum.");
@@ -30,6 +31,7 @@ internal static class MonitorMetrics
             bool isInQuorum = input.MonitorsInQuorum.Contains(name);
             quorum.Add(isInQuorum ? 1 : 0, daemon);
 
+            // A metadata series always has the value 1, and carries its information in labels.
             string address = input.Map.Monitors.FindMember(name)?.Address ?? "";
             string addressHost = OsdMapMetrics.GetHostFromAddress(address);
             metadata.Add(

@@ -40,6 +40,7 @@ internal static class OsdMapMetrics
     /// <summary>Returns the host part of an address, such as "10.0.0.1" for "10.0.0.1:6800".</summary>
     public static string GetHostFromAddress(string address) => address[..Math.Max(0, address.LastIndexOf(':'))];
 
+    /// <summary>Adds what the map says about each OSD: whether it is up and in, its weight, and its metadata.</summary>
     private static void AddOsdStateMetrics(MetricPage page, HealthInput input)
     {
         OsdMap map = input.Map;
@@ -68,6 +69,7 @@ internal static class OsdMapMetrics
             isIn.Add(osd.In ? 1 : 0, daemon);
             weight.Add(FixedPoint.ToDouble(osd.Weight), daemon);
 
+            // A metadata series always has the value 1, and carries its information in labels.
             int? hostBucket = hostType is null ? null : map.Crush.Tree.FindAncestorOfType(id, hostType.Value);
             string hostname = hostBucket is null ? "" : map.Crush.Tree.GetName(hostBucket.Value);
             metadata.Add(

@@ -20,11 +20,14 @@ internal static class DrainEditor
     /// <summary>Starts to drain the OSDs of an operation that has not been stored yet.</summary>
     public static void Begin(Draft draft, OperationRecord operation, OperationStart start)
     {
-        if (start.Kind != OperationKind.Replace || start.ZeroWeight)
+        // A replacement normally keeps its CRUSH weight, because the new disk takes the same place.
+        bool keepsCrushWeight = start.Kind == OperationKind.Replace && !start.ZeroWeight;
+        if (!keepsCrushWeight)
         {
             ZeroCrushWeights(draft, operation);
         }
 
+        // A plain drain leaves its OSDs in, so upmap entries could keep PGs on them.
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (operation.Kind == OperationKind.Drain)
         {
@@ -32,6 +35,8 @@ internal static class DrainEditor
             return;
         }
 
+        // All other operations mark their OSDs out, and remember which were in so that canceling can undo that. A
+        // target that was inherited from an earlier operation may have the flag already.
         foreach (OperationTarget target in operation.Targets)
         {
             target.WasIn |= draft.GetOsd(new OsdId(target.Osd))!.In;

@@ -18,6 +18,10 @@ namespace Cairn.Monitor.State.Operations;
 /// </summary>
 internal static class OperationHandler
 {
+    /// <summary>
+    /// Starts a long operation, unless it conflicts with one that is in progress. Repeating a request returns the
+    /// existing operation.
+    /// </summary>
     public static ChangeResult Start(Draft draft, OperationStart start, string owner)
     {
         OsdMap map = draft.Map;
@@ -35,6 +39,7 @@ internal static class OperationHandler
             return ChangeResult.Ok($"operation {id} is already in progress") with { Operation = id };
         }
 
+        // The new operation must be able to replace every operation that works on the same OSDs or host.
         OperationRecord? conflict = overlapping.FirstOrDefault(other => !CanTakeOver(map, other, start, osds));
         if (conflict is not null)
         {
@@ -46,30 +51,8 @@ internal static class OperationHandler
             );
         }
 
-        OperationRecord operation = Create(draft, start.Kind, owner);
-        operation.Host = start.Host;
-        operation.Pgs = start.Pgs;
-        foreach (OsdId osd in osds)
-        {
-            operation.Targets.Add(CreateTarget(draft, osd, overlapping));
-        }
-
-        if (SkipsDrain(map, start, osds))
-        {
-            operation.Phase = OperationPhase.Stopping;
-        }
-        else
-        {
-            DrainEditor.Begin(draft, operation, start);
-        }
-
-        foreach (OperationRecord replaced in overlapping)
-        {
-            End(draft, replaced, OperationPhase.Canceled, $"replaced by operation {operation.Id}");
-        }
-
-        draft.Operations = draft.Operations.With(operation);
-        return ChangeResult.Ok($"started operation {operation.Id}") with { Operation = operation.Id };
+        ulong operationId = Begin(draft, start, owner, osds, superseded: overlapping);
+        return ChangeResult.Ok($"started operation {operationId}") with { Operation = operationId };
     }
 
     /// <summary>
@@ -96,6 +79,8 @@ internal static class OperationHandler
             return ChangeResult.Ok();
         }
 
+        // The step completes the operation. Except for a drain, that destroys or removes its OSDs, so they must be
+        // down.
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (operation.Kind != OperationKind.Drain && osds.Any(draft.Map.IsUp))
         {
@@ -106,6 +91,9 @@ internal static class OperationHandler
         return ChangeResult.Ok();
     }
 
+    /// <summary>
+    /// Cancels an operation, and undoes its changes to the map. OSDs that it has stopped are not started again.
+    /// </summary>
     public static ChangeResult Cancel(Draft draft, OperationCancel cancel, string entity)
     {
         OperationRecord? operation = draft.Operations.Records.GetValueOrDefault(cancel.Id);
@@ -124,6 +112,7 @@ internal static class OperationHandler
             return ChangeResult.Refused(ErrorCode.Refused, $"cannot cancel operation {cancel.Id}: {reason}");
         }
 
+        // Nothing is undone for OSDs that have been removed or replaced in the meantime.
         OperationTarget[] targets = [.. operation.Targets.Where(target => osds.Contains(new OsdId(target.Osd)))];
         DrainEditor.Undo(draft, targets);
         End(draft, operation, OperationPhase.Canceled, $"canceled by {entity}");
@@ -141,6 +130,8 @@ internal static class OperationHandler
     /// <summary>
     /// Records a CA rotation, whose steps are separate commands, from the change that one of them has made to the map.
     /// </summary>
+    /// <param name="before">The trusted CAs before the command, or null if the CA had never been rotated.</param>
+    /// <param name="entity">The client that sent the command.</param>
     public static void TrackCaRotation(Draft draft, TrustedCaList? before, string entity)
     {
         TrustedCaList? after = draft.Map.Revocations.TrustedCas;
@@ -149,18 +140,21 @@ internal static class OperationHandler
             return;
         }
 
+        // The first step of a rotation creates its operation, and the later steps find it.
         OperationRecord? operation = draft.Operations.Active.FirstOrDefault(static r =>
             r.Kind == OperationKind.RotateCa
         );
         operation ??= Create(draft, OperationKind.RotateCa, entity);
         draft.Operations = draft.Operations.With(operation);
 
+        // The rotation has ended once only the current CA is trusted.
         bool hasEnded = after.Next.IsEmpty && after.Previous.IsEmpty;
         if (!hasEnded)
         {
             return;
         }
 
+        // The last step drops the previous CA and keeps the current one. Any other ending is an abort.
         bool hasDroppedOldCa = before is not null && !before.Previous.IsEmpty && before.Current == after.Current;
         if (hasDroppedOldCa)
         {
@@ -220,6 +214,10 @@ internal static class OperationHandler
         return devices.Where(osd => map.GetOsd(osd) is not null);
     }
 
+    /// <summary>
+    /// Checks that a request has the arguments that its kind needs, and that its host and OSDs exist.
+    /// </summary>
+    /// <returns>The refusal, or null if the request is valid.</returns>
     private static ChangeResult? Validate(Draft draft, OperationStart start, OsdId[] osds)
     {
         bool isWellFormed = start.Kind switch
@@ -251,6 +249,44 @@ internal static class OperationHandler
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Stores a new operation, makes its first change to the map, and cancels the operations that it supersedes.
+    /// </summary>
+    /// <returns>The ID of the new operation.</returns>
+    private static ulong Begin(
+        Draft draft,
+        OperationStart start,
+        string owner,
+        OsdId[] osds,
+        OperationRecord[] superseded
+    )
+    {
+        OperationRecord operation = Create(draft, start.Kind, owner);
+        operation.Host = start.Host;
+        operation.Pgs = start.Pgs;
+        foreach (OsdId osd in osds)
+        {
+            operation.Targets.Add(CreateTarget(draft, osd, superseded));
+        }
+
+        if (SkipsDrain(draft.Map, start, osds))
+        {
+            operation.Phase = OperationPhase.Stopping;
+        }
+        else
+        {
+            DrainEditor.Begin(draft, operation, start);
+        }
+
+        foreach (OperationRecord replaced in superseded)
+        {
+            End(draft, replaced, OperationPhase.Canceled, $"replaced by operation {operation.Id}");
+        }
+
+        draft.Operations = draft.Operations.With(operation);
+        return operation.Id;
     }
 
     private static bool IsHost(CrushTree tree, string name)

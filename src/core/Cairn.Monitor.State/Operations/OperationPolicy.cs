@@ -14,7 +14,9 @@ public static class OperationPolicy
     /// <summary>The highest progress that is shown for an operation that has not completed.</summary>
     private const double MaxProgress = 0.99;
 
-    /// <summary>Determines what an operation that is in progress does next.</summary>
+    /// <summary>
+    /// Determines what an operation that is in progress does next: it waits, stops its OSDs, or enters its next phase.
+    /// </summary>
     /// <param name="isShuttingDown">Whether an OSD that is down may still have its disk open.</param>
     public static OperationPlan Plan(
         MonitorState state,
@@ -31,29 +33,62 @@ public static class OperationPolicy
 
         OsdId[] osds = OperationTable.GetOsds(map, operation);
         int pgsLeft = CountPgs(osds, seen);
-        double progress = GetProgress(operation, pgsLeft);
+
+        // A host cannot be removed if its set of OSDs has changed, or while a monitor runs on it.
         string? hostBlocker = OperationHandler.FindHostChange(map, operation)
-            ?? FindMonitor(map, operation.Host, osds, seen);
+            ?? CheckNoMonitorOnHost(map, operation.Host, osds, seen);
         if (hostBlocker is not null)
         {
-            return new OperationPlan(progress, hostBlocker);
+            return new OperationPlan(GetProgress(operation, pgsLeft), hostBlocker);
         }
 
         // The operation first waits until its OSDs are drained. That completes a drain; all other kinds then stop them.
         if (operation.Phase == OperationPhase.Running)
         {
-            string? drainBlocker = HasReplacedOsdFailed(state, operation, osds)
-                ? null
-                : CheckDrained(map, osds, pgsLeft, seen);
+            return PlanDrainPhase(state, operation, osds, pgsLeft, seen);
+        }
+
+        return PlanStoppingPhase(state, operation, osds, pgsLeft, seen, isShuttingDown);
+    }
+
+    /// <summary>Waits until the operation's OSDs are drained, and then moves it to its next phase.</summary>
+    private static OperationPlan PlanDrainPhase(
+        MonitorState state,
+        OperationRecord operation,
+        OsdId[] osds,
+        int pgsLeft,
+        ClusterObservation seen
+    )
+    {
+        double progress = GetProgress(operation, pgsLeft);
+
+        // A disk that fails while it is drained for replacement has nothing more to contribute, so the wait ends.
+        if (!HasReplacedOsdFailed(state, operation, osds))
+        {
+            string? drainBlocker = CheckDrained(state.Map!, osds, pgsLeft, seen);
             if (drainBlocker is not null)
             {
                 return new OperationPlan(progress, drainBlocker);
             }
-
-            bool isOnlyDrain = operation.Kind == OperationKind.Drain;
-            OperationPhase next = isOnlyDrain ? OperationPhase.Completed : OperationPhase.Stopping;
-            return PlanStep(state, operation, next, progress);
         }
+
+        bool isOnlyDrain = operation.Kind == OperationKind.Drain;
+        OperationPhase next = isOnlyDrain ? OperationPhase.Completed : OperationPhase.Stopping;
+        return PlanStep(state, operation, next, progress);
+    }
+
+    /// <summary>Stops the operation's OSDs, and completes it once they can safely be destroyed or removed.</summary>
+    private static OperationPlan PlanStoppingPhase(
+        MonitorState state,
+        OperationRecord operation,
+        OsdId[] osds,
+        int pgsLeft,
+        ClusterObservation seen,
+        Func<OsdId, bool> isShuttingDown
+    )
+    {
+        OsdMap map = state.Map!;
+        double progress = GetProgress(operation, pgsLeft);
 
         OsdId[] running = [.. osds.Where(map.IsUp)];
         if (running.Length > 0)
@@ -61,6 +96,7 @@ public static class OperationPolicy
             return PlanStop(state, running, seen, progress);
         }
 
+        // An OSD that is marked down may still have its disk open.
         OsdId[] shuttingDown = [.. osds.Where(isShuttingDown)];
         if (shuttingDown.Length > 0)
         {
@@ -93,14 +129,20 @@ public static class OperationPolicy
         start.Pgs = (uint)CountPgs(osds, seen);
         start.ZeroWeight = false;
 
-        // No check is needed if the state machine will refuse the command, or if the operation is already in progress.
+        // A trial run shows what the command would do. If the state machine will refuse it, no check is needed.
         Draft? draft = SafetyPolicy.TryApply(state, command);
-        if (draft is null || ReferenceEquals(draft.Operations, state.Operations))
+        if (draft is null)
         {
             return null;
         }
 
-        string? monitorBlocker = FindMonitor(map, start.Host, osds, seen);
+        bool isAlreadyInProgress = ReferenceEquals(draft.Operations, state.Operations);
+        if (isAlreadyInProgress)
+        {
+            return null;
+        }
+
+        string? monitorBlocker = CheckNoMonitorOnHost(map, start.Host, osds, seen);
         if (monitorBlocker is not null)
         {
             return ChangeResult.Refused(
@@ -109,6 +151,7 @@ public static class OperationPolicy
             );
         }
 
+        // A replacement has exactly one OSD. If that is down, the drain is skipped even though that was not requested.
         if (start.Kind == OperationKind.Replace && !start.SkipDrain)
         {
             ChangeResult? refusal = CheckNotDownOnPurpose(state, osds[0]);
@@ -123,11 +166,30 @@ public static class OperationPolicy
             return CheckReplaceWithoutDrain(state, osds[0], seen);
         }
 
+        return CheckDrainAndChooseWeight(state, command, osds, draft, seen);
+    }
+
+    /// <summary>
+    /// Checks that the remaining OSDs can take over the PGs of those that are drained. If a replacement needs a CRUSH
+    /// weight of zero for that, it sets <c>ZeroWeight</c> in the command.
+    /// </summary>
+    /// <param name="draft">The result of a trial run of the command.</param>
+    /// <returns>The refusal, or null if the drain can start.</returns>
+    private static ChangeResult? CheckDrainAndChooseWeight(
+        MonitorState state,
+        Command command,
+        OsdId[] osds,
+        Draft draft,
+        ClusterObservation seen
+    )
+    {
+        OperationStart start = command.OperationStart;
+
         // CRUSH gives up on a PG after too many attempts hit an OSD that is out, which happens if that OSD has much of
         // the weight. A replacement then has to set the OSD's CRUSH weight to zero as well.
         bool needsZeroWeight =
             start.Kind == OperationKind.Replace
-            && DrainChecker.CheckPlacement(map, draft.Map, mustBecomeClean: true) is not null;
+            && DrainChecker.CheckPlacement(state.Map!, draft.Map, mustBecomeClean: true) is not null;
         if (needsZeroWeight)
         {
             start.ZeroWeight = true;
@@ -309,7 +371,7 @@ public static class OperationPolicy
 
     /// <summary>Returns a message if a monitor runs on the host that is to be removed, and otherwise null.</summary>
     /// <param name="host">The host that is to be removed, or an empty string.</param>
-    private static string? FindMonitor(OsdMap map, string host, OsdId[] osds, ClusterObservation seen)
+    private static string? CheckNoMonitorOnHost(OsdMap map, string host, OsdId[] osds, ClusterObservation seen)
     {
         if (host.Length == 0)
         {

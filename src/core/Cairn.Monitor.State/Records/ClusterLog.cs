@@ -77,12 +77,14 @@ public sealed record ClusterLog
             }
         }
 
+        // The records of OSD changes can take up to half of the log, and only newer ones displace them.
         long maxOsdBytes = maxBytes / 2;
         while (log.Topics.TryGetValue(OsdTopic, out LogTopic? osdTopic) && osdTopic.Bytes > maxOsdBytes)
         {
             log = log.WithoutOldest(OsdTopic);
         }
 
+        // The largest of the other topics is trimmed first, so that frequent records do not displace rare ones.
         while (log.Bytes > maxBytes)
         {
             string? largest = log.FindLargestTopic();

@@ -60,10 +60,15 @@ public sealed class HealthLogPolicy
 
     /// <summary>Tracks the episodes of one check, and returns the record to log for it, or null.</summary>
     /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
+    /// <param name="isProvisional">
+    /// Whether the report is from a new leader, and may lack checks that are still raised.
+    /// </param>
     private HealthRecord? GetChange(ClusterLog log, string code, HealthCheck? check, bool isProvisional, long nowMs)
     {
         IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
         ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
+
+        // A flapping check is rate limited for a while after each of its records.
         bool isFlapping = code != UnlimitedCode && IsFlapping(recent, nowMs);
         bool isRateLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
 
@@ -71,9 +76,10 @@ public sealed class HealthLogPolicy
 
         HealthRecord? logged = last?.Health;
         HealthRecord? change = null;
-        if (logged is not null && logged.Severity != HealthSeverity.HealthOk)
+        bool isRaisedInLog = logged is not null && logged.Severity != HealthSeverity.HealthOk;
+        if (isRaisedInLog)
         {
-            change = GetChangeOfRaisedCheck(logged, check, isProvisional, isRateLimited);
+            change = GetChangeOfRaisedCheck(logged!, check, isProvisional, isRateLimited);
         }
         else if (unlogged is not null)
         {
@@ -108,6 +114,11 @@ public sealed class HealthLogPolicy
     }
 
     /// <summary>Returns the record to log for a check that the log shows as raised, or null.</summary>
+    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
+    /// <param name="isProvisional">
+    /// Whether the report is from a new leader, and may lack checks that are still raised.
+    /// </param>
+    /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
     private static HealthRecord? GetChangeOfRaisedCheck(
         HealthRecord logged,
         HealthCheck? check,
@@ -125,6 +136,7 @@ public sealed class HealthLogPolicy
         bool isNewEpisode = !isProvisional && check.SinceUnixMs > logged.SinceUnixMs;
         if (isNewEpisode)
         {
+            // The end of the logged episode is recorded even if the rate limit omits the new one.
             return isRateLimited ? CreateClearedRecord(logged) : CreateRecord(check);
         }
 
@@ -136,6 +148,11 @@ public sealed class HealthLogPolicy
     /// Returns the record to log for a check that the log does not show as raised, but that has had episodes since its
     /// last record. Returns null if they are omitted for now.
     /// </summary>
+    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
+    /// <param name="isProvisional">
+    /// Whether the report is from a new leader, and may lack checks that are still raised.
+    /// </param>
+    /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
     private static HealthRecord? GetChangeOfClearedCheck(
         UnloggedEpisodes unlogged,
         HealthCheck? check,
@@ -192,12 +209,18 @@ public sealed class HealthLogPolicy
             SinceUnixMs = check.SinceUnixMs,
         };
 
-    /// <summary>Counts a new episode of a check, and forgets the episodes from before its last record.</summary>
+    /// <summary>
+    /// Updates the count of the episodes of a check that the log does not show. An episode lasts from when the check is
+    /// raised until it clears.
+    /// </summary>
+    /// <param name="last">The check's newest record in the log, or null if it has none.</param>
+    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
     /// <returns>
     /// The episodes that began after the check's last record, including the current one, or null if there are none.
     /// </returns>
     private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
     {
+        // A record accounts for all episodes before it, so the count starts again whenever a new one has been logged.
         ulong lastNumber = last?.Number ?? 0;
         UnloggedEpisodes? unlogged = _unlogged.GetValueOrDefault(code);
         if (unlogged is not null && unlogged.AfterRecord != lastNumber)
@@ -206,6 +229,7 @@ public sealed class HealthLogPolicy
             unlogged = null;
         }
 
+        // Each episode has its own start time, so a different time means a new episode.
         if (check is not null && check.SinceUnixMs != unlogged?.Last.SinceUnixMs)
         {
             uint count = (unlogged?.Count ?? 0) + 1;

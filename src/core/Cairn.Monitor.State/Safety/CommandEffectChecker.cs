@@ -42,6 +42,9 @@ internal sealed class CommandEffectChecker
         _stopsOsd = enteringMaintenance.Any(_before.IsUp) || MarksDownUnexpectedOsd();
     }
 
+    /// <summary>
+    /// Checks the command's effect on each PG, then the OSDs that PGs would move to, and then their capacity.
+    /// </summary>
     /// <returns>The refusal, or null if the command is safe.</returns>
     public ChangeResult? Check(ClusterObservation seen)
     {
@@ -60,7 +63,7 @@ internal sealed class CommandEffectChecker
             return Refuse(ErrorCode.PlacementImpossible, targetProblem);
         }
 
-        string? capacityProblem = DrainChecker.CheckCapacity(_after, seen, _before);
+        string? capacityProblem = DrainChecker.CheckCapacity(_after, seen, before: _before);
         if (capacityProblem is not null)
         {
             return Refuse(ErrorCode.InsufficientCapacity, capacityProblem);
@@ -87,6 +90,7 @@ internal sealed class CommandEffectChecker
     /// <summary>
     /// Checks that a PG keeps min_size complete replicas if the command stops an OSD or raises min_size.
     /// </summary>
+    /// <returns>The refusal, or null if the PG is safe.</returns>
     private ChangeResult? CheckServingReplicas(PgView view)
     {
         int oldMinSize = _before.Pools[view.Pg.Pool].MinSize;
@@ -120,6 +124,7 @@ internal sealed class CommandEffectChecker
     /// <summary>
     /// Checks that CRUSH still finds min_size OSDs for a PG. A PG that is already short of them must not get worse.
     /// </summary>
+    /// <returns>The refusal, or null if the PG is safe.</returns>
     private ChangeResult? CheckEventualPlacement(PgId pg)
     {
         int newMinSize = _after.Pools[pg.Pool].MinSize;

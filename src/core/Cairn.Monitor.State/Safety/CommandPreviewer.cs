@@ -28,6 +28,10 @@ public static class CommandPreviewer
                 or Action.PoolCreate
                 or Action.PoolSet;
 
+    /// <summary>
+    /// Returns what a command would do without changing the state: why it would be refused, or else the resulting map
+    /// and the amount of data that would move.
+    /// </summary>
     public static CommandPreview Preview(MonitorState state, Command command, ClusterObservation seen)
     {
         // The safety check fills in fields of the command, so it gets a copy.
@@ -46,6 +50,7 @@ public static class CommandPreviewer
             return new CommandPreview(result.Message, before);
         }
 
+        // A new pool has no data to move.
         if (copy.PoolCreate is not null)
         {
             return new CommandPreview(Refusal: null, draft.Map);
@@ -66,6 +71,7 @@ public static class CommandPreviewer
     }
 
     /// <summary>Adds up the PGs and the bytes that would be copied if one map followed another.</summary>
+    /// <param name="replaced">The OSD whose disk is being replaced, or null.</param>
     private static CommandPreview PreviewMovement(
         OsdMap before,
         OsdMap after,
@@ -86,6 +92,7 @@ public static class CommandPreviewer
                 continue;
             }
 
+            // In an erasure-coded pool, each shard is a fraction of the PG. A replicated pool has no data shards.
             long pgBytes = view.Stat is null ? 0 : (long)(view.Stat.Bytes + view.Stat.SnapshotBytes);
             long bytesPerCopy = pgBytes / Math.Max(1, pool.DataShards);
             long bytes = copies * bytesPerCopy;

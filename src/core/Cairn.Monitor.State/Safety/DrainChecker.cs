@@ -10,6 +10,7 @@ namespace Cairn.Monitor.State.Safety;
 /// </summary>
 internal static class DrainChecker
 {
+    /// <summary>Checks that CRUSH can still find enough OSDs for every PG once the drain has begun.</summary>
     /// <param name="after">The map in which the OSDs have no weight.</param>
     /// <param name="mustBecomeClean">Whether PGs that are already undersized count as well.</param>
     /// <returns>The reason why CRUSH cannot place the PGs, or null if it can.</returns>
@@ -41,6 +42,7 @@ internal static class DrainChecker
             + "because CRUSH cannot map them to enough other OSDs";
     }
 
+    /// <summary>Checks that no OSD that receives data would end up above <c>backfillfull_ratio</c>.</summary>
     /// <param name="before">
     /// If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.
     /// </param>
@@ -123,6 +125,8 @@ internal static class DrainChecker
         Dictionary<OsdId, double> logicalBytesByOsd = SumLogicalBytesByOsd(map, seen.Pgs);
         Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
 
+        // Each PG is charged to the OSDs that will hold it. Those that do not have a complete replica yet are
+        // receivers.
         Dictionary<OsdId, double> eventualBytes = [];
         HashSet<OsdId> receivers = [];
         foreach (PgView view in seen.Pgs)
@@ -141,7 +145,7 @@ internal static class DrainChecker
 
         if (receivers.Count == 0)
         {
-            return default;
+            return (Utilization: 0, Osd: default);
         }
 
         // The tuples are compared by utilization first.

@@ -81,6 +81,7 @@ internal static class MaintenanceChecker
     /// Checks the placement that results if the stopping OSDs that are down come back. Such an OSD is marked in again
     /// if it was marked out automatically, and its host would still be allowed to stop it.
     /// </summary>
+    /// <param name="requested">The OSDs that are about to enter maintenance.</param>
     /// <returns>The problem, or null.</returns>
     private static string? CheckReturn(MonitorState state, OsdId[] requested)
     {
@@ -89,6 +90,8 @@ internal static class MaintenanceChecker
             InMaintenance: [.. state.InMaintenance.Except(requested)],
             Leaving: [.. state.Operations.GetStopping(map)]
         );
+
+        // If all stopping OSDs are up and none was marked out automatically, the placement is already the current one.
         OsdId[] stopping = [.. requested, .. others.All];
         OsdMap markedIn = UndoAutoOut(map, stopping);
         bool hasNothingToReturn = stopping.All(markedIn.IsUp) && markedIn.Osds.SequenceEqual(map.Osds);

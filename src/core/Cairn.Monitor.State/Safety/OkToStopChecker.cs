@@ -13,6 +13,9 @@ namespace Cairn.Monitor.State.Safety;
 /// <remarks>Source: Ceph, <c>osd ok-to-stop</c>.</remarks>
 public static class OkToStopChecker
 {
+    /// <summary>
+    /// Returns whether the OSDs can stop at the same time. They cannot if a PG would become inactive, or already is.
+    /// </summary>
     public static SafetyVerdict Check(OsdMap map, IReadOnlyCollection<OsdId> osds, IEnumerable<PgView> pgs)
     {
         OsdId[] stopping = [.. osds.Where(map.IsUp)];
@@ -21,13 +24,13 @@ public static class OkToStopChecker
             return SafetyVerdict.Safe; // They are already down.
         }
 
-        List<string> inactive = [];
-        List<string> affected = [];
+        List<string> alreadyInactive = [];
+        List<string> endangered = [];
         foreach (PgView view in pgs)
         {
             if (!view.States.HasFlag(PgStates.Active) || view.States.HasFlag(PgStates.Stale))
             {
-                inactive.Add($"pg {view.Pg} is {view.State}");
+                alreadyInactive.Add($"pg {view.Pg} is {view.State}");
                 continue;
             }
 
@@ -36,26 +39,27 @@ public static class OkToStopChecker
             problem ??= CheckPlacement(map, view.Pg, view.Mapping.Up, requested: stopping, stopping);
             if (problem is not null)
             {
-                affected.Add(problem);
+                endangered.Add(problem);
             }
         }
 
-        if (affected.Count > 0)
+        if (endangered.Count > 0)
         {
             return SafetyVerdict.CreateUnsafe(
                 ErrorCode.UnsafeToStop,
-                $"{affected.Count} PG(s) would become inactive; for example, {affected[0]}",
-                [.. affected, .. inactive]
+                $"{endangered.Count} PG(s) would become inactive; for example, {endangered[0]}",
+                [.. endangered, .. alreadyInactive]
             );
         }
 
-        if (inactive.Count > 0)
+        if (alreadyInactive.Count > 0)
         {
             return SafetyVerdict.CreateUnsafe(
                 ErrorCode.PgUnavailable,
-                $"{inactive.Count} PG(s) are already inactive, and their recovery might depend on the specified OSDs; "
-                    + $"for example, {inactive[0]}",
-                [.. inactive]
+                $"{alreadyInactive.Count} PG(s) are already inactive, "
+                    + "and their recovery might depend on the specified OSDs; "
+                    + $"for example, {alreadyInactive[0]}",
+                [.. alreadyInactive]
             );
         }
 
@@ -63,8 +67,12 @@ public static class OkToStopChecker
     }
 
     /// <summary>
-    /// Checks the OSDs that a PG will have, if they include one of the <paramref name="requested"/> ones.
+    /// Checks that a PG keeps min_size running OSDs. A PG that is on none of the requested OSDs is not affected by the
+    /// request, and always passes.
     /// </summary>
+    /// <param name="placed">The OSDs that the PG will be mapped to.</param>
+    /// <param name="requested">The OSDs that are asking to stop.</param>
+    /// <param name="stopping">The requested OSDs, and those that already have permission to stop.</param>
     /// <returns>The problem, or null.</returns>
     internal static string? CheckPlacement(
         OsdMap map,

@@ -32,6 +32,8 @@ public static class OsdHostResolver
                 continue;
             }
 
+            // A reported name counts only if all OSDs that report it are under one CRUSH host, which is among those
+            // sought.
             string[] crushNames = [.. GetCrushHosts(map, host)];
             if (crushNames.Length == 1 && crushHosts.Contains(crushNames[0]))
             {

@@ -3,6 +3,10 @@ namespace Cairn.Monitor.State.Safety;
 /// <summary>Checks whether a set of monitors can stop at the same time and still leave a majority.</summary>
 public static class QuorumSafetyChecker
 {
+    /// <summary>
+    /// Returns whether a majority remains when the given monitors stop. Stopping monitors that are already out of the
+    /// quorum is always safe.
+    /// </summary>
     /// <param name="members">The names of all monitors.</param>
     /// <param name="inQuorum">The monitors that the leader can reach, including itself.</param>
     public static SafetyVerdict Check(

@@ -13,6 +13,10 @@ namespace Cairn.Monitor.State.Safety;
 /// </remarks>
 public static class SafeToDestroyChecker
 {
+    /// <summary>
+    /// Returns whether the OSDs can be destroyed. If any of them may have data, no PG can be mapped to it, and all PGs
+    /// must be clean.
+    /// </summary>
     public static SafetyVerdict Check(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<PgView> pgs)
     {
         OsdId[] withData = [.. osds.Where(osd => MayHaveData(map.GetOsd(osd)))];

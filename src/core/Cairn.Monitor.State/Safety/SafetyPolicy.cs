@@ -66,11 +66,17 @@ public static class SafetyPolicy
         };
     }
 
-    /// <summary>Checks a command, and completes it with the leader's decisions.</summary>
+    /// <summary>
+    /// Checks a destructive command, and stamps the change with the revision of the state that it was checked against.
+    /// Some checks also fill in fields of the command.
+    /// </summary>
     /// <returns>The refusal, or null if the change can be proposed.</returns>
     public static ChangeResult? Check(MonitorState state, Change change, ClusterObservation seen)
     {
         Command command = change.Command;
+
+        // A command needs no check and no stamp if it is forced, or if it is not destructive, for which IsForced is
+        // null.
         change.ClearCheckedRevision();
         bool needsCheck = IsForced(command) == false;
         if (!needsCheck)
@@ -109,6 +115,8 @@ public static class SafetyPolicy
     public static ChangeResult? CheckMove(MonitorState state, Change change)
     {
         change.CheckedRevision = state.SafetyRevision;
+
+        // If the trial run fails, the state machine will refuse the command by itself.
         Draft? draft = TryApply(state, change.Command);
         if (draft is null)
         {
@@ -147,12 +155,14 @@ public static class SafetyPolicy
             Leaving: [.. state.Operations.GetStopping(map).Except(osds)]
         );
 
+        // The PGs must stay active. OSDs that are already down make no difference to them.
         SafetyVerdict verdict = SafetyVerdict.Safe;
         if (osds.Any(map.IsUp))
         {
             verdict = OkToStopChecker.Check(map, [.. osds, .. others.All], seen.Pgs);
         }
 
+        // The monitors must keep their quorum, even without those on hosts that are in maintenance.
         if (verdict.Reason is null && monitors.Count > 0)
         {
             string[] members = [.. seen.Monitors.Where(static m => !m.IsJoining).Select(static m => m.Name)];
@@ -166,6 +176,7 @@ public static class SafetyPolicy
             return verdict;
         }
 
+        // The refusal names the other stopping OSDs, because they may be its cause.
         return verdict with
         {
             Reason = verdict.Reason + others.Describe(map),
@@ -217,6 +228,7 @@ public static class SafetyPolicy
         HashSet<OsdId> stopping = [.. stoppingOsds.All];
         foreach (PgId pg in after.EnumeratePgs())
         {
+            // A PG that is below min_size is accepted here as long as it has OSDs and none of them is about to stop.
             OsdId[] targets = GetUpOsds(after, pg);
             int staying = targets.Count(osd => !stopping.Contains(osd));
             int minSize = after.Pools[pg.Pool].MinSize;
@@ -342,6 +354,7 @@ public static class SafetyPolicy
             objects--;
         }
 
+        // Statistics may be late or missing, so the sender must also have listed the pool and found it empty.
         if (objects <= 0 && command.ListedEmpty)
         {
             return null;

@@ -83,7 +83,10 @@ public sealed class ClusterStats
         Rates = new IoRates();
     }
 
-    /// <summary>Records a report. A report from an earlier incarnation of the OSD is dropped.</summary>
+    /// <summary>
+    /// Records an OSD's report about itself and the PGs whose primary it is. A report from an earlier incarnation of
+    /// the OSD is dropped.
+    /// </summary>
     public void Record(
         OsdMap map,
         OsdStat osd,
@@ -100,17 +103,13 @@ public sealed class ClusterStats
         }
 
         _osds[id] = new CachedReport(osd, nowMs, load ?? []);
-        if (_individualMappings > MaxIndividualMappings)
-        {
-            _lastMapping = ClusterMapping.Compute(map, _lastMapping);
-            _individualMappings = 0;
-        }
 
-        bool canReuseMapping = _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map);
-        ClusterMapping? clusterMapping = canReuseMapping ? _lastMapping : null;
+        ClusterMapping? clusterMapping = RefreshCachedMapping(map);
         foreach (PgStat pg in pgStats)
         {
-            if (pg.ActingPrimary == osd.Osd && pg.ReportedEpoch <= map.Epoch.Value)
+            bool claimsToBePrimary = pg.ActingPrimary == osd.Osd;
+            bool isFromKnownEpoch = pg.ReportedEpoch <= map.Epoch.Value;
+            if (claimsToBePrimary && isFromKnownEpoch)
             {
                 RecordPg(map, clusterMapping, pg, nowMs);
             }
@@ -143,6 +142,7 @@ public sealed class ClusterStats
     /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
     public PgView[] GetPgViews(ClusterMapping clusterMapping, long nowMs, long staleAfterMs)
     {
+        // The mapping is kept, so that later reports can be verified without running CRUSH.
         _lastMapping = clusterMapping;
         _individualMappings = 0;
 
@@ -162,6 +162,20 @@ public sealed class ClusterStats
         }
 
         return views;
+    }
+
+    /// <summary>Maps all PGs at once if so many have been mapped individually that this is cheaper.</summary>
+    /// <returns>The cached mapping if its CRUSH results are valid for the map, and otherwise null.</returns>
+    private ClusterMapping? RefreshCachedMapping(OsdMap map)
+    {
+        if (_individualMappings > MaxIndividualMappings)
+        {
+            _lastMapping = ClusterMapping.Compute(map, _lastMapping);
+            _individualMappings = 0;
+        }
+
+        bool canReuseMapping = _lastMapping is not null && map.HasSameCrushInputs(_lastMapping.Map);
+        return canReuseMapping ? _lastMapping : null;
     }
 
     /// <summary>Returns, indexed by OSD ID, whether each OSD has reported recently.</summary>
@@ -195,6 +209,8 @@ public sealed class ClusterStats
         string state = "unknown";
         if (stat is not null)
         {
+            // A report whose up set or acting set differs from the mapping is shown as peering. If the cached view has
+            // any other state, this report need not be compared with this mapping again.
             bool setsVerified = hasSameInputs && cached!.State != Peering;
             state = GetEffectivePgState(map, mapping, stat, isFresh, setsVerified);
         }
@@ -281,7 +297,9 @@ public sealed class ClusterStats
             // report from an OSD is verified. Its later epochs are ignored here, so that a former primary cannot lock
             // out its successor by reporting ever newer ones.
             PgMapping mapping = MapPg(map, clusterMapping, id);
-            if (mapping.ActingPrimary.Value != pg.ActingPrimary || reports.PrimarySince[pg.Seed] > pg.ReportedEpoch)
+            bool isPrimaryInMap = mapping.ActingPrimary.Value == pg.ActingPrimary;
+            bool predatesPreviousPrimary = pg.ReportedEpoch < reports.PrimarySince[pg.Seed];
+            if (!isPrimaryInMap || predatesPreviousPrimary)
             {
                 return;
             }

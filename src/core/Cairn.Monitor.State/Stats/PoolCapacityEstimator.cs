@@ -35,13 +35,16 @@ public static class PoolCapacityEstimator
                 return null;
             }
 
+            // The space above the full ratio cannot be used. New data spreads evenly over the PGs, so the OSD receives
+            // a part of it that is proportional to its number of PGs.
             double reserved = stat.CapacityBytes * (1 - map.FullRatio);
             double available = stat.Full ? 0 : Math.Max(stat.AvailableBytes - reserved, 0);
             double bytesUntilFull = available * pgs.Count / pgsOnOsd;
             bytesUntilFirstOsdIsFull = Math.Min(bytesUntilFirstOsdIsFull, bytesUntilFull);
         }
 
-        if (!double.IsFinite(bytesUntilFirstOsdIsFull))
+        bool hasOsds = double.IsFinite(bytesUntilFirstOsdIsFull);
+        if (!hasOsds)
         {
             return null;
         }

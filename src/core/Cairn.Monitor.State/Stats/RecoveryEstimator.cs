@@ -40,7 +40,7 @@ public sealed class RecoveryEstimator
     // rates.
     private readonly Dictionary<RecoveryParticipant, double> _completedWorkByParticipant = [];
     private double _completedWork;
-    private double _spanMs;
+    private double _completedWorkDurationMs;
 
     private long _startedMs;
     private long _lastDecayMs;
@@ -58,7 +58,9 @@ public sealed class RecoveryEstimator
         }
     }
 
-    /// <summary>Records a report from a PG's primary.</summary>
+    /// <summary>
+    /// Updates a PG's backlog from its primary's report. If the backlog has shrunk, the difference counts as progress.
+    /// </summary>
     /// <param name="size">The pool's size.</param>
     /// <param name="isActive">
     /// Whether the PG is active. A peering PG does not know its backlog, and reports none.
@@ -72,12 +74,13 @@ public sealed class RecoveryEstimator
 
         // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
         double unplacedCopies = (double)Math.Max(0, size - stat.Up.Count) * stat.Objects;
-        double copies = Math.Max(0, stat.ObjectsDegraded - unplacedCopies) + stat.ObjectsMisplaced;
-        if (copies == 0 && !_backlogs.ContainsKey(pg))
+        double remainingCopies = Math.Max(0, stat.ObjectsDegraded - unplacedCopies) + stat.ObjectsMisplaced;
+        if (remainingCopies == 0 && !_backlogs.ContainsKey(pg))
         {
             return;
         }
 
+        // The first PG with a backlog starts a new recovery.
         if (_backlogs.Count == 0)
         {
             StartMeasuring(nowMs);
@@ -85,17 +88,21 @@ public sealed class RecoveryEstimator
 
         // If the up set has changed, the backlog may have shrunk without any work because an OSD came back.
         _backlogs.Remove(pg, out PgBacklog? previous);
-        if (previous is not null && copies < previous.Copies && previous.Stat.Up.Equals(stat.Up))
+        if (previous is not null && remainingCopies < previous.Copies && previous.Stat.Up.Equals(stat.Up))
         {
-            RecordProgress(previous, previous.Copies - copies, nowMs);
+            RecordProgress(previous, previous.Copies - remainingCopies, nowMs);
         }
 
-        if (copies > 0)
+        if (remainingCopies > 0)
         {
-            _backlogs[pg] = new PgBacklog(stat, copies);
+            _backlogs[pg] = new PgBacklog(stat, remainingCopies);
         }
     }
 
+    /// <summary>
+    /// Estimates the remaining bytes and time from the recent rate of progress. The bottleneck is either the cluster as
+    /// a whole or its busiest OSD, whichever takes longer.
+    /// </summary>
     /// <returns>The estimate, or null if there is nothing to recover.</returns>
     public RecoveryEstimate? Estimate(long nowMs)
     {
@@ -124,7 +131,7 @@ public sealed class RecoveryEstimator
         // Both ratios are multiples of the time that the completed work took.
         double clusterRatio = remainingWork / _completedWork;
         double busiestOsdRatio = remainingWorkByParticipant.Values.Max() / _completedWorkByParticipant.Values.Max();
-        double remainingMs = Math.Max(clusterRatio, busiestOsdRatio) * _spanMs;
+        double remainingMs = Math.Max(clusterRatio, busiestOsdRatio) * _completedWorkDurationMs;
         return new RecoveryEstimate(bytes, (long)Math.Clamp(remainingMs, 1, MaxEstimateMs));
     }
 
@@ -133,7 +140,7 @@ public sealed class RecoveryEstimator
     {
         _completedWorkByParticipant.Clear();
         _completedWork = 0;
-        _spanMs = 0;
+        _completedWorkDurationMs = 0;
         _startedMs = nowMs;
         _lastDecayMs = nowMs;
         _lastProgressMs = nowMs;
@@ -163,7 +170,7 @@ public sealed class RecoveryEstimator
         double windowMs = Math.Clamp((nowMs - _startedMs) / 3.0, MinWindowMs, MaxWindowMs);
         double factor = Math.Exp(-elapsedMs / windowMs);
         _completedWork *= factor;
-        _spanMs = (_spanMs * factor) + elapsedMs;
+        _completedWorkDurationMs = (_completedWorkDurationMs * factor) + elapsedMs;
         _lastDecayMs = nowMs;
 
         foreach (RecoveryParticipant participant in _completedWorkByParticipant.Keys)
