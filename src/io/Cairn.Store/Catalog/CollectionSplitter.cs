@@ -15,25 +15,18 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
     /// <param name="pgNum">The pool's new number of PGs.</param>
     public void Split(Collection parent, Collection child, uint pgNum)
     {
-        KeyspaceRange moved = GetHashRange(child.Pg.Seed, pgNum);
+        KeyspaceRange childHashes = GetHashRange(child.Pg.Seed, pgNum);
 
         // An OSD splits into an empty child, unless it had received that PG before it split its own copy of the parent.
         // The child's old keyspaces are discarded, so the objects that only the child has must first join the parent's.
-        KeyspaceRange[] oldChildRanges = child.Keyspaces.List(moved.First, moved.Last);
+        KeyspaceRange[] oldChildRanges = child.Keyspaces.List(childHashes.First, childHashes.Last);
         MoveMissingObjectsToParent(parent, child, oldChildRanges);
         foreach (KeyspaceRange range in oldChildRanges)
         {
             catalog.Garbage.AddObjects(child.Pg.Pool, range);
         }
 
-        // The moved range has no keyspace, so assigning it clears those hashes.
-        child.Keyspaces.Assign(moved);
-        foreach (KeyspaceRange range in parent.Keyspaces.List(moved.First, moved.Last))
-        {
-            child.Keyspaces.Assign(range);
-        }
-
-        parent.Keyspaces.Assign(moved);
+        TransferKeyspaces(parent, child, childHashes);
 
         // If the clones own any data, the share of each collection is unknown until it is counted again.
         bool hasNoCloneData = parent.CloneBytes == 0 && child.CloneBytes == 0;
@@ -61,6 +54,21 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
         uint first = ObjectId.GetSortHash(seed);
         uint freeBits = (uint)((1UL << BitOperations.LeadingZeroCount(mask)) - 1);
         return new KeyspaceRange(first, first | freeBits, Keyspace: 0);
+    }
+
+    /// <summary>
+    /// Gives the child the parent's keyspaces for a range of hashes, and leaves the parent none there.
+    /// </summary>
+    private static void TransferKeyspaces(Collection parent, Collection child, KeyspaceRange hashes)
+    {
+        // The range has no keyspace, so assigning it clears those hashes.
+        child.Keyspaces.Assign(hashes);
+        foreach (KeyspaceRange range in parent.Keyspaces.List(hashes.First, hashes.Last))
+        {
+            child.Keyspaces.Assign(range);
+        }
+
+        parent.Keyspaces.Assign(hashes);
     }
 
     /// <summary>Moves the child's objects in the given ranges to the parent, unless it has the same object.</summary>

@@ -8,19 +8,22 @@ namespace Cairn.Store.Catalog;
 /// </summary>
 internal static class DataRangeLister
 {
+    /// <summary>
+    /// Lists the parts of a byte range in which an object has data. The range is cut off at the end of the object.
+    /// </summary>
     public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
-        ulong available = onode.GetBytesAfter(offset);
-        ulong end = length < available ? offset + length : onode.Size;
+        ulong bytesAfterOffset = onode.GetBytesAfter(offset);
+        ulong end = length < bytesAfterOffset ? offset + length : onode.Size;
         List<StoredRange> found = [];
         if (offset >= end)
         {
             return found;
         }
 
-        uint first = (uint)(offset / ExtentLayout.ChunkBytes);
-        uint last = (uint)((end - 1) / ExtentLayout.ChunkBytes);
-        foreach (uint number in EnumerateCandidateChunks(onode, first, last))
+        uint firstChunk = (uint)(offset / ExtentLayout.ChunkBytes);
+        uint lastChunk = (uint)((end - 1) / ExtentLayout.ChunkBytes);
+        foreach (uint number in EnumerateCandidateChunks(onode, firstChunk, lastChunk))
         {
             ulong from = Math.Max(offset, (ulong)number * ExtentLayout.ChunkBytes);
             Chunk? chunk = catalog.ResolveChunk(onode, from, end);
@@ -66,6 +69,7 @@ internal static class DataRangeLister
             return;
         }
 
+        // Extents have offsets relative to their chunk, while the ranges have offsets in the object.
         ulong chunkStart = (ulong)chunk.Id.Number * ExtentLayout.ChunkBytes;
         int offsetInChunk = (int)(Math.Max(offset, chunkStart) - chunkStart);
         int firstExtent = chunk.SeekExtent(offsetInChunk);

@@ -48,6 +48,7 @@ internal sealed class KeyspaceMap
     /// </summary>
     public void Assign(KeyspaceRange range)
     {
+        // The map is rebuilt from its part before the range, the range itself, and its part after the range.
         IEnumerable<KeyspaceRange> before = Clip(0, range.First - 1L);
         IEnumerable<KeyspaceRange> after = Clip(range.Last + 1L, uint.MaxValue);
 
@@ -65,6 +66,8 @@ internal sealed class KeyspaceMap
         }
 
         _ranges = [.. joined];
+
+        // Lookups use a copy of the first range, which saves them a CPU cache miss.
         _first = joined[0];
     }
 

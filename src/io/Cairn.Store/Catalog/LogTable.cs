@@ -32,29 +32,31 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Adds an entry, or replaces the entry with the same version.</summary>
     public void Set(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
-        LogTableBlock? last = collection.LastLogBlock;
-        if (last is not null && version <= last.Last)
+        LogTableBlock? lastBlock = collection.LastLogBlock;
+        bool isOutOfOrder = lastBlock is not null && version <= lastBlock.Last;
+        if (isOutOfOrder)
         {
             Insert(collection, version, value);
             return;
         }
 
+        // In the usual case, the entry is the newest and fits into the last block.
         int entryBytes = LogTableBlock.EntryOverhead + value.Length;
-        if (last is not null && last.Length + entryBytes <= BlockBytes)
+        if (lastBlock is not null && lastBlock.Length + entryBytes <= BlockBytes)
         {
-            MarkDirty(last);
-            last.Append(version, value);
+            MarkDirty(lastBlock);
+            lastBlock.Append(version, value);
             return;
         }
 
         // The last block is full, so it moves to the index and the entry starts a new block.
-        if (last is not null)
+        if (lastBlock is not null)
         {
-            Unload(last);
+            Unload(lastBlock);
         }
 
-        LogTableBlock next = CreateBlock(collection, collection.Log.Count, entryBytes);
-        next.Append(version, value);
+        LogTableBlock newBlock = CreateBlock(collection, at: collection.Log.Count, entryBytes);
+        newBlock.Append(version, value);
     }
 
     public void Remove(Collection collection, Eversion version)
@@ -80,19 +82,22 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     public void TrimTo(Collection collection, Eversion version)
     {
         List<LogTableBlock> blocks = collection.Log;
-        int covered = 0;
-        while (covered < blocks.Count && blocks[covered].Last <= version)
+
+        // The blocks that have no entry after the version are deleted whole.
+        int deletedBlocks = 0;
+        while (deletedBlocks < blocks.Count && blocks[deletedBlocks].Last <= version)
         {
-            DeleteBlock(blocks[covered]);
-            covered++;
+            DeleteBlock(blocks[deletedBlocks]);
+            deletedBlocks++;
         }
 
-        if (covered > 0)
+        if (deletedBlocks > 0)
         {
-            blocks.RemoveRange(0, covered);
+            blocks.RemoveRange(0, deletedBlocks);
             UpdateLastBlock(collection);
         }
 
+        // The first remaining block may start with entries that must be removed too.
         if (blocks.Count > 0 && blocks[0].First <= version)
         {
             MarkDirty(blocks[0]);

@@ -128,20 +128,20 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         int entriesStart = Length - reader.Remaining;
 
         // This finds the byte range of the entry that contains the middle of the record.
-        int from = entriesStart;
-        int to = entriesStart;
-        while (to <= Length / 2)
+        int middleEntryStart = entriesStart;
+        int middleEntryEnd = entriesStart;
+        while (middleEntryEnd <= Length / 2)
         {
-            from = to;
+            middleEntryStart = middleEntryEnd;
             ReadEntry(ref reader, out _);
-            to = Length - reader.Remaining;
+            middleEntryEnd = Length - reader.Remaining;
         }
 
         // That entry moves too, unless it is the first one, in which case this block would become empty.
-        int at = from > entriesStart ? from : to;
-        other.Write(Record[at..]);
+        int splitAt = middleEntryStart > entriesStart ? middleEntryStart : middleEntryEnd;
+        other.Write(Record[splitAt..]);
         other.RecomputeSummary(other.Record);
-        RemoveBytes(at, Length);
+        RemoveBytes(splitAt, Length);
     }
 
     /// <summary>Adds copies of a block's entries to a list.</summary>

@@ -98,38 +98,50 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
             return;
         }
 
-        bool isClone = false;
-        bool isStillUsed = false;
+        // An omap without a sharing record has no other user.
         OmapSharing? sharing = FindSharing(omap);
-        if (sharing is not null)
-        {
-            isClone = sharing.Generations.Remove(onode.OmapGeneration);
-            bool hasHead = isClone && sharing.HasHead;
-            bool hasClones = sharing.Generations.Count > 0;
-            isStillUsed = hasHead || hasClones;
-            if (hasClones)
-            {
-                Save(omap, sharing with { HasHead = hasHead });
-            }
-            else
-            {
-                index.Delete(GetSharingKey(omap));
-            }
-        }
-
-        if (!isStillUsed)
+        if (sharing is null)
         {
             garbage.Add(GarbageKind.Omap, omap);
         }
-
-        if (isClone)
+        else
         {
-            garbage.Add(GarbageKind.OmapHistory, omap);
+            RemoveUser(omap, sharing, onode.OmapGeneration);
         }
 
         cache.MarkDirty(onode);
         onode.OmapId = 0;
         onode.OmapGeneration = 0;
+    }
+
+    /// <summary>Removes a clone or the head from the users of a shared omap, and queues what becomes garbage.</summary>
+    private void RemoveUser(ulong omap, OmapSharing sharing, ulong generation)
+    {
+        // Only clones have their generation listed, so any other user is the head.
+        bool wasClone = sharing.Generations.Remove(generation);
+        bool headRemains = wasClone && sharing.HasHead;
+        bool clonesRemain = sharing.Generations.Count > 0;
+
+        // The sharing record exists only while a clone uses the omap.
+        if (clonesRemain)
+        {
+            Save(omap, sharing with { HasHead = headRemains });
+        }
+        else
+        {
+            index.Delete(GetSharingKey(omap));
+        }
+
+        if (!headRemains && !clonesRemain)
+        {
+            garbage.Add(GarbageKind.Omap, omap);
+        }
+
+        // The history may have old values that only the removed clone needed.
+        if (wasClone)
+        {
+            garbage.Add(GarbageKind.OmapHistory, omap);
+        }
     }
 
     /// <summary>Copies a key's value to the history if a clone needs it. Must be called before it changes.</summary>

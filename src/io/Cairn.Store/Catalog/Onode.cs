@@ -225,6 +225,7 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
         XattrBytes = 0;
     }
 
+    /// <summary>Finds an xattr by binary search. The list is null if there are no xattrs.</summary>
     /// <returns>The index of the xattr, or the bitwise complement of its insertion point.</returns>
     private int FindXattrIndex(string name)
     {

@@ -29,6 +29,7 @@ internal static class OnodeCodec
     public static long GetXattrSize(string name, int valueBytes) =>
         Encoding.UTF8.GetByteCount(name) + valueBytes + (2 * MaxLengthBytes);
 
+    /// <summary>Writes an onode's record. Its flags say which of the optional groups of fields are present.</summary>
     public static void Encode(Onode onode, ByteWriter writer)
     {
         byte flags = GetFlags(onode);
@@ -43,7 +44,9 @@ internal static class OnodeCodec
             writer.WriteVarUInt(onode.Since);
             writer.WriteVarUInt(onode.OlderSnapshot);
             writer.WriteVarInt(onode.OwnedBytes);
-            writer.WriteVarUInt(unchecked(onode.NewerSnapshot + 1)); // This encodes the head in one byte.
+
+            // The head's snapshot ID is the highest number. Adding one wraps it to 0, which takes only one byte.
+            writer.WriteVarUInt(unchecked(onode.NewerSnapshot + 1));
         }
 
         if ((flags & HasOmap) != 0)
@@ -74,24 +77,26 @@ internal static class OnodeCodec
         return DecodeStat(ref reader, out ownedBytes);
     }
 
+    /// <summary>Decodes a record that <see cref="Encode"/> has written. Absent optional fields are 0.</summary>
     public static Onode Decode(ulong keyspace, Collection collection, ObjectId id, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
         ObjectStat stat = DecodeStat(ref reader, out long ownedBytes);
         byte flags = value[0];
 
-        ulong newer = 0;
+        ulong newerSnapshot = 0;
         if ((flags & HasSnapshotFields) != 0)
         {
-            newer = unchecked(reader.ReadVarUInt() - 1);
+            // The ID is stored with one added, so that the head's ID takes only one byte.
+            newerSnapshot = unchecked(reader.ReadVarUInt() - 1);
         }
 
-        ulong omap = 0;
-        ulong generation = 0;
+        ulong omapId = 0;
+        ulong omapGeneration = 0;
         if ((flags & HasOmap) != 0)
         {
-            omap = reader.ReadVarUInt();
-            generation = reader.ReadVarUInt();
+            omapId = reader.ReadVarUInt();
+            omapGeneration = reader.ReadVarUInt();
         }
 
         ulong uid = reader.ReadVarUInt();
@@ -103,10 +108,10 @@ internal static class OnodeCodec
             Since = stat.Since,
             OlderSnapshot = stat.OlderClone,
             IsWhiteout = stat.IsWhiteout,
-            NewerSnapshot = newer,
+            NewerSnapshot = newerSnapshot,
             OwnedBytes = ownedBytes,
-            OmapId = omap,
-            OmapGeneration = generation,
+            OmapId = omapId,
+            OmapGeneration = omapGeneration,
             IsInIndex = true,
         };
 
@@ -176,7 +181,10 @@ internal static class OnodeCodec
         }
     }
 
-    /// <summary>Decodes a record up to the field that precedes <see cref="Onode.NewerSnapshot"/>.</summary>
+    /// <summary>
+    /// Decodes the start of a record, which has all fields of a stat. The reader stops before
+    /// <see cref="Onode.NewerSnapshot"/>.
+    /// </summary>
     private static ObjectStat DecodeStat(ref ByteReader reader, out long ownedBytes)
     {
         byte flags = reader.ReadByte();

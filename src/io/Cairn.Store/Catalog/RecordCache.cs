@@ -133,11 +133,14 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
         for (int step = 0; step < maxSteps && IsOverLimit; step++)
         {
             CachedRecord record = _clock.Dequeue();
+
+            // A deleted record stays in the queue until the clock hand reaches it.
             if (!record.IsCached)
             {
                 continue;
             }
 
+            // A record that was used since the hand last passed it gets another round.
             if (record.IsReferenced)
             {
                 record.IsReferenced = false;

@@ -78,32 +78,16 @@ internal sealed class RecordKey
     public RecordKey Text(string text)
     {
         Span<byte> target = Reserve((MaxBytesPerChar * text.Length) + 1);
-        int count = OmapKeyEncoding.GetBytes(text, target);
+        int plainLength = OmapKeyEncoding.GetBytes(text, target);
 
-        bool isAscii = count == text.Length && Ascii.IsValid(text);
-        int escapedCount = isAscii ? 0 : target[..count].CountAny(Escaped, byte.MaxValue);
-        int length = count + escapedCount;
+        // Each escaped byte makes the text one byte longer. ASCII has none.
+        bool isAscii = plainLength == text.Length && Ascii.IsValid(text);
+        int escapedCount = isAscii ? 0 : target[..plainLength].CountAny(Escaped, byte.MaxValue);
+        int encodedLength = plainLength + escapedCount;
+        EncodeTextInPlace(target, plainLength, encodedLength);
 
-        // The bytes are converted in place and backward, so that none is overwritten before it has been read.
-        int to = length;
-        for (int from = count - 1; from >= 0; from--)
-        {
-            byte original = target[from];
-            if (original < Escaped)
-            {
-                to--;
-                target[to] = (byte)(original + 1);
-            }
-            else
-            {
-                to -= 2;
-                target[to] = EscapePrefix;
-                target[to + 1] = (byte)(original - Escaped + 1);
-            }
-        }
-
-        target[length] = 0;
-        _length += length + 1;
+        target[encodedLength] = 0;
+        _length += encodedLength + 1;
         return this;
     }
 
@@ -128,6 +112,30 @@ internal sealed class RecordKey
 
         return _bytes.AsSpan(_length);
     }
+
+    /// <summary>
+    /// Adds one to each byte of a text, and replaces the two highest byte values by escape sequences.
+    /// </summary>
+    private static void EncodeTextInPlace(Span<byte> bytes, int plainLength, int encodedLength)
+    {
+        // The bytes are converted backward, so that none is overwritten before it has been read.
+        int to = encodedLength;
+        for (int from = plainLength - 1; from >= 0; from--)
+        {
+            byte original = bytes[from];
+            if (original < Escaped)
+            {
+                to--;
+                bytes[to] = (byte)(original + 1);
+            }
+            else
+            {
+                to -= 2;
+                bytes[to] = EscapePrefix;
+                bytes[to + 1] = (byte)(original - Escaped + 1);
+            }
+        }
+    }
 }
 
 /// <summary>Reads the fields of a <see cref="RecordKey"/>.</summary>
@@ -145,6 +153,7 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
         var reader = new RecordKeyReader(key);
         reader.ReadNumber(); // The keyspace is not part of the ID.
 
+        // The two kinds of key have their fields in different orders, and a head's key has no snapshot.
         uint sortHash;
         string nspace;
         ulong snapshot;
@@ -201,7 +210,10 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
         return OmapKeyEncoding.GetString(bytes[..length]);
     }
 
-    /// <summary>Reverses the encoding of <see cref="RecordKey.Text"/>.</summary>
+    /// <summary>
+    /// Reverses the encoding of <see cref="RecordKey.Text"/>, which adds one to each byte, and turns each of the two
+    /// highest byte values into the escape prefix followed by 1 or 2.
+    /// </summary>
     /// <returns>The number of bytes written.</returns>
     private static int DecodeText(ReadOnlySpan<byte> encoded, Span<byte> decoded)
     {

@@ -14,7 +14,7 @@ namespace Cairn.Store.Catalog;
 internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 {
     // ResolveChunk reuses these lists. The gaps are the ranges for which it has not found an owner yet.
-    private readonly List<Extent> _found = [];
+    private readonly List<Extent> _foundExtents = [];
     private List<Gap> _gaps = [];
     private List<Gap> _remainingGaps = [];
 
@@ -27,6 +27,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             Remove(existing);
         }
 
+        // The clone copies the head's attributes and shares its omap. It owns no data until the head changes.
         Onode clone = catalog.CreateOnode(head.Collection, target);
         clone.Size = head.Size;
         clone.Version = head.Version;
@@ -44,7 +45,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         // The new clone goes into the chain between the head and the clone that was the newest until now.
         clone.OlderSnapshot = head.OlderSnapshot;
         clone.NewerSnapshot = ObjectId.Head;
-        if (head.OlderSnapshot != 0)
+        bool hasOlderClone = head.OlderSnapshot != 0;
+        if (hasOlderClone)
         {
             Onode older = GetAdjacentClone(head, head.OlderSnapshot);
             catalog.MarkDirty(older);
@@ -58,13 +60,15 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// <summary>Removes one clone, or a head together with all its clones.</summary>
     public void Remove(Onode onode)
     {
-        if (onode.NewerSnapshot != 0)
+        bool hasNewerVersion = onode.NewerSnapshot != 0;
+        if (hasNewerVersion)
         {
             UnlinkClone(onode);
             catalog.RemoveOnode(onode);
             return;
         }
 
+        // The whole chain is removed, from the newest to the oldest, so no data has to change its owner.
         Onode current = onode;
         while (current.OlderSnapshot != 0)
         {
@@ -85,26 +89,26 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// </param>
     public void PreserveRangeForClone(Onode head, uint number, int from, int to, bool isWritten)
     {
-        Onode older = GetAdjacentClone(head, head.OlderSnapshot);
+        Onode newestClone = GetAdjacentClone(head, head.OlderSnapshot);
         Chunk? chunk = catalog.FindChunk(head, number);
 
         // The clone must record the head's holes explicitly, or it would see the data that is written into them.
-        int at = from;
+        int preservedTo = from;
         foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
         {
             Extent extent = ChunkSlicer.Clip(overlapping, from, to);
-            if (isWritten && extent.Offset > at)
+            if (isWritten && extent.Offset > preservedTo)
             {
-                InheritExtent(older, number, Extent.CreateHole(at, extent.Offset - at));
+                InheritExtent(newestClone, number, Extent.CreateHole(preservedTo, extent.Offset - preservedTo));
             }
 
-            InheritExtent(older, number, extent);
-            at = extent.End;
+            InheritExtent(newestClone, number, extent);
+            preservedTo = extent.End;
         }
 
-        if (isWritten && at < to)
+        if (isWritten && preservedTo < to)
         {
-            InheritExtent(older, number, Extent.CreateHole(at, to - at));
+            InheritExtent(newestClone, number, Extent.CreateHole(preservedTo, to - preservedTo));
         }
     }
 
@@ -117,17 +121,20 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     public Chunk? ResolveChunk(Onode clone, uint number, int from, int to)
     {
         ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
-        _found.Clear();
+        _foundExtents.Clear();
         _gaps.Clear();
         _gaps.Add(new Gap(from, to));
 
+        // The whole range starts as one gap. The clone and then each newer version fill in the parts that they own.
         Onode? owner = clone;
         while (owner is not null)
         {
             // There was no data beyond the end of any clone along the chain, even if newer ones have data there.
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, owner.GetBytesAfter(chunkStart));
             FillGaps(catalog.FindChunk(owner, number), end);
-            if (_gaps.Count == 0 || owner.NewerSnapshot == 0)
+
+            bool isNewestVersion = owner.NewerSnapshot == 0;
+            if (_gaps.Count == 0 || isNewestVersion)
             {
                 break;
             }
@@ -135,14 +142,14 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             owner = catalog.FindAdjacent(owner, owner.NewerSnapshot);
         }
 
-        if (_found.Count == 0)
-        {
-            return null;
-        }
+        return _foundExtents.Count == 0 ? null : BuildChunkFromFoundExtents(new ChunkId(clone.Uid, number));
+    }
 
-        var resolved = new Chunk(new ChunkId(clone.Uid, number));
-        _found.Sort(static (a, b) => a.Offset.CompareTo(b.Offset));
-        foreach (Extent extent in _found)
+    private Chunk BuildChunkFromFoundExtents(ChunkId id)
+    {
+        var resolved = new Chunk(id);
+        _foundExtents.Sort(static (a, b) => a.Offset.CompareTo(b.Offset));
+        foreach (Extent extent in _foundExtents)
         {
             resolved.Append(extent);
         }
@@ -151,7 +158,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Fills the gaps from this chunk as far as possible, and leaves the rest for the next newer clone.
+    /// Collects the extents that a chunk has in the gaps, and leaves the parts that it does not cover as the gaps for
+    /// the next newer clone. Anything beyond <paramref name="end"/> is a hole, so it is no longer a gap.
     /// </summary>
     private void FillGaps(Chunk? chunk, int end)
     {
@@ -159,29 +167,31 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         foreach ((int from, int gapEnd) in _gaps)
         {
             int to = Math.Min(gapEnd, end);
-            int at = from;
+            int coveredTo = from;
             foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
             {
                 Extent extent = ChunkSlicer.Clip(overlapping, from, to);
-                if (extent.Offset > at)
+                if (extent.Offset > coveredTo)
                 {
-                    _remainingGaps.Add(new Gap(at, extent.Offset));
+                    _remainingGaps.Add(new Gap(coveredTo, extent.Offset));
                 }
 
+                // An explicit hole closes its part of the gap too, but contributes no data.
                 if (!extent.IsHole)
                 {
-                    _found.Add(extent);
+                    _foundExtents.Add(extent);
                 }
 
-                at = extent.End;
+                coveredTo = extent.End;
             }
 
-            if (at < to)
+            if (coveredTo < to)
             {
-                _remainingGaps.Add(new Gap(at, to));
+                _remainingGaps.Add(new Gap(coveredTo, to));
             }
         }
 
+        // The lists are swapped so that both can be reused without allocating.
         (_gaps, _remainingGaps) = (_remainingGaps, _gaps);
     }
 
@@ -190,6 +200,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// </summary>
     private void UnlinkClone(Onode clone)
     {
+        // The newer neighbor is linked past the clone. If there is no older neighbor, no other clone needs the data.
         Onode newer = GetAdjacentClone(clone, clone.NewerSnapshot);
         catalog.MarkDirty(newer);
         newer.OlderSnapshot = clone.OlderSnapshot;
@@ -246,10 +257,12 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         int at = extent.Offset;
         while (at < end)
         {
-            int gapEnd = end;
-            int resumeAt = end;
+            // The chunk is looked up each time, because putting an extent may create it.
             Chunk? chunk = catalog.FindChunk(clone, number);
             ReadOnlySpan<Extent> following = chunk is null ? [] : chunk.Extents[chunk.SeekExtent(at)..];
+
+            int gapEnd = end;
+            int resumeAt = end;
             if (!following.IsEmpty)
             {
                 gapEnd = Math.Min(end, following[0].Offset);

@@ -89,6 +89,10 @@ internal sealed class StoreCatalog
         return collection is null ? null : Find(collection, id);
     }
 
+    /// <summary>
+    /// Finds an object, and marks it as recently used. The result is remembered, because most operations are on the
+    /// same object as the previous one.
+    /// </summary>
     /// <returns>Null if the object does not exist, or if the index has missed.</returns>
     public Onode? Find(Collection collection, ObjectId id)
     {
@@ -122,6 +126,7 @@ internal sealed class StoreCatalog
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
 
+        // A range of hashes gets its keyspace with its first object. Until then, the keyspace is 0.
         KeyspaceRange range = collection.Keyspaces.Find(id.SortHash);
         if (range.Keyspace == 0)
         {
@@ -176,9 +181,11 @@ internal sealed class StoreCatalog
         ObjectCount--;
     }
 
+    /// <summary>Returns a chunk that an object owns, from the cache or else from the index.</summary>
     /// <returns>Null if the object has no data in this chunk.</returns>
     public Chunk? FindChunk(Onode onode, uint number)
     {
+        // The onode remembers its first chunk, which saves a small object a hash lookup.
         if (number == 0 && onode.FirstChunk is { IsCached: true } first)
         {
             first.IsReferenced = true;
@@ -189,6 +196,8 @@ internal sealed class StoreCatalog
         if (onode.HasChunk(number))
         {
             chunk = FindChunk(new ChunkId(onode.Uid, number));
+
+            // The onode lists the chunk, so its absence is corruption, unless the index has yet to read its page.
             if (chunk is null && !_index.HasMissed)
             {
                 throw new StoreFailedException($"chunk {number} of {onode} is missing from the index");
@@ -336,6 +345,8 @@ internal sealed class StoreCatalog
     public void Load()
     {
         List<ChunkId> stagedChunks = [];
+
+        // The kinds of record that are kept in memory all sort before the garbage queue.
         var scan = new IndexScan(from: [(byte)RecordKind.Summary], to: [(byte)RecordKind.Garbage], (key, value) =>
         {
             LoadRecord(key, value, stagedChunks);
@@ -348,12 +359,17 @@ internal sealed class StoreCatalog
             LogTable.EndLoad(collection);
         }
 
+        // The summary lists the chunks whose data is only in the WAL. Their staged writes must know about them.
         foreach (ChunkId id in stagedChunks)
         {
             AddStagingReferences(id);
         }
     }
 
+    /// <summary>
+    /// Loads one record at startup. The chunks that the summary lists as staged are added to
+    /// <paramref name="stagedChunks"/>.
+    /// </summary>
     private void LoadRecord(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, List<ChunkId> stagedChunks)
     {
         try
@@ -420,6 +436,7 @@ internal sealed class StoreCatalog
     }
 
     /// <summary>Returns an onode from the cache, or else loads it from the index into the cache.</summary>
+    /// <returns>Null if the object does not exist, or if the index has yet to read its page.</returns>
     private Onode? FindOrLoad(ulong keyspace, Collection collection, ObjectId id)
     {
         // A range of hashes that has no keyspace has no objects.

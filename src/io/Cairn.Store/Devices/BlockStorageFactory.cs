@@ -61,6 +61,7 @@ internal static class BlockStorageFactory
             fastLink.Delete();
         }
 
+        // The options select the layout: two devices, separate files, or a single device or block file.
         if (options.FastDevice is not null)
         {
             return CreateSplitStorage(directory, options.FastDevice, identity, options);
@@ -108,6 +109,7 @@ internal static class BlockStorageFactory
             }
         }
 
+        // Without a block file or device, the store can only be in separate files.
         if (!HasSuperblockFile(directory))
         {
             throw new StoreFormatException(
@@ -148,16 +150,35 @@ internal static class BlockStorageFactory
     /// <summary>Pairs the data device with its DB device, or returns it alone if the store has no DB device.</summary>
     private static IBlockStorage AttachFastDevice(DeviceStorage data, string link)
     {
+        // A data device has a label only if it was created with a DB device. If only the symlink exists, assembling the
+        // two reports the mismatch.
         DevicePairLabel? label = DevicePairLabel.Read(data);
         if (label is null && !PathExists(link))
         {
             return data;
         }
 
-        DeviceStorage fast;
+        DeviceStorage fast = OpenFastDevice(link, label);
         try
         {
-            fast = OpenDevice(link);
+            return SplitStorage.Assemble(data, fast);
+        }
+        catch
+        {
+            fast.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Opens the DB device. If that fails although the data device has a label, and thus needs a DB device, the error
+    /// explains the consequences.
+    /// </summary>
+    private static DeviceStorage OpenFastDevice(string link, DevicePairLabel? label)
+    {
+        try
+        {
+            return OpenDevice(link);
         }
         catch (IOException e) when (label is not null && e is not StoreInUseException)
         {
@@ -170,16 +191,6 @@ internal static class BlockStorageFactory
                     + $"If the device is lost, the OSD cannot be recovered; run 'cairn osd replace {osd}'",
                 e
             );
-        }
-
-        try
-        {
-            return SplitStorage.Assemble(data, fast);
-        }
-        catch
-        {
-            fast.Dispose();
-            throw;
         }
     }
 
@@ -209,30 +220,31 @@ internal static class BlockStorageFactory
             );
         }
 
-        var raw = new RawDevice(fastDevice);
+        var fastRaw = new RawDevice(fastDevice);
         DeviceStorage? data = null;
         try
         {
-            if (raw.Length < MinFastBytes)
+            if (fastRaw.Length < MinFastBytes)
             {
                 throw new StoreFormatException(
                     ErrorCode.InvalidArgument,
-                    $"{fastDevice} is too small ({raw.Length} bytes): the WAL and index need at least 1 GiB"
+                    $"{fastDevice} is too small ({fastRaw.Length} bytes): the WAL and index need at least 1 GiB"
                 );
             }
 
-            ThrowIfNotEmpty(raw);
+            // Creating the data storage checks that its device is empty, so the DB device is formatted only after that.
+            ThrowIfNotEmpty(fastRaw);
             data = CreateBlockStorage(directory, options);
 
-            DeviceStorage.Format(raw);
+            DeviceStorage.Format(fastRaw);
             File.CreateSymbolicLink(Path.Combine(directory, FastName), Path.GetFullPath(fastDevice));
             Posix.SyncDirectory(directory);
-            return SplitStorage.Create(data, new DeviceStorage(raw), identity);
+            return SplitStorage.Create(data, new DeviceStorage(fastRaw), identity);
         }
         catch
         {
             data?.Dispose();
-            raw.Dispose();
+            fastRaw.Dispose();
             throw;
         }
     }
@@ -264,18 +276,8 @@ internal static class BlockStorageFactory
         // An interrupted mkfs leaves the file. The owner of the directory could have left a symlink instead.
         File.Delete(file);
 
-        const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        FileStreamOptions creation = new()
-        {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            UnixCreateMode = OwnerOnly,
-        };
-        using (FileStream stream = new(file, creation))
-        {
-            long headroom = (capacity / HeadroomDivisor) + MinHeadroomBytes;
-            stream.SetLength(AlignedBuffer.RoundUp(capacity + headroom));
-        }
+        long headroom = (capacity / HeadroomDivisor) + MinHeadroomBytes;
+        CreateSparseFile(file, length: AlignedBuffer.RoundUp(capacity + headroom));
 
         var raw = new RawDevice(file);
         try
@@ -288,6 +290,19 @@ internal static class BlockStorageFactory
             raw.Dispose();
             throw;
         }
+    }
+
+    private static void CreateSparseFile(string file, long length)
+    {
+        const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        FileStreamOptions creation = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            UnixCreateMode = OwnerOnly,
+        };
+        using FileStream stream = new(file, creation);
+        stream.SetLength(length);
     }
 
     /// <summary>

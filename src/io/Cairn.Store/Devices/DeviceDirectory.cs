@@ -21,13 +21,17 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// <summary>The generation of the newest intact slot.</summary>
     private ulong _generation;
 
-    /// <summary>Reads the newer of the intact slots.</summary>
+    /// <summary>
+    /// Reads the newer of the intact slots, and remembers its generation, so that the next write goes to the other
+    /// slot.
+    /// </summary>
     /// <exception cref="StoreFailedException">Neither slot is intact.</exception>
     public SortedDictionary<string, DeviceInode> Read()
     {
         SortedDictionary<string, DeviceInode>? newest = null;
         for (int slot = 0; slot < SlotCount; slot++)
         {
+            // A slot with an invalid length or checksum has never been written, or is torn or corrupt.
             int length = ReadSlotLength(slot);
             if (length < HeaderBytes || length > layout.SlotBytes)
             {
@@ -86,6 +90,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         uint checksum = Crc32C.Compute(buffer.Span[LengthOffset..length]);
         BinaryPrimitives.WriteUInt32LittleEndian(buffer.Span, checksum);
 
+        // The generations alternate between the slots, so a crash during this write leaves the previous one intact.
         int slot = (int)(generation % SlotCount);
         device.Write(layout.GetSlotOffset(slot), buffer.Span);
         device.Sync();

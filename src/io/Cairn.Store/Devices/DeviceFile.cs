@@ -142,6 +142,9 @@ internal sealed class DeviceFile(DeviceStorage storage, string name, DeviceInode
         return count == length ? deviceOffset : null;
     }
 
+    /// <summary>
+    /// Fills the buffer, with one device read for each part of the range that is contiguous on the device.
+    /// </summary>
     private void Read(long offset, Span<byte> buffer, bool usePageCache)
     {
         if (offset + buffer.Length > Length)

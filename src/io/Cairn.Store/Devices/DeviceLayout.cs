@@ -50,6 +50,7 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         return new DeviceLayout(DefaultUnitBytes, (int)Math.Min(units, int.MaxValue), slotBytes);
     }
 
+    /// <summary>Reads and validates the label in the first block of a device.</summary>
     /// <returns>Null if the device has no label.</returns>
     /// <exception cref="StoreFormatException">The label has an unsupported format version.</exception>
     /// <exception cref="StoreFailedException">The label is corrupt, or the device has shrunk.</exception>
@@ -82,7 +83,8 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         int units = BinaryPrimitives.ReadInt32LittleEndian(label[UnitsOffset..]);
         int slotBytes = BinaryPrimitives.ReadInt32LittleEndian(label[SlotBytesOffset..]);
         var layout = new DeviceLayout(unitBytes, units, slotBytes);
-        if (layout.GetUnitOffset(units) > device.Length)
+        long endOfLastUnit = layout.GetUnitOffset(units);
+        if (endOfLastUnit > device.Length)
         {
             throw new StoreFailedException(
                 $"{device.Name} has shrunk to {device.Length} bytes since the store was created"

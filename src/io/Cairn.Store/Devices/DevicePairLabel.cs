@@ -21,6 +21,7 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
     private const ulong Magic = 0x31524941504e5243; // "CRNPAIR1"
     private const uint FormatVersion = 1;
 
+    /// <summary>Reads and decodes the label file of a device.</summary>
     /// <returns>Null if the device is not part of a split store.</returns>
     public static DevicePairLabel? Read(IBlockStorage device)
     {

@@ -42,6 +42,7 @@ internal sealed class DeviceStorage : IBlockStorage
     private long _changes;
     private long _durableChanges;
 
+    /// <summary>Opens a formatted device: reads its file table, and derives the free units from it.</summary>
     /// <param name="device">The device. This object takes ownership of it.</param>
     /// <exception cref="StoreFormatException">
     /// The device contains no store, or one with an unsupported version.
@@ -64,16 +65,7 @@ internal sealed class DeviceStorage : IBlockStorage
         AllocateDirectory();
 
         _free = new UnitAllocator(_layout.Units);
-        foreach ((string name, DeviceInode inode) in _files)
-        {
-            bool hasOwnUnits = Array.TrueForAll(inode.Runs, _free.TryMarkUsed);
-            if (!hasOwnUnits || inode.Length > (long)inode.Units * _layout.UnitBytes)
-            {
-                throw new StoreFailedException(
-                    $"{device.Name}: the allocation units of {name} overlap another file or do not cover its length"
-                );
-            }
-        }
+        MarkUnitsOfFilesUsed();
 
         _reserveUnits = Math.Min(_layout.Units / ReserveDivisor, MaxReserveBytes / _layout.UnitBytes);
         RefillReserve();
@@ -194,6 +186,8 @@ internal sealed class DeviceStorage : IBlockStorage
     {
         lock (_writeLock)
         {
+            // A snapshot of the table is written, so that client I/O, which needs the inner lock, does not wait for the
+            // disk.
             ImmutableSortedDictionary<string, DeviceInode> files;
             long changes;
             int releasedRuns;
@@ -210,6 +204,9 @@ internal sealed class DeviceStorage : IBlockStorage
             }
 
             _directory.Write(files);
+
+            // A crash can no longer restore the files that were deleted before the snapshot, so their units can be
+            // reused.
             lock (_lock)
             {
                 _free.ReleaseAll(_released[..releasedRuns]);
@@ -281,6 +278,25 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
+    /// <exception cref="StoreFailedException">Two files share a unit, or a file has too few.</exception>
+    private void MarkUnitsOfFilesUsed()
+    {
+        foreach ((string name, DeviceInode inode) in _files)
+        {
+            bool hasOwnUnits = Array.TrueForAll(inode.Runs, _free.TryMarkUsed);
+            if (!hasOwnUnits || inode.Length > (long)inode.Units * _layout.UnitBytes)
+            {
+                throw new StoreFailedException(
+                    $"{Device.Name}: the allocation units of {name} overlap another file or do not cover its length"
+                );
+            }
+        }
+    }
+
+    /// <summary>
+    /// Grows a file to the given length. Any units that it lacks come from the free units, or else from the reserve if
+    /// that is allowed.
+    /// </summary>
     /// <returns>False if there is not enough space, in which case the file is unchanged.</returns>
     private bool TryExtend(DeviceInode inode, long length, bool mayUseReserve)
     {
@@ -288,6 +304,8 @@ internal sealed class DeviceStorage : IBlockStorage
         {
             int neededUnits = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes);
             int missingUnits = neededUnits - inode.Units;
+
+            // The list is empty if the file's units already suffice, and null if there is no space.
             List<AllocationUnitRange>? runs = missingUnits > 0 ? TryAllocate(missingUnits) : [];
             if (runs is null && mayUseReserve)
             {
@@ -299,6 +317,7 @@ internal sealed class DeviceStorage : IBlockStorage
                 return false;
             }
 
+            // The units are added before the length grows, because readers take no lock.
             _changes++;
             inode.LastChange = _changes;
             foreach (AllocationUnitRange run in runs)
@@ -349,6 +368,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
         catch (DiskFullException)
         {
+            // The file system is full, so the units cannot be used for now.
             _free.ReleaseAll(runs);
             return null;
         }

@@ -13,7 +13,7 @@ internal sealed class DirectoryStorage : IBlockStorage
     private readonly SafeFileHandle _lock;
 
     /// <summary>Whether to use direct I/O. It is cleared when the file system first rejects it.</summary>
-    private volatile bool _direct = true;
+    private volatile bool _usesDirectIo = true;
 
     /// <summary>Opens the directory and acquires its lock.</summary>
     /// <exception cref="StoreInUseException">Another process has the store open.</exception>
@@ -43,22 +43,7 @@ internal sealed class DirectoryStorage : IBlockStorage
         }
 
         int flags = Posix.ReadWrite | (create ? Posix.Create : 0);
-        SafeFileHandle? handle = null;
-        int error = 0;
-        if (_direct)
-        {
-            handle = Posix.TryOpen(path, flags | Posix.Direct, out error);
-            if (handle is null && error == Posix.InvalidArgument)
-            {
-                _direct = false;
-            }
-        }
-
-        if (!_direct)
-        {
-            handle = Posix.TryOpen(path, flags, out error);
-        }
-
+        SafeFileHandle? handle = TryOpenDirectOrBuffered(path, flags, out int error);
         if (handle is not null)
         {
             return new PosixBlockFile(path, handle);
@@ -94,6 +79,31 @@ internal sealed class DirectoryStorage : IBlockStorage
     {
         Posix.Unlock(_lock);
         _lock.Dispose();
+    }
+
+    /// <summary>
+    /// Opens a file for direct I/O. Once the file system has rejected that, this and all later files use buffered I/O.
+    /// </summary>
+    /// <returns>Null if the file cannot be opened, in which case <paramref name="error"/> is the errno.</returns>
+    private SafeFileHandle? TryOpenDirectOrBuffered(string path, int flags, out int error)
+    {
+        SafeFileHandle? handle = null;
+        error = 0;
+        if (_usesDirectIo)
+        {
+            handle = Posix.TryOpen(path, flags | Posix.Direct, out error);
+            if (handle is null && error == Posix.InvalidArgument)
+            {
+                _usesDirectIo = false;
+            }
+        }
+
+        if (!_usesDirectIo)
+        {
+            handle = Posix.TryOpen(path, flags, out error);
+        }
+
+        return handle;
     }
 
     private string GetPath(string name) => name.Length == 0 ? _root : Path.Combine(_root, name);

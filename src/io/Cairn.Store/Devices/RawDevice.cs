@@ -14,6 +14,9 @@ internal sealed class RawDevice : IBlockFile
     private readonly PosixBlockFile _file;
     private readonly bool _isPlainFile;
 
+    /// <summary>
+    /// Opens a block device or a regular file for exclusive use. Only a block device has a logical block size.
+    /// </summary>
     /// <exception cref="StoreInUseException">Another process has the device open, or it is mounted.</exception>
     /// <exception cref="StoreFormatException">The device's blocks are larger than the store's.</exception>
     public RawDevice(string path)
@@ -130,6 +133,7 @@ internal sealed class RawDevice : IBlockFile
         }
     }
 
+    /// <summary>Opens a path for direct I/O if possible. A block device is opened exclusively.</summary>
     private static SafeFileHandle OpenHandle(string path)
     {
         int flags = Posix.ReadWrite | Posix.Exclusive;

@@ -108,6 +108,10 @@ internal sealed class SplitStorage : IBlockStorage
         _data.Dispose();
     }
 
+    /// <summary>
+    /// Checks that the labels of two devices are those of the data device and the DB device of one store. A label is
+    /// null if its device has none.
+    /// </summary>
     /// <returns>The reason why the devices do not belong together, or null if they do.</returns>
     private static string? FindLabelMismatch(
         string dataName,
@@ -141,6 +145,8 @@ internal sealed class SplitStorage : IBlockStorage
                 + "check whether the devices were swapped";
         }
 
+        // The token changes at each startup. After a crash during that change, the data device may already have the
+        // next one.
         if (data.Token != fast.Token && data.Token != fast.NextToken)
         {
             return $"{fastName} and {dataName} both belong to osd.{osd}, but one of them is an outdated copy; "

@@ -20,6 +20,7 @@ internal sealed class UnitAllocator
     /// <summary>Marks a file's units as used. Returns false if one of them is already in use.</summary>
     public bool TryMarkUsed(AllocationUnitRange run)
     {
+        // The units are free only if one free run contains all of them.
         int index = IndexOfRunAtOrBefore(run.Start);
         if (index < 0 || run.Count <= 0)
         {
@@ -46,6 +47,7 @@ internal sealed class UnitAllocator
         var allocated = new List<AllocationUnitRange>();
         while (count > 0)
         {
+            // If no free run is large enough, the largest one is taken, and the search is repeated for the rest.
             AllocationUnitRange? found = FindRun(count);
             if (found is null)
             {

@@ -42,25 +42,27 @@ internal sealed class WriteGroup
     {
         try
         {
-            Span<long> written = stackalloc long[_count];
+            // Only several writes are worth submitting to a ring, which reports a byte count or an error for each.
+            Span<long> results = stackalloc long[_count];
             bool isSubmitted = false;
             if (_count > 1)
             {
-                isSubmitted = TrySubmit(written);
+                isSubmitted = TrySubmit(results);
             }
 
-            ReadOnlySpan<IoBuffer> remaining = CollectionsMarshal.AsSpan(_pieces);
+            // Each write that was not submitted, or that the ring did not finish, is issued synchronously.
+            ReadOnlySpan<IoBuffer> remainingPieces = CollectionsMarshal.AsSpan(_pieces);
             for (int i = 0; i < _count; i++)
             {
                 QueuedWrite write = _writes[i];
-                ReadOnlySpan<IoBuffer> pieces = remaining[..write.PieceCount];
-                if (!isSubmitted || !IsFullyWritten(write.File, written[i], pieces))
+                ReadOnlySpan<IoBuffer> pieces = remainingPieces[..write.PieceCount];
+                if (!isSubmitted || !IsFullyWritten(write.File, results[i], pieces))
                 {
                     // After a short write, this rewrites the same bytes to the same location.
                     write.File.Write(write.Offset, pieces);
                 }
 
-                remaining = remaining[write.PieceCount..];
+                remainingPieces = remainingPieces[write.PieceCount..];
             }
         }
         finally
@@ -70,6 +72,7 @@ internal sealed class WriteGroup
         }
     }
 
+    /// <summary>Submits all writes to a ring, and waits until they have completed.</summary>
     /// <param name="written">Receives the result of each write: its byte count, or a negative errno.</param>
     /// <returns>False if io_uring is unavailable.</returns>
     private unsafe bool TrySubmit(Span<long> written)
@@ -80,6 +83,7 @@ internal sealed class WriteGroup
             return false;
         }
 
+        // The kernel reads the list of pieces, so it stays pinned until the writes have completed.
         fixed (IoBuffer* pieces = CollectionsMarshal.AsSpan(_pieces))
         {
             int firstPiece = 0;
@@ -102,6 +106,7 @@ internal sealed class WriteGroup
             ring.SubmitAndWait(_count);
         }
 
+        // The completions arrive in any order. The tag of each is the index of its write.
         while (ring.TryReap(out IoUring.CompletionEntry done))
         {
             written[(int)done.Tag] = done.Result;

@@ -36,11 +36,14 @@ internal readonly ref struct IndexBlock
     public int Seek(ReadOnlySpan<byte> key, out bool isExact)
     {
         isExact = false;
+
+        // All entries share the prefix, so a key without it sorts before or after all of them.
         if (!key.StartsWith(Prefix))
         {
             return key.SequenceCompareTo(Prefix) < 0 ? 0 : Count;
         }
 
+        // Entries store only what follows the prefix, so the binary search compares suffixes.
         ReadOnlySpan<byte> wantedSuffix = key[Prefix.Length..];
         int low = 0;
         int high = Count;

@@ -57,31 +57,41 @@ internal sealed class IndexBlockBuilder
     /// <returns>The number of bytes written.</returns>
     public int Finish(Span<byte> payload)
     {
-        ReadOnlySpan<byte> source = _bytes.WrittenSpan;
+        // The header is followed by the shared prefix, which is taken from the first key.
         BinaryPrimitives.WriteUInt16LittleEndian(payload, (ushort)Count);
         BinaryPrimitives.WriteUInt16LittleEndian(payload[sizeof(ushort)..], (ushort)_prefixLength);
-        source[.._prefixLength].CopyTo(payload[IndexBlock.HeaderBytes..]);
+        _bytes.WrittenSpan[.._prefixLength].CopyTo(payload[IndexBlock.HeaderBytes..]);
 
-        // The table of offsets and the entries that follow it are filled side by side.
-        int offsetAt = IndexBlock.HeaderBytes + _prefixLength;
-        int entriesStart = offsetAt + (Count * sizeof(ushort));
-        int at = entriesStart;
-        foreach ((int keyLength, int valueLength) in _entries)
-        {
-            BinaryPrimitives.WriteUInt16LittleEndian(payload[offsetAt..], checked((ushort)(at - entriesStart)));
-            offsetAt += sizeof(ushort);
-
-            ReadOnlySpan<byte> suffix = source[_prefixLength..keyLength];
-            ReadOnlySpan<byte> value = source.Slice(keyLength, Math.Max(valueLength, 0));
-            at = WriteField(payload, at, suffix.Length, suffix);
-            at = WriteField(payload, at, valueLength + 1, value);
-            source = source[(keyLength + value.Length)..];
-        }
+        int end = WriteOffsetsAndEntries(payload, offsetsStart: IndexBlock.HeaderBytes + _prefixLength);
 
         _bytes.ResetWrittenCount();
         _entries.Clear();
         _entryBytes = 0;
-        return at;
+        return end;
+    }
+
+    /// <summary>Fills the table of offsets and the entries that follow it, side by side.</summary>
+    /// <returns>The position after the last entry.</returns>
+    private int WriteOffsetsAndEntries(Span<byte> payload, int offsetsStart)
+    {
+        int entriesStart = offsetsStart + (Count * sizeof(ushort));
+        int offsetAt = offsetsStart;
+        int entryAt = entriesStart;
+        ReadOnlySpan<byte> unwritten = _bytes.WrittenSpan;
+        foreach ((int keyLength, int valueLength) in _entries)
+        {
+            BinaryPrimitives.WriteUInt16LittleEndian(payload[offsetAt..], checked((ushort)(entryAt - entriesStart)));
+            offsetAt += sizeof(ushort);
+
+            // A tombstone has a length of -1 and no bytes. Value lengths are stored with one added, so it becomes 0.
+            ReadOnlySpan<byte> suffix = unwritten[_prefixLength..keyLength];
+            ReadOnlySpan<byte> value = unwritten.Slice(keyLength, Math.Max(valueLength, 0));
+            entryAt = WriteField(payload, entryAt, varint: suffix.Length, suffix);
+            entryAt = WriteField(payload, entryAt, varint: valueLength + 1, value);
+            unwritten = unwritten[(keyLength + value.Length)..];
+        }
+
+        return entryAt;
     }
 
     private static int GetEntryBytes(int keyLength, int valueLength) =>

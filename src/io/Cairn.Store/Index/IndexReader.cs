@@ -24,9 +24,9 @@ internal sealed class IndexReader(EngineContext engine)
     private PageSet? _spare;
 
     /// <summary>The number of probes until the last miss no longer counts as recent.</summary>
-    private int _recency;
+    private int _probesUntilMissExpires;
 
-    public bool HasMissedRecently => _recency > 0;
+    public bool HasMissedRecently => _probesUntilMissExpires > 0;
 
     /// <summary>The number of reads that probes have caused. Guarded by the store's lock.</summary>
     public long Reads { get; private set; }
@@ -64,9 +64,14 @@ internal sealed class IndexReader(EngineContext engine)
         return PrefetchMissing(pages!, state, query);
     }
 
-    /// <summary>Completes a scan. The caller does not hold the lock, which is released between the steps.</summary>
+    /// <summary>
+    /// Completes a scan, by alternating between a step under the lock and reading the pages that the step lacked. The
+    /// caller does not hold the lock.
+    /// </summary>
     public void Scan(IndexScan scan)
     {
+        // The first probe sets this. The same set is then kept for all steps, so that no step rereads a page that the
+        // previous one used.
         PageSet? pages = null;
         while (true)
         {
@@ -105,27 +110,30 @@ internal sealed class IndexReader(EngineContext engine)
     /// <summary>
     /// Alternates between reading the missing pages and probing, until the query lacks no more pages.
     /// </summary>
-    private Task PrefetchMissing<TState>(PageSet first, TState state, Func<TState, bool> query)
+    /// <returns>A task that completes then, or after <see cref="MaxAttempts"/> probes.</returns>
+    private Task PrefetchMissing<TState>(PageSet missingPages, TState state, Func<TState, bool> query)
     {
         TaskCompletionSource loaded = new();
-        PageSet? pages = first;
+        PageSet? pages = missingPages;
         int attempts = 0;
 
-        void OnRead()
+        // This runs whenever the missing pages have been read. They may lead the query to further pages.
+        void ProbeAgain()
         {
             bool isComplete = TryProbe(ref pages, state, query);
             attempts++;
             if (!isComplete && attempts < MaxAttempts)
             {
-                pages!.ReadMissing(OnRead);
+                pages!.ReadMissing(ProbeAgain);
                 return;
             }
 
+            // A probe that lacked nothing has already released the pages, and has set the variable to null.
             pages?.Dispose();
             loaded.SetResult();
         }
 
-        first.ReadMissing(OnRead);
+        missingPages.ReadMissing(ProbeAgain);
         return loaded.Task;
     }
 
@@ -150,7 +158,10 @@ internal sealed class IndexReader(EngineContext engine)
         }
     }
 
-    /// <summary>Runs a query once. The caller holds the lock.</summary>
+    /// <summary>
+    /// Runs a query once, and collects the pages that it lacks in <paramref name="pages"/>. If it lacks any, its result
+    /// must be discarded. The caller holds the lock.
+    /// </summary>
     /// <param name="pages">
     /// The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.
     /// </param>
@@ -176,10 +187,11 @@ internal sealed class IndexReader(EngineContext engine)
             throw new StoreFailedException("the store is closed");
         }
 
-        PageSet probe = pages ?? TakeSparePageSet();
-        long readsBefore = probe.Reads;
-        index.Probe = probe;
-        probe.IsBlocking = isBlocking;
+        // While the index has this page set, it looks for pages there, and notes there which are missing.
+        PageSet probePages = pages ?? TakeSparePageSet();
+        long readsBefore = probePages.Reads;
+        index.Probe = probePages;
+        probePages.IsBlocking = isBlocking;
         try
         {
             return query(state);
@@ -191,22 +203,26 @@ internal sealed class IndexReader(EngineContext engine)
         finally
         {
             index.Probe = null;
-            Reads += probe.Reads - readsBefore;
+            Reads += probePages.Reads - readsBefore;
 
-            bool countsAsMiss = probe.HasMissing && !keepsPages;
-            _recency = countsAsMiss ? RecentProbes : Math.Max(_recency - 1, 0);
+            RecordProbe(isMiss: probePages.HasMissing && !keepsPages);
 
-            if (probe.HasMissing || keepsPages)
+            // The caller gets the page set only if it will probe again.
+            if (probePages.HasMissing || keepsPages)
             {
-                pages = probe;
+                pages = probePages;
             }
             else
             {
                 pages = null;
-                KeepAsSpare(probe);
+                KeepAsSpare(probePages);
             }
         }
     }
+
+    /// <summary>Updates <see cref="HasMissedRecently"/> after a probe.</summary>
+    private void RecordProbe(bool isMiss) =>
+        _probesUntilMissExpires = isMiss ? RecentProbes : Math.Max(_probesUntilMissExpires - 1, 0);
 
     private PageSet TakeSparePageSet()
     {

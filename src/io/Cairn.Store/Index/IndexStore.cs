@@ -113,12 +113,15 @@ internal sealed class IndexStore : IDisposable
         _cache.Put(key, []);
     }
 
-    /// <summary>Continues a scan by one step.</summary>
+    /// <summary>
+    /// Continues a scan by one step, which ends after <see cref="RecordsPerStep"/> records, at a missing page, or when
+    /// the scan is done. The scan keeps the position for the next step.
+    /// </summary>
     public void Step(IndexScan scan)
     {
         using MergeCursor records = OpenCursor(scan);
-        int count = 0;
-        while (count < RecordsPerStep && !scan.IsDone)
+        int examined = 0;
+        while (examined < RecordsPerStep && !scan.IsDone)
         {
             bool hasRecord = records.MoveNext();
             if (!hasRecord || records.Key.SequenceCompareTo(scan.To) >= 0)
@@ -129,23 +132,16 @@ internal sealed class IndexStore : IDisposable
                 break;
             }
 
+            // The key is copied because the cursor's span is valid only until it moves.
             _lastKey.ResetWrittenCount();
             _lastKey.Write(records.Key);
-            if (records.IsTombstone)
-            {
-                TombstonesSkipped++;
-            }
-            else
-            {
-                bool shouldContinue = scan.Visitor(records.Key, records.Value);
-                scan.IsDone = !shouldContinue;
-            }
 
-            count++;
+            VisitCurrentRecord(scan, records);
+            examined++;
         }
 
-        RecordsTouched += count;
-        if (count > 0)
+        RecordsTouched += examined;
+        if (examined > 0)
         {
             // Appending a zero gives the lowest key after the last one that was examined.
             scan.From = [.. _lastKey.WrittenSpan, 0];
@@ -234,6 +230,19 @@ internal sealed class IndexStore : IDisposable
         return new MergeCursor(oldestFirst);
     }
 
+    /// <summary>Passes a cursor's record to the visitor, which may end the scan. A tombstone is only counted.</summary>
+    private void VisitCurrentRecord(IndexScan scan, MergeCursor records)
+    {
+        if (records.IsTombstone)
+        {
+            TombstonesSkipped++;
+            return;
+        }
+
+        bool shouldContinue = scan.Visitor(records.Key, records.Value);
+        scan.IsDone = !shouldContinue;
+    }
+
     private byte[] FindWindowStart(IndexRun run, byte[] end, int leaves)
     {
         // The window is in the last table that starts before the end.
@@ -266,7 +275,7 @@ internal sealed class IndexStore : IDisposable
     {
         TableReader reader = Reader;
         uint hash = BloomFilter.Hash(key);
-        bool isKnown = true;
+        bool isAnyFilterMissing = false;
         value = default;
 
         for (int i = Runs.Count - 1; i >= 0; i--)
@@ -277,12 +286,15 @@ internal sealed class IndexStore : IDisposable
                 continue;
             }
 
+            // A key that is expected to exist and is in no newer run is probably in the oldest, so checking that run's
+            // Bloom filter would not save a read.
+            bool isOldestRun = i == 0;
+            bool skipsFilter = isExpected && isOldestRun;
             bool mayContain = true;
-            bool skipsFilter = isExpected && i == 0;
             if (!skipsFilter && !reader.TryCheckFilter(table, hash, out mayContain))
             {
                 // The search continues without the missing filter, so that the pages of all runs are read together.
-                isKnown = false;
+                isAnyFilterMissing = true;
                 continue;
             }
 
@@ -304,15 +316,17 @@ internal sealed class IndexStore : IDisposable
             }
 
             // If the filter of a newer run is missing, that run may override this record.
-            if (!isKnown)
+            if (isAnyFilterMissing)
             {
                 return false;
             }
 
+            // A tombstone ends the search too, with an empty value.
             leaf.Read(at, out _, out value);
             return true;
         }
 
-        return isKnown;
+        // The key was not found. That proves its absence only if no run was skipped for lack of its filter.
+        return !isAnyFilterMissing;
     }
 }

@@ -53,7 +53,10 @@ internal sealed class IndexTableWriter : IDisposable
 
     public bool IsFull(long maxBytes) => Bytes >= maxBytes || _hashes.Count >= MaxRecords;
 
-    /// <summary>Adds a record, whose key must be higher than all earlier ones.</summary>
+    /// <summary>
+    /// Adds a record, whose key must be higher than all earlier ones. If the current leaf is full, the record starts a
+    /// new one.
+    /// </summary>
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool isTombstone)
     {
         if (IsEmpty)
@@ -71,6 +74,8 @@ internal sealed class IndexTableWriter : IDisposable
         }
 
         _block.Add(key, value, isTombstone);
+
+        // The Bloom filter is built from these hashes at the end, when its size is known.
         _hashes.Add(BloomFilter.Hash(key));
         if (isTombstone)
         {
@@ -85,6 +90,7 @@ internal sealed class IndexTableWriter : IDisposable
         FinishBlock(_separator);
         int leafPages = _pages;
 
+        // The filter follows the leaves. Then come the levels of inner nodes, until a level is a single node: the root.
         WriteFilter();
         do
         {

@@ -8,7 +8,7 @@ namespace Cairn.Store.Index;
 internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 {
     /// <summary>The cursors that are at the current key.</summary>
-    private readonly List<RecordCursor> _consumed = [.. sources];
+    private readonly List<RecordCursor> _atCurrentKey = [.. sources];
 
     /// <summary>
     /// The cursor with the lowest key among the others. Until that key is reached, they need no comparison.
@@ -25,15 +25,16 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 
     public override bool MoveNext()
     {
-        bool hadSingleSource = _consumed.Count == 1;
-        bool haveAllMoved = AdvanceConsumed();
+        // If only one cursor moves, and it stays below all others, it remains current without comparing them all.
+        bool hadSingleSource = _atCurrentKey.Count == 1;
+        bool haveAllMoved = AdvancePastCurrentKey();
         if (hadSingleSource && haveAllMoved && IsCurrentBelowRunnerUp())
         {
             return true;
         }
 
         SelectLowestKey();
-        return _consumed.Count > 0 && !IsBlocked;
+        return _atCurrentKey.Count > 0 && !IsBlocked;
     }
 
     public override void Dispose()
@@ -48,12 +49,12 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
     /// Moves the cursors that are at the current key, and drops those that have ended or are blocked.
     /// </summary>
     /// <returns>Whether all of them have another record.</returns>
-    private bool AdvanceConsumed()
+    private bool AdvancePastCurrentKey()
     {
         bool haveAllMoved = true;
 
         // All cursors move even if one is blocked, so that their missing pages are read together.
-        foreach (RecordCursor source in _consumed)
+        foreach (RecordCursor source in _atCurrentKey)
         {
             if (source.MoveNext())
             {
@@ -71,14 +72,20 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 
     private bool IsCurrentBelowRunnerUp() => _runnerUp is not null && _current.Key.SequenceCompareTo(_runnerUp.Key) < 0;
 
-    /// <summary>Compares all cursors to find those with the lowest key, and the runner-up.</summary>
+    /// <summary>
+    /// Moves to the lowest key of all cursors. It collects the cursors at that key, makes the newest of them current,
+    /// and finds the runner-up, which is the cursor with the next higher key.
+    /// </summary>
     private void SelectLowestKey()
     {
-        _consumed.Clear();
+        _atCurrentKey.Clear();
         _runnerUp = null;
         foreach (RecordCursor source in sources)
         {
-            int order = _consumed.Count == 0 ? 0 : source.Key.SequenceCompareTo(_current.Key);
+            bool isFirstSource = _atCurrentKey.Count == 0;
+            int order = isFirstSource ? 0 : source.Key.SequenceCompareTo(_current.Key);
+
+            // A cursor above the lowest key so far can only be the runner-up.
             if (order > 0)
             {
                 if (_runnerUp is null || source.Key.SequenceCompareTo(_runnerUp.Key) < 0)
@@ -89,15 +96,16 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
                 continue;
             }
 
+            // A cursor below the lowest key so far displaces the cursors at that key.
             if (order < 0)
             {
                 _runnerUp = _current;
-                _consumed.Clear();
+                _atCurrentKey.Clear();
             }
 
             // The sources are ordered oldest first, so the newest of those with the same key becomes the current one.
             _current = source;
-            _consumed.Add(source);
+            _atCurrentKey.Add(source);
         }
     }
 }

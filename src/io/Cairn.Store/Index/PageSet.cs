@@ -43,7 +43,9 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         {
             range.IsUsed = true;
             bool isLastAttempt = range.IsLastAttemptFor(page);
-            ReadOnlySpan<byte> bytes = range.Bytes[((page - range.Page) * BlockFrame.PageBytes)..];
+
+            // The block's header gives its size. The size is 0 if the read has failed or the header is invalid.
+            ReadOnlySpan<byte> bytes = range.GetBytesFrom(page);
             int blockPages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
             int blockBytes = blockPages * BlockFrame.PageBytes;
 
@@ -57,7 +59,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
             }
 
             payload = blockPages > 0 ? BlockFrame.Open(bytes[..blockBytes]) : default;
-            if (!payload.IsEmpty)
+            bool isIntact = !payload.IsEmpty;
+            if (isIntact)
             {
                 return true;
             }
@@ -76,10 +79,12 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         return false;
     }
 
-    /// <summary>Reads the missing pages together.</summary>
+    /// <summary>Reads the missing pages on the calling thread, in one batch as far as possible.</summary>
     public void ReadMissing()
     {
-        PageRange[] missing = TakeMissing();
+        PageRange[] missing = PrepareNextAttempt();
+
+        // The batch goes through the page cache, so it leaves out the ranges that must bypass it.
         if (missing.Length > 1 && !IsDirect)
         {
             PageRange[] buffered = Array.FindAll(missing, static r => !r.IsDirect);
@@ -98,7 +103,10 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         }
     }
 
-    /// <summary>Reads the missing pages through the calling thread's ring, or else on the thread pool.</summary>
+    /// <summary>
+    /// Starts reading the missing pages through the calling thread's ring, or else on the thread pool. It calls
+    /// <paramref name="onRead"/> once, when all of them have been read.
+    /// </summary>
     public void ReadMissing(Action onRead)
     {
         PageRange[] missing = [.. _ranges.Where(static r => !r.IsRead)];
@@ -117,10 +125,10 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         }
 
         // While the ring's own thread is busy, the commit thread polls it too, so the reads can complete concurrently.
-        int remaining = TakeMissing().Length;
+        int unfinishedReads = PrepareNextAttempt().Length;
         Action onRangeRead = () =>
         {
-            if (Interlocked.Decrement(ref remaining) == 0)
+            if (Interlocked.Decrement(ref unfinishedReads) == 0)
             {
                 onRead();
             }
@@ -153,7 +161,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// Returns the ranges to read for the next attempt. It also drops the pages that the last attempt did not use, so
     /// that a long scan holds only a few.
     /// </summary>
-    private PageRange[] TakeMissing()
+    private PageRange[] PrepareNextAttempt()
     {
         Release(static r => r.IsRead && !r.IsUsed);
         foreach (PageRange range in _ranges)
@@ -264,7 +272,13 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         /// </summary>
         public bool IsLastAttemptFor(int blockPage) => isDirect && page == blockPage && (pages == 1 || IsLastAttempt);
 
-        /// <summary>Reads the pages on the calling thread, unless they have been read.</summary>
+        /// <summary>Returns the bytes from a page of the table to the end of the range.</summary>
+        public Span<byte> GetBytesFrom(int tablePage) => Bytes[((tablePage - page) * BlockFrame.PageBytes)..];
+
+        /// <summary>
+        /// Reads the pages on the calling thread, unless they have been read. A failure is not thrown, but kept in
+        /// <see cref="Error"/>.
+        /// </summary>
         public void Read()
         {
             if (IsRead)

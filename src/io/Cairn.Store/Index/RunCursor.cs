@@ -20,7 +20,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     private int _leafEntries;
 
     /// <summary>The index of the current entry in the leaf.</summary>
-    private int _at = -1;
+    private int _entryIndex = -1;
 
     private byte[] _key = new byte[64];
     private int _keyLength;
@@ -36,8 +36,8 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
 
     public override bool MoveNext()
     {
-        _at++;
-        while (_at >= _leafEntries)
+        _entryIndex++;
+        while (_entryIndex >= _leafEntries)
         {
             if (!TryLoadNextLeaf())
             {
@@ -54,7 +54,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     private void ReadCurrentEntry()
     {
         var block = new IndexBlock(_leaf);
-        bool exists = block.Read(_at, out ReadOnlySpan<byte> suffix, out ReadOnlySpan<byte> value);
+        bool exists = block.Read(_entryIndex, out ReadOnlySpan<byte> suffix, out ReadOnlySpan<byte> value);
 
         _keyLength = block.Prefix.Length + suffix.Length;
         if (_key.Length < _keyLength)
@@ -102,7 +102,11 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
         return TryLoadLeaf(pages, start);
     }
 
-    /// <summary>Loads the leaf at the next page, and moves to its first entry at or after the start.</summary>
+    /// <summary>
+    /// Loads the leaf at the next page, and moves to its first entry at or after <paramref name="start"/>, or to its
+    /// very first entry if that key is empty.
+    /// </summary>
+    /// <returns>False if the leaf's page is missing, which blocks the cursor.</returns>
     private bool TryLoadLeaf(int readPages, ReadOnlySpan<byte> start)
     {
         IndexTable table = _table!;
@@ -113,6 +117,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
             return false;
         }
 
+        // The cursor keeps its own copy of the leaf, because other cursors share the page set.
         if (_leaf.Length < payload.Length)
         {
             BufferRelease.ReturnToSharedPool(_leaf);
@@ -122,7 +127,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
         payload.CopyTo(_leaf);
         var block = new IndexBlock(payload);
         _leafEntries = block.Count;
-        _at = start.IsEmpty ? 0 : block.Seek(start, out _);
+        _entryIndex = start.IsEmpty ? 0 : block.Seek(start, out _);
         _nextPage += BlockFrame.GetPageCount(payload.Length);
         return true;
     }

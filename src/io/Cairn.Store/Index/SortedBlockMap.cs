@@ -48,34 +48,25 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
             _blocks.Add(new Block());
         }
 
-        int index = FindBlock(key);
-        Block block = _blocks[index];
-        int at = block.Find(key);
-        isNew = at < 0;
+        int blockIndex = FindBlock(key);
+        Block block = _blocks[blockIndex];
+        int found = block.Find(key);
+        isNew = found < 0;
         if (!isNew)
         {
-            return ref block.GetValueRef(at);
+            return ref block.GetValueRef(found);
         }
 
-        at = ~at;
+        // For a missing key, the search returns the bitwise complement of its insertion point.
+        int insertAt = ~found;
         if (block.Count == MaxBlockEntries)
         {
-            // An insert at the end of the full last block means that keys arrive in order, so start a new block instead
-            // of halving this one.
-            bool isAppend = index == _blocks.Count - 1 && at == MaxBlockEntries;
-            int keep = isAppend ? MaxBlockEntries : MaxBlockEntries / 2;
-            Block right = block.SplitAt(keep);
-            _blocks.Insert(index + 1, right);
-            if (isAppend || at > keep)
-            {
-                block = right;
-                at -= keep;
-            }
+            (block, insertAt) = SplitForInsert(blockIndex, insertAt);
         }
 
-        block.Insert(at, key, default!);
+        block.Insert(insertAt, key, default!);
         Count++;
-        return ref block.GetValueRef(at);
+        return ref block.GetValueRef(insertAt);
     }
 
     public bool Remove(TKey key, out TValue value)
@@ -131,6 +122,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
             return false;
         }
 
+        // The block that is found may start exactly at the end, or after it if it is the first. It then does not count.
         int lastBlock = FindBlock(end);
         if (default(TOrder).Compare(_blocks[lastBlock].GetKey(0), end) >= 0)
         {
@@ -179,8 +171,12 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         }
 
         index = FindBlock(key);
+
+        // For a missing key, the search returns the bitwise complement of its insertion point.
         int found = _blocks[index].Find(key);
         at = found >= 0 ? found : ~found;
+
+        // If all keys of the block are lower, the result is the first key of the next block.
         if (at == _blocks[index].Count)
         {
             index++;
@@ -204,6 +200,23 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         return value;
     }
 
+    /// <summary>Splits a full block to make room for an entry at the given position.</summary>
+    /// <returns>The block and the position at which the entry belongs after the split.</returns>
+    private (Block Block, int InsertAt) SplitForInsert(int blockIndex, int insertAt)
+    {
+        // An insert at the end of the full last block means that keys arrive in order, so start a new block instead of
+        // halving this one.
+        bool isAppend = blockIndex == _blocks.Count - 1 && insertAt == MaxBlockEntries;
+        int leftCount = isAppend ? MaxBlockEntries : MaxBlockEntries / 2;
+
+        Block left = _blocks[blockIndex];
+        Block right = left.SplitAt(leftCount);
+        _blocks.Insert(blockIndex + 1, right);
+
+        bool belongsInRight = isAppend || insertAt > leftCount;
+        return belongsInRight ? (right, insertAt - leftCount) : (left, insertAt);
+    }
+
     /// <summary>Returns the index of the last block that starts at or before the key, or 0 if there is none.</summary>
     private int FindBlock(TKey key)
     {
@@ -211,11 +224,12 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         int high = _blocks.Count - 1;
         if (high > 0 && default(TOrder).Compare(_blocks[high].GetKey(0), key) <= 0)
         {
-            return high; // Appended keys need no search.
+            return high; // Keys often arrive in order, so the last block is checked before the binary search.
         }
 
         while (low < high)
         {
+            // The middle is rounded up, so that the range also shrinks when it becomes the lower bound.
             int middle = (low + high + 1) / 2;
             if (default(TOrder).Compare(_blocks[middle].GetKey(0), key) <= 0)
             {

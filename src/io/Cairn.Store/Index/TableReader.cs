@@ -39,15 +39,18 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
         return pages.TryGet(table, page, count, out payload);
     }
 
-    /// <summary>Finds the only leaf that may contain the key.</summary>
-    public bool TryFindLeaf(IndexTable table, ReadOnlySpan<byte> key, out int page, out int count)
+    /// <summary>
+    /// Descends from the root to the only leaf that may contain the key, and gets its first page and its size.
+    /// </summary>
+    /// <returns>False if the page of an inner node is missing.</returns>
+    public bool TryFindLeaf(IndexTable table, ReadOnlySpan<byte> key, out int page, out int pageCount)
     {
         // The root is the last block of the table, and the leaves are the first.
         page = table.RootPage;
-        count = table.Pages - table.RootPage;
+        pageCount = table.Pages - table.RootPage;
         while (page >= table.LeafPages)
         {
-            if (!TryGetCached(table, page, count, out ReadOnlySpan<byte> payload))
+            if (!TryGetCached(table, page, pageCount, out ReadOnlySpan<byte> payload))
             {
                 return false;
             }
@@ -56,7 +59,7 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
             var node = new IndexBlock(payload);
             int at = node.Seek(key, out bool isExact);
             int child = isExact ? at : Math.Max(at - 1, 0);
-            ReadLink(node, child, out page, out count);
+            ReadLink(node, child, out page, out pageCount);
         }
 
         return true;

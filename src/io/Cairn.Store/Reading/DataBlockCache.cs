@@ -135,8 +135,9 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
             return false;
         }
 
-        int from = (_slabs.Count - 1) * SlabUnits;
-        for (int at = from; at < _entries.Count; at++)
+        // The last slab holds the units of the last entries, so those entries are removed with it.
+        int firstDropped = (_slabs.Count - 1) * SlabUnits;
+        for (int at = firstDropped; at < _entries.Count; at++)
         {
             if (!_entries[at].IsFree)
             {
@@ -144,8 +145,8 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
             }
         }
 
-        _free.RemoveAll(at => at >= from);
-        _entries.RemoveRange(from, _entries.Count - from);
+        _free.RemoveAll(at => at >= firstDropped);
+        _entries.RemoveRange(firstDropped, _entries.Count - firstDropped);
         _slabs[^1].Dispose();
         _slabs.RemoveAt(_slabs.Count - 1);
         if (_hand >= _entries.Count)
@@ -183,6 +184,7 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         unit.CopyTo(GetUnitSpan(at));
     }
 
+    /// <summary>Takes a free entry, or else adds one, along with a new slab if the existing slabs are full.</summary>
     /// <returns>Null if the cache is full, so that a new unit must replace another.</returns>
     private int? TryAllocateEntry()
     {

@@ -72,11 +72,13 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         var ranges = new List<FileRange>(1);
         foreach (ExtentRead piece in pieces)
         {
+            // The sampling reads whole blocks, so a piece must start at a block boundary.
             if (piece.Extent.Position % IBlockFile.BlockSize != 0)
             {
                 return null;
             }
 
+            // The file appends the piece's ranges to the list, or extends the last range if the piece continues it.
             int rangesBefore = ranges.Count;
             if (!piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges))
             {
@@ -152,6 +154,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         int next = 0;
         while (next < pieces.Count)
         {
+            // A run is a series of pieces that one I/O reads. It goes directly into the result if its layout allows
+            // that.
             Run run;
             bool isCached;
             if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, count))
@@ -165,6 +169,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
                 isCached = ReadViaBounceBuffer(pieces, run, result, context);
             }
 
+            // A read that may use only the page cache gives up at the first run that is not there.
             if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
             {
                 return false;
@@ -177,7 +182,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return isAllCached;
     }
 
-    /// <summary>Sends the reads for up to a buffer's worth of pieces to the disk together.</summary>
+    /// <summary>
+    /// Reads many small pieces in batches. The reads of a batch share one bounce buffer, and are sent to the disk
+    /// together.
+    /// </summary>
     private void ReadScattered(IReadOnlyList<ExtentRead> pieces, Span<byte> result, in ReadContext context)
     {
         long totalBytes = pieces.Sum(static p => GetAlignedEnd(p.Extent) - GetAlignedStart(p.Extent));
@@ -189,22 +197,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
             int next = 0;
             while (next < pieces.Count)
             {
-                // A batch takes as many runs as fit into the buffer, one after the other.
-                int usedBytes = 0;
-                while (next < pieces.Count)
-                {
-                    Run run = FindRun(pieces, next);
-                    if (usedBytes + run.Length > buffer.Capacity)
-                    {
-                        break;
-                    }
-
-                    reads.Add(new BlockRead(pieces[next].File, run.From, buffer.AsIoBuffer(run.Length, usedBytes)));
-                    runs.Add(run);
-                    usedBytes += run.Length;
-                    next = run.Last + 1;
-                }
-
+                next = PlanBatch(pieces, first: next, buffer, runs, reads);
                 ReadBatch(pieces, runs, reads, buffer, result, context);
                 reads.Clear();
                 runs.Clear();
@@ -214,6 +207,37 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         {
             buffers.Return(buffer);
         }
+    }
+
+    /// <summary>
+    /// Adds as many runs to a batch as fit into the buffer, one after the other, and a read for each of them.
+    /// </summary>
+    /// <returns>The index of the first piece that is left for the next batch.</returns>
+    private static int PlanBatch(
+        IReadOnlyList<ExtentRead> pieces,
+        int first,
+        AlignedBuffer buffer,
+        List<Run> runs,
+        List<BlockRead> reads
+    )
+    {
+        int next = first;
+        int usedBytes = 0;
+        while (next < pieces.Count)
+        {
+            Run run = FindRun(pieces, next);
+            if (usedBytes + run.Length > buffer.Capacity)
+            {
+                break;
+            }
+
+            reads.Add(new BlockRead(pieces[next].File, run.From, buffer.AsIoBuffer(run.Length, usedBytes)));
+            runs.Add(run);
+            usedBytes += run.Length;
+            next = run.Last + 1;
+        }
+
+        return next;
     }
 
     /// <summary>
@@ -232,11 +256,11 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         bool usesPageCache = context.PageCache != PageCacheMode.Bypass;
         bool[] isRead = BatchReader.TryRead(CollectionsMarshal.AsSpan(reads), usesPageCache);
 
-        int at = 0;
+        int bufferOffset = 0;
         for (int i = 0; i < runs.Count; i++)
         {
             Run run = runs[i];
-            Span<byte> blocks = buffer.Span.Slice(at, run.Length);
+            Span<byte> blocks = buffer.Span.Slice(bufferOffset, run.Length);
 
             // A read that the batch has not completed is done alone, which also diagnoses any error.
             if (!isRead[i])
@@ -245,7 +269,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
             }
 
             VerifyAndCopyRun(pieces, run, blocks, result, context);
-            at += run.Length;
+            bufferOffset += run.Length;
         }
     }
 
@@ -298,6 +322,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return new Run(first, last, from, Length: (int)(to - from));
     }
 
+    /// <summary>Reads a run into a temporary buffer, verifies its pieces, and copies them into the result.</summary>
     /// <returns>Whether the run is now in the kernel's page cache.</returns>
     private bool ReadViaBounceBuffer(
         IReadOnlyList<ExtentRead> pieces,
@@ -311,6 +336,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         {
             Span<byte> blocks = buffer.Span[..run.Length];
             bool isCached = ReadBlocks(pieces[run.First].File, run.From, blocks, context);
+
+            // In this mode, the blocks that were not cached have not been read, so there is nothing to verify.
             if (!isCached && context.PageCache == PageCacheMode.CachedOnly)
             {
                 return false;
@@ -364,6 +391,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// <summary>Whether the disk can fill a piece's place in the result without overwriting any other data.</summary>
     private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int count)
     {
+        // The disk delivers the stored bytes, so the piece must want all of them. Direct I/O also needs the piece to
+        // start at a block boundary, both on the disk and in memory.
         Extent extent = piece.Extent;
         bool usesAllStoredBytes = extent.Skip == 0 && extent.Length == extent.StoredLength;
         if (!usesAllStoredBytes || extent.Position % IBlockFile.BlockSize != 0)
@@ -390,6 +419,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     private static bool HasSameLayout(ExtentRead a, ExtentRead b) =>
         b.Extent.Position - a.Extent.Position == b.ResultOffset - a.ResultOffset;
 
+    /// <summary>Reads whole blocks of a file, and uses the kernel's page cache as the context asks.</summary>
     /// <returns>Whether all of the blocks are now in the kernel's page cache.</returns>
     private bool ReadBlocks(IBlockFile file, long from, Span<byte> buffer, in ReadContext context)
     {
@@ -401,15 +431,17 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
                 return true;
             }
 
-            int cached = context.PageCache == PageCacheMode.Bypass ? 0 : file.ReadIfCached(from, buffer);
-            if (cached < buffer.Length && context.PageCache != PageCacheMode.CachedOnly)
+            // The leading blocks may come from the page cache. The rest is read directly, unless the mode forbids
+            // waiting for the disk.
+            int cachedBytes = context.PageCache == PageCacheMode.Bypass ? 0 : file.ReadIfCached(from, buffer);
+            if (cachedBytes < buffer.Length && context.PageCache != PageCacheMode.CachedOnly)
             {
                 long startedAt = Stopwatch.GetTimestamp();
-                file.Read(from + cached, buffer[cached..]);
+                file.Read(from + cachedBytes, buffer[cachedBytes..]);
                 Latency.Record(startedAt);
             }
 
-            return cached == buffer.Length;
+            return cachedBytes == buffer.Length;
         }
         catch (IOException e)
         {

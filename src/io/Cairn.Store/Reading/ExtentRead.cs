@@ -15,21 +15,23 @@ internal readonly record struct ExtentRead(Segment Segment, IBlockFile File, Ext
     public static uint[]? GetChecksums(List<ExtentRead> pieces, int count)
     {
         uint[] checksums = new uint[count / ExtentLayout.UnitBytes];
-        int done = 0;
+        int coveredBytes = 0;
         foreach (ExtentRead piece in pieces)
         {
             Extent extent = piece.Extent;
-            if (piece.ResultOffset != done || done % ExtentLayout.UnitBytes != 0 || extent.Skip != 0)
+            bool followsPrevious = piece.ResultOffset == coveredBytes;
+            bool isUnitAligned = coveredBytes % ExtentLayout.UnitBytes == 0 && extent.Skip == 0;
+            if (!followsPrevious || !isUnitAligned)
             {
                 return null;
             }
 
             int fullUnits = extent.Length / ExtentLayout.UnitBytes;
-            int firstUnit = done / ExtentLayout.UnitBytes;
+            int firstUnit = coveredBytes / ExtentLayout.UnitBytes;
             extent.Checksums[..fullUnits].CopyTo(checksums.AsSpan(firstUnit));
-            done += extent.Length;
+            coveredBytes += extent.Length;
         }
 
-        return done == count ? checksums : null;
+        return coveredBytes == count ? checksums : null;
     }
 }

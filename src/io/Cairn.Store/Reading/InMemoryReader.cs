@@ -30,13 +30,17 @@ internal sealed class InMemoryReader(EngineContext engine)
         return fromDisk;
     }
 
-    /// <summary>Returns the parts of a range that are only on disk, or null if there are none.</summary>
+    /// <summary>
+    /// Returns the parts of a range that are only on disk, or null if there are none. They are meant to be read into
+    /// the cache, so they have no place in a result.
+    /// </summary>
     public List<ExtentRead>? FindUncachedExtents(Onode onode, ulong from, ulong to)
     {
         List<ExtentRead>? found = null;
         ulong at = from;
         while (at < to)
         {
+            // Each iteration handles the part of the range that is in one chunk.
             int startInChunk = (int)(at % ExtentLayout.ChunkBytes);
             int endInChunk = (int)Math.Min(ExtentLayout.ChunkBytes, (ulong)startInChunk + to - at);
             Chunk? chunk = engine.Catalog.ResolveChunk(onode, at, to);
@@ -56,7 +60,10 @@ internal sealed class InMemoryReader(EngineContext engine)
         return found;
     }
 
-    /// <summary>Handles the part of a read that is in one chunk.</summary>
+    /// <summary>
+    /// Handles the part of a read that is in one chunk. It copies the extents that are in memory, zero-fills the holes,
+    /// and lists the other extents in <paramref name="fromDisk"/>.
+    /// </summary>
     /// <param name="chunk">The chunk, or null if the object has no data in it.</param>
     /// <param name="from">The offset of the part in the chunk.</param>
     /// <param name="destination">The place of the part in the result.</param>
@@ -94,7 +101,7 @@ internal sealed class InMemoryReader(EngineContext engine)
             done = start + extent.Length;
         }
 
-        destination[done..].Clear();
+        destination[done..].Clear(); // Whatever follows the last extent is a hole too.
     }
 
     private ExtentRead CreateDiskRead(in Extent extent, int resultOffset) =>
@@ -127,9 +134,11 @@ internal sealed class InMemoryReader(EngineContext engine)
         return TryCopyFromCache(segment, extent, part, mode);
     }
 
+    /// <summary>Copies an extent from the store's cache, one 4 KiB unit at a time.</summary>
     /// <returns>False if any unit of the extent is not cached.</returns>
     private bool TryCopyFromCache(Segment segment, in Extent extent, Span<byte> part, CacheMode mode)
     {
+        // A sequential reader will not need the units again, so it does not protect them from eviction.
         bool markReferenced = mode != CacheMode.Sequential;
         int skip = extent.Skip;
         int position = extent.Position;

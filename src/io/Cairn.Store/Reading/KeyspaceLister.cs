@@ -57,6 +57,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         {
             bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
             {
+                // The scan also finds heads, and after a split, the objects of other PGs that share the keyspace.
                 ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
                 if (id.Snapshot != ObjectId.Head && range.Contains(id.SortHash))
                 {
@@ -118,20 +119,24 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     )
     {
         // While a group is being skipped, these are its first object and the number of records passed since then.
-        ObjectId? skipped = null;
-        int passed = 0;
+        ObjectId? skippedGroup = null;
+        int recordsPassed = 0;
 
+        // This returns false to stop the scan: when the list is full, or when a seek is cheaper than passing more
+        // records.
         bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-            if (skipped is not null && IsSameGroup(id, skipped))
+            if (skippedGroup is not null && IsSameGroup(id, skippedGroup))
             {
-                passed++;
-                return passed < RecordsPerSeek;
+                recordsPassed++;
+                return recordsPassed < RecordsPerSeek;
             }
 
-            skipped = isSkipped(id) ? id : null;
-            passed = 0;
+            // The first object of a skipped group is listed anyway, so that a listing that skips many groups is bounded
+            // too.
+            skippedGroup = isSkipped(id) ? id : null;
+            recordsPassed = 0;
 
             // The PGs of a split share a keyspace, so the scan also finds objects that belong to other PGs.
             if (range.Contains(id.SortHash))
@@ -143,6 +148,8 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         }
 
         IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit);
+
+        // A listing that has already reached this range continues after its last object, or after that object's group.
         if (after is not null && after.SortHash >= range.First)
         {
             records.From = isSkipped(after)
@@ -150,12 +157,14 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
                 : _key.InNamespace(range.Keyspace, after).ToSuccessor();
         }
 
+        // Each iteration runs the scan until the visitor stops it. If that was in a skipped group, the next one seeks
+        // past it.
         while (found.Count < max && !records.IsAtEnd)
         {
-            if (skipped is not null)
+            if (skippedGroup is not null)
             {
-                records.From = GetGroupEnd(range.Keyspace, skipped);
-                skipped = null;
+                records.From = GetGroupEnd(range.Keyspace, skippedGroup);
+                skippedGroup = null;
             }
 
             records.IsDone = false;
@@ -184,6 +193,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         return ownedBytes;
     }
 
+    /// <summary>Lists the next batch of clones after the given object.</summary>
     /// <returns>At least one clone, unless there are no more.</returns>
     private List<ObjectId> ListClones(ObjectId? after, int max)
     {

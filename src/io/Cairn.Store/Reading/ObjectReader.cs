@@ -52,9 +52,14 @@ internal sealed class ObjectReader
     /// <summary>Completes when no read is using the store's memory.</summary>
     public Task StopAsync() => _tracker.StopAsync();
 
+    /// <summary>
+    /// Serves a read. Under the lock, it copies the data that is in memory. The rest comes from a readahead that is
+    /// already in flight, after which the read is retried, or else from the disk.
+    /// </summary>
     /// <param name="isRetry">Whether this is the retry after waiting for a readahead.</param>
     private ValueTask<StoreBuffer?> Read(PgId pg, ObjectId id, ulong offset, int length, CacheMode mode, bool isRetry)
     {
+        // A read for sending differs from a random read only in how the data on disk is delivered.
         bool isForSend = mode == CacheMode.RandomForSend;
         if (isForSend)
         {
@@ -73,7 +78,9 @@ internal sealed class ObjectReader
 
             int count = (int)Math.Min((ulong)length, onode.GetBytesAfter(offset));
             (StoreBuffer buffer, Memory<byte> memory) = RentBuffer(count);
-            ReadaheadState? stream = FindStream(onode, offset, count, mode, isRetry);
+
+            // A read belongs to a stream if it continues the previous read of the object. Only a stream is read ahead.
+            ReadaheadState? stream = TrackStream(onode, offset, count, mode, isRetry);
             if (stream is not null)
             {
                 mode = CacheMode.Sequential;
@@ -83,7 +90,8 @@ internal sealed class ObjectReader
             if (stream is not null)
             {
                 // If the missing data is already being read ahead, the read waits for it, but only once.
-                if (fromDisk is not null && !isRetry && stream.IsInFlight(offset, offset + (ulong)count))
+                bool mayWait = fromDisk is not null && !isRetry;
+                if (mayWait && stream.IsInFlight(offset, offset + (ulong)count))
                 {
                     awaitedReadahead = stream.Pending;
                 }
@@ -92,12 +100,16 @@ internal sealed class ObjectReader
             }
 
             _engine.Catalog.TrimCache();
+
+            // If all data was in memory, the read is complete.
             if (fromDisk is null)
             {
                 return new ValueTask<StoreBuffer?>(buffer);
             }
 
             _engine.WasReadFromDisk = true;
+
+            // The segments must not be reused while they are read without the lock. A retry looks up its pieces again.
             if (awaitedReadahead is null)
             {
                 DiskReadTracker.PinSegments(fromDisk);
@@ -108,6 +120,7 @@ internal sealed class ObjectReader
 
         if (awaitedReadahead is not null)
         {
+            // The retry starts over with a new buffer.
             read.Buffer.Dispose();
             return ReadAfterReadaheadAsync(awaitedReadahead, pg, id, offset, length, mode);
         }
@@ -152,8 +165,11 @@ internal sealed class ObjectReader
         return onode;
     }
 
+    /// <summary>
+    /// Records a read in its object's readahead state, unless it is large, bypasses the cache, or is a retry.
+    /// </summary>
     /// <returns>The sequential stream that a read belongs to, or null if the read gets no readahead.</returns>
-    private ReadaheadState? FindStream(Onode onode, ulong offset, int count, CacheMode mode, bool isRetry)
+    private ReadaheadState? TrackStream(Onode onode, ulong offset, int count, CacheMode mode, bool isRetry)
     {
         if (mode == CacheMode.Bypass || count > ReadaheadScheduler.MaxSequentialReadBytes)
         {

@@ -17,34 +17,36 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
 
     private readonly RecordKey _key = new();
 
-    /// <summary>
-    /// Returns the first entries of a range. The index is only scanned forward, so a reverse listing reads it in
-    /// windows.
-    /// </summary>
-    public List<KeyValuePair<string, byte[]>> List(OmapRange range, int max)
-    {
-        if (!range.IsReverse)
-        {
-            return ListForward(range.From, range.To, max);
-        }
+    private bool IsClone => generation != 0;
 
-        // The windows move from the end of the range toward its start, and double in size up to a limit.
+    /// <summary>Returns the first entries of a range, in its direction.</summary>
+    public List<KeyValuePair<string, byte[]>> List(OmapRange range, int max) =>
+        range.IsReverse ? ListReverse(range, max) : ListForward(range.From, range.To, max);
+
+    /// <summary>
+    /// Returns the last entries of a range, in descending order. The index is only scanned forward, so the range is
+    /// read in windows. They move from its end toward its start, and double in size up to a limit.
+    /// </summary>
+    private List<KeyValuePair<string, byte[]>> ListReverse(OmapRange range, int max)
+    {
         List<KeyValuePair<string, byte[]>> found = [];
-        int leaves = 1;
+        int windowLeaves = 1;
         while (!range.IsEmpty && found.Count < max)
         {
-            string start = FindWindowStart(RecordKind.Omap, range, leaves);
-            if (generation != 0)
+            string start = FindWindowStart(RecordKind.Omap, range, windowLeaves);
+
+            // A clone also reads the history, so the window is narrowed until that is limited too.
+            if (IsClone)
             {
-                start = FindWindowStart(RecordKind.OmapHistory, range with { From = start }, leaves);
+                start = FindWindowStart(RecordKind.OmapHistory, range with { From = start }, windowLeaves);
             }
 
-            List<KeyValuePair<string, byte[]>> window = ListForward(start, range.To, int.MaxValue);
+            List<KeyValuePair<string, byte[]>> window = ListForward(start, range.To, max: int.MaxValue);
             window.Reverse();
             found.AddRange(window.Take(max - found.Count));
 
             range = range with { To = start };
-            leaves = Math.Min(2 * leaves, MaxWindowLeaves);
+            windowLeaves = Math.Min(2 * windowLeaves, MaxWindowLeaves);
         }
 
         return found;
@@ -90,35 +92,36 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     /// <summary>Returns the first entries from a key, which is inclusive, up to another, which is exclusive.</summary>
     private List<KeyValuePair<string, byte[]>> ListForward(string from, string? to, int max)
     {
-        if (generation == 0)
+        if (!IsClone)
         {
             return Read(RecordKind.Omap, from, to, max)!;
         }
 
+        // A clone sees the current entries, overlaid with the old values in the history. Both are read in batches.
         List<KeyValuePair<string, byte[]>> found = [];
         string? start = from;
         while (start is not null && found.Count < max)
         {
             // A full batch says nothing about the keys after its last one, so this iteration ends there. The end stays
             // null if both batches reach the end of the range.
-            int batch = Math.Min(max - found.Count, MaxBatch);
-            string? end = null;
+            int batchSize = Math.Min(max - found.Count, MaxBatch);
+            string? batchEnd = null;
 
-            List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, start, to, batch);
-            if (history.Count == batch)
+            List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, start, to, batchSize);
+            if (history.Count == batchSize)
             {
-                end = GetKeyAfter(history);
+                batchEnd = GetKeyAfter(history);
             }
 
-            List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, start, end ?? to, batch);
-            if (current.Count == batch)
+            List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, start, batchEnd ?? to, batchSize);
+            if (current.Count == batchSize)
             {
-                end = GetKeyAfter(current);
+                batchEnd = GetKeyAfter(current);
             }
 
-            IEnumerable<KeyValuePair<string, byte[]>> visible = Overlay(history, current, end);
+            IEnumerable<KeyValuePair<string, byte[]>> visible = Overlay(history, current, batchEnd);
             found.AddRange(visible.Take(max - found.Count));
-            start = end;
+            start = batchEnd;
         }
 
         return found;
@@ -139,6 +142,8 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
             var fields = new RecordKeyReader(key);
             fields.ReadNumber(); // This skips the omap ID.
             string name = fields.ReadText();
+
+            // Every current value is listed. Only the key of a history record continues with a generation.
             if (kind == RecordKind.Omap || IsSeenByClone(name, recordGeneration: fields.ReadNumber()))
             {
                 byte[]? value = record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);

@@ -47,7 +47,8 @@ internal sealed class ReadaheadState(int maxWindow)
     public (ulong From, ulong To) Advance(ulong readEnd, ulong size)
     {
         (ulong from, ulong to) = GetDueRange(readEnd, size);
-        if (from == to)
+        bool isDue = from != to;
+        if (!isDue)
         {
             return default;
         }
@@ -59,6 +60,7 @@ internal sealed class ReadaheadState(int maxWindow)
             return default;
         }
 
+        // The reads are still sequential, so the next window is twice as large.
         _window = Math.Min(2 * _window, maxWindow);
         _from = from;
         _to = to;

@@ -39,6 +39,7 @@ internal sealed class RingRead
     public static bool CanSubmit(DiskRing ring, List<ExtentRead> pieces) =>
         ring.FreeReadSlots >= pieces.Count && pieces.TrueForAll(static p => FindLocation(p) is not null);
 
+    /// <summary>Submits one read for each piece. The last one to complete reports the result.</summary>
     public void Begin(DiskRing ring, List<ExtentRead> pieces)
     {
         _remaining = pieces.Count;

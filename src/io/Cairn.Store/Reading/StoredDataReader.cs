@@ -95,6 +95,9 @@ internal sealed class StoredDataReader
     private ValueTask<StoreBuffer?> ServeSmallRead(in PendingRead read)
     {
         DiskRing? ring = DiskRing.Current;
+
+        // After several misses in a row, a read on a ring uses the page cache only now and then, to notice when it
+        // helps again.
         bool usesPageCache =
             ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
         if (usesPageCache && TryReadFromPageCache(read))
@@ -193,6 +196,7 @@ internal sealed class StoredDataReader
     /// <returns>False if the data has to be read after all.</returns>
     private bool TryDeferRead(PendingRead read)
     {
+        // The bytes will not be touched, so the stored checksums must cover all of them.
         uint[]? checksums = ExtentRead.GetChecksums(read.Pieces, read.Count);
         if (checksums is null || read.Count % ExtentLayout.UnitBytes != 0)
         {
@@ -205,6 +209,7 @@ internal sealed class StoredDataReader
             return false;
         }
 
+        // If the bytes are needed after all, the buffer reads them on demand.
         var deferred = new DeferredRead(
             ranges,
             read: () => ReadFromDisk(read, CacheMode.Random),
@@ -232,6 +237,9 @@ internal sealed class StoredDataReader
         return Task.Run(() => RunThreadPoolRead(read, mode), CancellationToken.None);
     }
 
+    /// <summary>
+    /// Performs a read that is registered as in flight, and then releases its registration and its segments.
+    /// </summary>
     private StoreBuffer? RunThreadPoolRead(in PendingRead read, CacheMode mode)
     {
         try
@@ -259,6 +267,8 @@ internal sealed class StoredDataReader
     {
         bool isLarge = read.Count > MaxCachedReadBytes;
         PageCacheMode pageCache = ChoosePageCacheMode(read.Onode, mode, isLarge);
+
+        // Only a small read adds its units to the store's cache, because a large one would evict too many.
         VerifiedUnitCallback? onVerified = mode == CacheMode.Bypass || isLarge ? null : _addToCache;
         if (pageCache != PageCacheMode.Bypass)
         {

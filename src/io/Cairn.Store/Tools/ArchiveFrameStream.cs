@@ -36,25 +36,14 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         }
     }
 
+    /// <summary>Writes a transaction as one frame: a preamble, the encoded header, and the data.</summary>
     public async Task WriteAsync(StoreTransaction transaction, CancellationToken cancellationToken)
     {
         var header = new ArrayBufferWriter<byte>();
         var payload = new List<ReadOnlyMemory<byte>>();
         StoreTransactionCodec.Encode(transaction, header, payload);
 
-        byte[] preamble = new byte[PreambleBytes];
-        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset), header.WrittenCount);
-        int dataLength = payload.Sum(static part => part.Length);
-        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(DataLengthOffset), dataLength);
-
-        uint checksum = ComputeChecksumOfLengths(preamble);
-        checksum = Crc32C.Append(checksum, header.WrittenSpan);
-        foreach (ReadOnlyMemory<byte> part in payload)
-        {
-            checksum = Crc32C.Append(checksum, part.Span);
-        }
-
-        BinaryPrimitives.WriteUInt32LittleEndian(preamble, checksum);
+        byte[] preamble = BuildPreamble(header.WrittenSpan, payload);
         _archiveChecksum = Crc32C.Append(_archiveChecksum, preamble);
 
         await stream.WriteAsync(preamble, cancellationToken);
@@ -73,6 +62,7 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         await stream.FlushAsync(cancellationToken);
     }
 
+    /// <summary>Reads and verifies the next frame.</summary>
     /// <returns>The next transaction, or null at the end of a complete archive.</returns>
     /// <exception cref="MalformedDataException">The archive is corrupt or truncated.</exception>
     public async Task<StoreTransaction?> ReadAsync(CancellationToken cancellationToken)
@@ -82,6 +72,8 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(preamble);
         int headerLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset));
         int dataLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(DataLengthOffset));
+
+        // Two zero lengths mark the end. The checksum of that frame covers the preambles of all earlier frames.
         if (headerLength == 0 && dataLength == 0)
         {
             if (checksum != _archiveChecksum)
@@ -107,6 +99,25 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         }
 
         return StoreTransactionCodec.Decode(frame.AsSpan(0, headerLength), frame.AsMemory(headerLength));
+    }
+
+    /// <summary>Encodes the two lengths of a frame, and a checksum of those lengths, the header and the data.</summary>
+    private static byte[] BuildPreamble(ReadOnlySpan<byte> header, List<ReadOnlyMemory<byte>> payload)
+    {
+        byte[] preamble = new byte[PreambleBytes];
+        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset), header.Length);
+        int dataLength = payload.Sum(static part => part.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(preamble.AsSpan(DataLengthOffset), dataLength);
+
+        uint checksum = ComputeChecksumOfLengths(preamble);
+        checksum = Crc32C.Append(checksum, header);
+        foreach (ReadOnlyMemory<byte> part in payload)
+        {
+            checksum = Crc32C.Append(checksum, part.Span);
+        }
+
+        BinaryPrimitives.WriteUInt32LittleEndian(preamble, checksum);
+        return preamble;
     }
 
     private static uint ComputeChecksumOfLengths(byte[] preamble) =>

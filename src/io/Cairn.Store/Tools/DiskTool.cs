@@ -24,12 +24,13 @@ public static class DiskTool
     /// <exception cref="StoreFormatException">The path is a directory that contains no store.</exception>
     public static LockedDisk OpenExclusive(string path)
     {
+        // A device is wiped by zeroing its two ends, and its LUKS header if it is encrypted.
         if (!Directory.Exists(path))
         {
             RawDevice device = new(path);
             DiskContent content = Inspect(path);
             int headerBytes = content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0;
-            return new LockedDisk(device, content, () => ZeroHeadAndTail(device, headerBytes));
+            return new LockedDisk(device, content, wipe: () => ZeroHeadAndTail(device, headerBytes));
         }
 
         FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
@@ -42,16 +43,17 @@ public static class DiskTool
             );
         }
 
+        // A store in a directory is in one block file, or else in separate files. Either is wiped by deleting it.
         if (block.Exists)
         {
             RawDevice blockFile = new(block.FullName);
             DiskContent blockContent = Inspect(block.FullName);
-            return new LockedDisk(blockFile, blockContent, () => DeleteStore(path));
+            return new LockedDisk(blockFile, blockContent, wipe: () => DeleteStore(path));
         }
 
         IBlockStorage files = BlockStorageFactory.Open(path);
         DiskContent filesContent = InspectOrReportUnreadable(() => IdentifyStore(files));
-        return new LockedDisk(files, filesContent, () => DeleteStore(path));
+        return new LockedDisk(files, filesContent, wipe: () => DeleteStore(path));
     }
 
     private static DiskContent InspectOrReportUnreadable(Func<DiskContent> inspect)
@@ -66,6 +68,10 @@ public static class DiskTool
         }
     }
 
+    /// <summary>
+    /// Identifies what a device contains. It is empty if both of its ends are zeroed. Otherwise it is an encrypted
+    /// store, a plain store, or something else.
+    /// </summary>
     private static DiskContent IdentifyContent(IBlockFile device)
     {
         using AlignedBuffer buffer = new(EndBytes);
@@ -78,13 +84,15 @@ public static class DiskTool
                 continue;
             }
 
+            // A LUKS header can only be at the start of the device.
             DiskContent? encrypted = offset == 0 ? LuksLabel.Parse(buffer.Span) : null;
             if (encrypted is not null)
             {
                 return encrypted;
             }
 
-            if (DeviceLayout.Read(device) is null)
+            bool hasStoreLabel = DeviceLayout.Read(device) is not null;
+            if (!hasStoreLabel)
             {
                 return new DiskContent(DiskContentKind.Other);
             }
@@ -157,6 +165,7 @@ public static class DiskTool
                 continue;
             }
 
+            // A symlink is deleted itself, without following it.
             if (entry is DirectoryInfo { LinkTarget: null } inner)
             {
                 inner.Delete(recursive: true);

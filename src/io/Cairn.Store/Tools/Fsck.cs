@@ -48,6 +48,9 @@ internal sealed class Fsck(EngineContext engine)
     /// <summary>Checks a loaded engine, which must not be used concurrently.</summary>
     public static FsckReport Run(EngineContext engine) => new Fsck(engine).Run();
 
+    /// <summary>
+    /// Runs all checks. An error that escapes a check ends the checks of the contents, but the files are still checked.
+    /// </summary>
     private FsckReport Run()
     {
         Collection[] collections = [.. engine.Catalog.Collections.All];
@@ -101,6 +104,9 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
+    /// <summary>
+    /// Checks every clone and head of a collection, and the recorded total of the data that its clones own.
+    /// </summary>
     private void CheckObjects(Collection collection, bool isRemoved)
     {
         const int BatchSize = 1024;
@@ -110,6 +116,8 @@ internal sealed class Fsck(EngineContext engine)
             collection.Pg.Pool,
             collection.Keyspaces.List()
         );
+
+        // There is one listing for the clones and one for the heads. Each returns the batch after a given object.
         long cloneBytes = 0;
         foreach (Func<ObjectId?, List<ObjectId>> listAfter in lister.GetCloneAndHeadListings(BatchSize))
         {
@@ -125,6 +133,7 @@ internal sealed class Fsck(EngineContext engine)
             }
         }
 
+        // The recorded total is null if it is unknown, as after a split.
         if (collection.CloneBytes is not null && collection.CloneBytes != cloneBytes)
         {
             _errors.Add(
@@ -148,6 +157,9 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
+    /// <summary>
+    /// Checks an object's hash, clone links and data, and adds it to the totals. Any problem is recorded as an error.
+    /// </summary>
     /// <returns>The bytes that the object owns if it is a clone; otherwise 0.</returns>
     private long CheckObject(Collection collection, ObjectId id, bool isRemoved)
     {
@@ -158,7 +170,9 @@ internal sealed class Fsck(EngineContext engine)
         {
             Onode onode = engine.Catalog.Find(collection, id)
                 ?? throw new StoreFailedException("it is listed, but has no onode");
-            if (id.Hash != new ObjectId(id.Pool, id.Namespace, id.Name).Hash)
+
+            uint hashOfName = new ObjectId(id.Pool, id.Namespace, id.Name).Hash;
+            if (id.Hash != hashOfName)
             {
                 _errors.Add($"{name} has an incorrect hash");
             }
@@ -168,23 +182,7 @@ internal sealed class Fsck(EngineContext engine)
                 CheckCloneChain(onode, name);
             }
 
-            long bytes = 0;
-            foreach (uint number in onode.EnumerateChunks())
-            {
-                Chunk chunk = engine.Catalog.FindChunk(onode, number)!;
-                bytes += CheckChunk(onode, chunk, name);
-            }
-
-            _dataBytes += bytes;
-
-            long expectedOwnedBytes = onode.IsClone ? bytes : 0;
-            if (onode.OwnedBytes != expectedOwnedBytes)
-            {
-                throw new StoreFailedException(
-                    $"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}"
-                );
-            }
-
+            CheckObjectData(onode, name);
             return onode.OwnedBytes;
         }
         catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
@@ -225,6 +223,34 @@ internal sealed class Fsck(EngineContext engine)
         }
     }
 
+    /// <summary>Checks an object's chunks, and adds their size to the total.</summary>
+    /// <exception cref="StoreFailedException">
+    /// The recorded size of the data that it owns as a clone is wrong.
+    /// </exception>
+    private void CheckObjectData(Onode onode, string name)
+    {
+        long bytes = 0;
+        foreach (uint number in onode.EnumerateChunks())
+        {
+            Chunk chunk = engine.Catalog.FindChunk(onode, number)!;
+            bytes += CheckChunk(onode, chunk, name);
+        }
+
+        _dataBytes += bytes;
+
+        long expectedOwnedBytes = onode.IsClone ? bytes : 0;
+        if (onode.OwnedBytes != expectedOwnedBytes)
+        {
+            throw new StoreFailedException(
+                $"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Checks the layout of a chunk's extents. Those that are stored in a segment are also verified, and counted as its
+    /// live bytes.
+    /// </summary>
     /// <returns>The size of the chunk's data.</returns>
     private long CheckChunk(Onode onode, Chunk chunk, string name)
     {
@@ -243,6 +269,7 @@ internal sealed class Fsck(EngineContext engine)
                 );
             }
 
+            // Only a clone records holes, which hide the data of its newer neighbor.
             if (extent.IsHole && onode.NewerSnapshot == 0)
             {
                 _errors.Add(
@@ -262,6 +289,7 @@ internal sealed class Fsck(EngineContext engine)
         return chunk.DataBytes;
     }
 
+    /// <summary>Reads a stored extent, which verifies its checksums. A failure is recorded as an error.</summary>
     private void VerifyExtent(Extent extent, string name)
     {
         try
@@ -335,6 +363,8 @@ internal sealed class Fsck(EngineContext engine)
         foreach (ChunkId id in owners.Distinct())
         {
             engine.Catalog.TrimCache();
+
+            // An owner record may be stale: its chunk may have been deleted, or its data may have moved.
             Chunk? chunk = engine.Catalog.FindChunk(id);
             if (chunk is null)
             {
@@ -353,11 +383,15 @@ internal sealed class Fsck(EngineContext engine)
         return bytes;
     }
 
+    /// <summary>
+    /// Adds notes on the segment files that are unused or do not belong to the store, and on the WAL and the index.
+    /// </summary>
     private void CheckFiles()
     {
-        int unused = 0;
+        int unusedSegments = 0;
         foreach (string name in engine.Storage.List(SegmentTable.DirectoryName).Where(static n => n != ".keep"))
         {
+            // A segment file is named after its slot. Only slots with live data have been counted.
             bool isSlotNumber = int.TryParse(name, CultureInfo.InvariantCulture, out int slot);
             if (isSlotNumber && _liveBytesBySlot.ContainsKey(slot))
             {
@@ -366,7 +400,7 @@ internal sealed class Fsck(EngineContext engine)
 
             if (isSlotNumber && slot < engine.Segments.PlannedSlots)
             {
-                unused++;
+                unusedSegments++;
             }
             else
             {
@@ -374,7 +408,7 @@ internal sealed class Fsck(EngineContext engine)
             }
         }
 
-        _notes.Add($"{unused} segment file(s) contain no live data and will be reused");
+        _notes.Add($"{unusedSegments} segment file(s) contain no live data and will be reused");
 
         int walFiles = WalFormat.List(engine.Storage).Count;
         _notes.Add(

@@ -22,6 +22,10 @@ public static class LuksLabel
         return [$"--subsystem=cairn:{owner.Fsid}", $"--label=osd.{owner.OsdId}-{role}-{owner.OsdUuid:N}"];
     }
 
+    /// <summary>
+    /// Reads a store's identity from a LUKS2 header, whose subsystem is "cairn:FSID", and whose label is
+    /// "osd.ID-data-UUID" or "osd.ID-db-UUID".
+    /// </summary>
     /// <param name="header">The first block of a device.</param>
     /// <returns>Null if that is not a LUKS2 header with such a label.</returns>
     internal static DiskContent? Parse(ReadOnlySpan<byte> header)

@@ -25,6 +25,9 @@ internal static class PgArchive
 
     private static ReadOnlySpan<byte> Magic => "CAIRNPG2"u8;
 
+    /// <summary>
+    /// Writes a PG to a stream: its metadata and log, its objects with their clones, and its pending data.
+    /// </summary>
     /// <returns>The number of objects exported.</returns>
     public static async Task<long> ExportAsync(
         ObjectStore store,
@@ -35,6 +38,7 @@ internal static class PgArchive
     {
         if (!store.CollectionExists(pg))
         {
+            // The store may have the same PG under another shard number, which the error then mentions.
             string shards = string.Join(", ", store.ListCollections().Where(c => c.WithoutShard == pg.WithoutShard));
             string hint = shards.Length > 0 ? $", but {shards} does" : "";
             throw new ArgumentException($"pg {pg} does not exist in this store{hint}");
@@ -51,6 +55,10 @@ internal static class PgArchive
         return objects;
     }
 
+    /// <summary>
+    /// Recreates a PG from an export of the same cluster, and returns its ID. The optional callback sees each entry of
+    /// the PG's metadata, and throws to refuse the PG.
+    /// </summary>
     /// <exception cref="MalformedDataException">
     /// The stream is not an archive, or is corrupt or truncated. The partially imported PG is removed.
     /// </exception>
@@ -72,7 +80,8 @@ internal static class PgArchive
         var frames = new ArchiveFrameStream(input, header);
         if (store.CollectionExists(pg))
         {
-            if (store.ListMeta(pg, "", "\uffff").Count > 0)
+            bool hasMetadata = store.ListMeta(pg, from: "", to: "\uffff").Count > 0;
+            if (hasMetadata)
             {
                 throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
             }
@@ -98,6 +107,10 @@ internal static class PgArchive
         }
     }
 
+    /// <summary>
+    /// Validates and applies the frames of an archive. The objects are written frame by frame, while the metadata and
+    /// the log are held back for one final transaction.
+    /// </summary>
     private static async Task ImportFramesAsync(
         ObjectStore store,
         PgId pg,
@@ -159,6 +172,7 @@ internal static class PgArchive
         }
     }
 
+    /// <summary>Whether an operation is one that an export of this PG can contain.</summary>
     private static bool IsAllowed(PgId pg, StoreOp op)
     {
         if (op is not PerObjectStoreOp objectOp)
@@ -183,6 +197,7 @@ internal static class PgArchive
             return false;
         }
 
+        // A head may only be cloned to a snapshot of itself.
         if (op is CloneObject clone)
         {
             ObjectId target = clone.Target;
@@ -235,7 +250,10 @@ internal static class PgArchive
         return PgId.FromShardedSeed(pool, shardedSeed);
     }
 
-    /// <summary>Exports the creation of the collection, followed by its metadata and its log.</summary>
+    /// <summary>
+    /// Exports the creation of the collection, followed by its metadata and its log, in frames of at most
+    /// <see cref="MaxKeys"/> operations.
+    /// </summary>
     private static async Task ExportMetadataAsync(
         ObjectStore store,
         PgId pg,
@@ -267,6 +285,7 @@ internal static class PgArchive
         await output.WriteAsync(transaction, cancellationToken);
     }
 
+    /// <summary>Exports all objects of a PG with their clones.</summary>
     /// <returns>The number of objects, not counting their clones.</returns>
     private static async Task<long> ExportObjectsAsync(
         ObjectStore store,
@@ -332,20 +351,16 @@ internal static class PgArchive
         CancellationToken cancellationToken
     )
     {
-        var transaction = new StoreTransaction()
-            .Add(new TouchObject(id))
-            .Add(new ClearXattrs(id))
-            .Add(new ClearOmap(id));
-        foreach ((string name, byte[] value) in store.GetXattrs(pg, state.Id))
+        // Operations collect in this transaction until they are written as a frame.
+        StoreTransaction transaction = CreateResetTransaction(id, store.GetXattrs(pg, state.Id), ranges);
+
+        async Task WriteFrameAsync()
         {
-            transaction.Add(new SetXattr(id, name, value));
+            await output.WriteAsync(transaction, cancellationToken);
+            transaction = new StoreTransaction();
         }
 
-        foreach (StoredRange range in ranges)
-        {
-            transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
-        }
-
+        // Each piece of data ends a frame, because its buffer is valid only until it is disposed.
         IEnumerable<StoredRange> allocated = ranges.SelectMany(r =>
             store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length)
         );
@@ -358,37 +373,76 @@ internal static class PgArchive
                 using StoreBuffer? data = await store.ReadAsync(pg, state.Id, offset, length, cancellationToken);
                 transaction.Add(new WriteData(id, offset, data!.Memory));
                 offset += (ulong)data.Memory.Length;
-                await output.WriteAsync(transaction, cancellationToken);
-                transaction = new StoreTransaction();
+                await WriteFrameAsync();
             }
         }
 
-        string? after = null;
-        while (true)
+        // The omap is exported in full, with one frame for each page of keys.
+        foreach (IReadOnlyList<KeyValuePair<string, byte[]>> page in EnumerateOmapPages(store, pg, state.Id))
         {
-            IReadOnlyList<KeyValuePair<string, byte[]>> page = store.GetOmapRange(pg, state.Id, after, MaxKeys);
-            if (page.Count == 0)
-            {
-                break;
-            }
-
             foreach ((string key, byte[] value) in page)
             {
                 transaction.Add(new SetOmap(id, key, value));
             }
 
-            after = page[^1].Key;
-            await output.WriteAsync(transaction, cancellationToken);
-            transaction = new StoreTransaction();
+            await WriteFrameAsync();
         }
 
         AddStatOps(transaction, id, state.Stat);
-        if (state.Id.Snapshot != ObjectId.Head)
+        bool isClone = state.Id.Snapshot != ObjectId.Head;
+        if (isClone)
         {
             transaction.Add(new CloneObject(id, state.Id));
         }
 
-        await output.WriteAsync(transaction, cancellationToken);
+        await WriteFrameAsync();
+    }
+
+    /// <summary>
+    /// Returns a transaction that creates an object if necessary, replaces its xattrs, clears its omap, and zeroes the
+    /// ranges that are about to be rewritten.
+    /// </summary>
+    private static StoreTransaction CreateResetTransaction(
+        ObjectId id,
+        IReadOnlyList<KeyValuePair<string, byte[]>> xattrs,
+        IReadOnlyList<StoredRange> ranges
+    )
+    {
+        var transaction = new StoreTransaction()
+            .Add(new TouchObject(id))
+            .Add(new ClearXattrs(id))
+            .Add(new ClearOmap(id));
+        foreach ((string name, byte[] value) in xattrs)
+        {
+            transaction.Add(new SetXattr(id, name, value));
+        }
+
+        foreach (StoredRange range in ranges)
+        {
+            transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
+        }
+
+        return transaction;
+    }
+
+    private static IEnumerable<IReadOnlyList<KeyValuePair<string, byte[]>>> EnumerateOmapPages(
+        ObjectStore store,
+        PgId pg,
+        ObjectId id
+    )
+    {
+        string? after = null;
+        while (true)
+        {
+            IReadOnlyList<KeyValuePair<string, byte[]>> page = store.GetOmapRange(pg, id, after, MaxKeys);
+            if (page.Count == 0)
+            {
+                yield break;
+            }
+
+            yield return page;
+            after = page[^1].Key;
+        }
     }
 
     /// <summary>Adds the operations that set an object's size, version and snapshot information.</summary>
@@ -426,6 +480,7 @@ internal static class PgArchive
                 return;
             }
 
+            // The listing may include an object of each group that it skips, so it is filtered again.
             foreach (ObjectId id in page.Where(static id => id.IsPending))
             {
                 await ExportPendingObjectAsync(store, pg, id, output, cancellationToken);

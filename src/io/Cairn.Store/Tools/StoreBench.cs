@@ -27,6 +27,7 @@ internal static class StoreBench
     /// <summary>The benchmark's PG. No pool has ID 0, because the monitors number pools from 1.</summary>
     private static readonly PgId Pg = new(0, 0);
 
+    /// <summary>Runs concurrent writers in a temporary PG for the given duration, and then removes that PG.</summary>
     public static async Task<StoreBenchResult> RunAsync(
         ObjectStore store,
         int writeBytes,
@@ -65,22 +66,26 @@ internal static class StoreBench
 
             TimeSpan[][] latenciesByWriter = await Task.WhenAll(tasks);
             TimeSpan elapsed = clock.GetElapsedTime(started);
-
-            TimeSpan[] sorted = [.. latenciesByWriter.SelectMany(static latencies => latencies).Order()];
-            return new StoreBenchResult(
-                Writes: sorted.Length,
-                Bytes: (long)sorted.Length * writeBytes,
-                Writers: writers,
-                Elapsed: elapsed,
-                Median: sorted[sorted.Length / 2],
-                Percentile99: sorted[sorted.Length * 99 / 100]
-            );
+            return Summarize(latenciesByWriter, writeBytes, elapsed);
         }
         finally
         {
             var removePg = new StoreTransaction().Add(new RemoveCollection());
             await store.SubmitAsync(Pg, removePg, CancellationToken.None);
         }
+    }
+
+    private static StoreBenchResult Summarize(TimeSpan[][] latenciesByWriter, int writeBytes, TimeSpan elapsed)
+    {
+        TimeSpan[] sorted = [.. latenciesByWriter.SelectMany(static latencies => latencies).Order()];
+        return new StoreBenchResult(
+            Writes: sorted.Length,
+            Bytes: (long)sorted.Length * writeBytes,
+            Writers: latenciesByWriter.Length,
+            Elapsed: elapsed,
+            Median: sorted[sorted.Length / 2],
+            Percentile99: sorted[sorted.Length * 99 / 100]
+        );
     }
 
     /// <summary>Writes to random locations, one write at a time, until the duration has passed.</summary>

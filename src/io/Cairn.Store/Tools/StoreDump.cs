@@ -15,6 +15,7 @@ internal static class StoreDump
 {
     private const int ObjectsPerPage = 1024;
 
+    /// <summary>Writes an object's attributes, xattrs and omap, and the locations of its data.</summary>
     /// <returns>False if there is no such object.</returns>
     public static bool WriteObject(EngineContext engine, PgId pg, ObjectId id, Utf8JsonWriter json)
     {
@@ -152,6 +153,9 @@ internal static class StoreDump
         return $"0x{hex}";
     }
 
+    /// <summary>
+    /// Writes each extent of a chunk, which is a hole, a write that is still staged in the WAL, or data in a segment.
+    /// </summary>
     private static void WriteExtents(uint chunkNumber, Chunk chunk, Utf8JsonWriter json)
     {
         ulong chunkStart = (ulong)chunkNumber * ExtentLayout.ChunkBytes;

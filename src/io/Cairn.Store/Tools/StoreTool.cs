@@ -128,8 +128,9 @@ public static class StoreTool
         }
 
         IEnumerable<PgId> othersInPool = store.ListCollections().Where(other => other != pg && other.Pool == pg.Pool);
-        PgId[] removed = [.. othersInPool.Where(other => isIncomplete(store, other)), pg];
-        foreach (PgId next in removed)
+        IEnumerable<PgId> incomplete = othersInPool.Where(other => isIncomplete(store, other));
+        PgId[] removalOrder = [.. incomplete, pg];
+        foreach (PgId next in removalOrder)
         {
             var transaction = new StoreTransaction().Add(new RemoveCollection());
             await store.SubmitAsync(next, transaction, cancellationToken);

@@ -21,6 +21,8 @@ internal static class WalRepair
 
     public static WalCorruption FindCorruption(IBlockStorage storage) => FindCorruption(storage, out _);
 
+    /// <summary>Erases the WAL from the point of corruption onward. An intact WAL is left unchanged.</summary>
+    /// <returns>The corruption that was found. Its description is null if there was none.</returns>
     public static WalCorruption Truncate(IBlockStorage storage)
     {
         WalCorruption corruption = FindCorruption(storage, out WalReader reader);
@@ -38,9 +40,18 @@ internal static class WalRepair
             );
         }
 
+        EraseAfter(storage, intactEnd: reader.End, manifest);
+        return corruption;
+    }
+
+    /// <summary>
+    /// Erases the WAL after its intact part. If <paramref name="intactEnd"/> is null, no part is intact, and all files
+    /// from the checkpoint's first file onward are deleted.
+    /// </summary>
+    private static void EraseAfter(IBlockStorage storage, (WalFile File, long Position)? intactEnd, Manifest manifest)
+    {
         // Everything after the corruption belongs to lost transactions, even in a file that would have become a
         // segment. Files before the checkpoint's first file are already segments.
-        (WalFile File, long Position)? intactEnd = reader.End;
         ulong firstLostFile = intactEnd is null ? manifest.WalFile : intactEnd.Value.File.Number + 1;
         foreach (WalFile file in WalFormat.List(storage).Where(f => f.Number >= firstLostFile))
         {
@@ -56,7 +67,6 @@ internal static class WalRepair
         }
 
         storage.SyncDirectory(WalFormat.DirectoryName);
-        return corruption;
     }
 
     private static WalCorruption FindCorruption(IBlockStorage storage, out WalReader reader)
