@@ -171,6 +171,7 @@ public sealed class ObjectStore : IObjectStore
             return ValueTask.FromCanceled(cancellationToken);
         }
 
+        // The store completes the pooled waiter when the transaction is durable. Awaiting it returns it to the pool.
         CommitWaiter waiter = CommitWaiter.Rent();
         ValueTask durable = waiter.Task;
         try
@@ -179,6 +180,7 @@ public sealed class ObjectStore : IObjectStore
         }
         catch (Exception e)
         {
+            // The waiter will never be awaited, so it is returned here.
             waiter.Return();
             return ValueTask.FromException(e);
         }
@@ -188,6 +190,7 @@ public sealed class ObjectStore : IObjectStore
             return durable;
         }
 
+        // Cancellation ends only the wait. The transaction is still committed.
         Task cancelableWait = durable.AsTask().WaitAsync(cancellationToken);
         return new ValueTask(cancelableWait);
     }
@@ -279,6 +282,7 @@ public sealed class ObjectStore : IObjectStore
 
         await StopAsync();
 
+        // Nothing is written any longer, so the WAL can be discarded if the checkpoint covers all of it.
         try
         {
             if (!_engine.HasFailed)
@@ -294,6 +298,7 @@ public sealed class ObjectStore : IObjectStore
         _engine.Dispose();
     }
 
+    /// <summary>Writes an empty store to the storage: its manifest, directories and superblock.</summary>
     internal static void Create(IBlockStorage storage, StoreIdentity identity, StoreOptions options)
     {
         long capacity = options.CapacityBytes;
@@ -310,6 +315,7 @@ public sealed class ObjectStore : IObjectStore
         var manifest = new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextTable: 1, Runs: []);
         manifest.Write(storage);
 
+        // Creating a placeholder file in a directory also creates the directory.
         string[] subdirectories = ["wal", "data", "index"];
         foreach (string subdirectory in subdirectories)
         {
@@ -322,6 +328,7 @@ public sealed class ObjectStore : IObjectStore
         superblock.Write(storage);
     }
 
+    /// <summary>Recovers the store and starts its threads. If recovery fails, the storage is disposed.</summary>
     internal static ObjectStore Open(IBlockStorage storage, StoreOptions options)
     {
         EngineContext engine;

@@ -104,6 +104,7 @@ internal sealed class BulkWriter : IAsyncDisposable
         await _exited.Task;
     }
 
+    /// <summary>The body of the dedicated thread, which writes batches until it is stopped or a write fails.</summary>
     private void Run()
     {
         var batch = new List<PendingTransaction>();

@@ -46,7 +46,7 @@ internal sealed class CommitBatch : IDisposable
     /// <returns>The last group of waiters, which have not been notified yet, or null if there are none.</returns>
     public WaiterBatch? NotifyCommitted(Func<WaiterBatch, WaiterBatch?> onNotified, long round)
     {
-        WaiterBatch? waiters = null;
+        WaiterBatch? openGroup = null;
         foreach (PendingTransaction transaction in Transactions)
         {
             if (transaction.Sink is not CommitWaiter waiter)
@@ -55,16 +55,17 @@ internal sealed class CommitBatch : IDisposable
                 continue;
             }
 
-            if (waiters is null || waiters.Count == NotificationRound.MaxWaitersPerThread)
+            // A full group is handed to the thread pool, and this waiter starts a new one.
+            if (openGroup is null || openGroup.Count == NotificationRound.MaxWaitersPerThread)
             {
-                waiters?.QueueToThreadPool();
-                waiters = WaiterBatch.Rent(onNotified, round);
+                openGroup?.QueueToThreadPool();
+                openGroup = WaiterBatch.Rent(onNotified, round);
             }
 
-            waiters.Add(waiter);
+            openGroup.Add(waiter);
         }
 
-        return waiters;
+        return openGroup;
     }
 
     public void Clear()

@@ -73,17 +73,30 @@ internal sealed class CommitNotifier
             }
         }
 
-        WaiterBatch? waiters = null;
+        WaiterBatch? waiters = WriteBatch();
+        EndTurnAsWriter();
+        return waiters;
+    }
+
+    /// <summary>Writes and completes the batch that was assigned to this notifier. An error fails the store.</summary>
+    /// <returns>The waiters to be notified next, or null if there are none.</returns>
+    private WaiterBatch? WriteBatch()
+    {
         try
         {
             _committer.Write();
-            waiters = CompleteBatch();
+            return CompleteBatch();
         }
         catch (Exception e)
         {
             _state.Stop(e);
+            return null;
         }
+    }
 
+    /// <summary>Gives up the role of the writer, and wakes the commit thread if it must write the next batch.</summary>
+    private void EndTurnAsWriter()
+    {
         lock (_state.SyncRoot)
         {
             _state.Writer = CommitWriterKind.None;
@@ -96,13 +109,12 @@ internal sealed class CommitNotifier
                 Monitor.Pulse(_state.SyncRoot);
             }
         }
-
-        return waiters;
     }
 
     /// <summary>
     /// Assigns the next batch to the calling notifier, if it should write it. The caller holds the lock.
     /// </summary>
+    /// <returns>True if the calling thread is now the writer, and must write the batch.</returns>
     private bool TryBecomeWriter()
     {
         // A notifier may write only after the last waiter has been notified, and while the commit thread stands by.
@@ -111,6 +123,7 @@ internal sealed class CommitNotifier
             return false;
         }
 
+        // With many submitters, it is faster to leave the next batch to the commit thread.
         bool hasBatchToWrite = false;
         if (_state.Round.HasFewSubmitters)
         {

@@ -32,6 +32,7 @@ internal sealed class CommitQueue : IAsyncDisposable
     private readonly RingCommitWriter _ringWriter;
     private readonly CommitThread _thread;
 
+    /// <summary>Creates the writers and their shared state, and starts the commit thread.</summary>
     /// <param name="engine">The state shared by the store's components.</param>
     /// <param name="committed">Called after each batch, without any lock held.</param>
     public CommitQueue(EngineContext engine, Action committed)
@@ -45,7 +46,12 @@ internal sealed class CommitQueue : IAsyncDisposable
         var wal = new WalWriter(engine.Superblock.Salt, engine.Superblock.WalFileBytes, engine.WalFileManager);
         var backlog = new CommitBacklog(Math.Min(MaxBatchBytes, wal.MaxRecordBytes), maxUnwrittenBulkBytes);
         _state = new CommitState(engine, backlog);
-        _bulk = new BulkWriter(syncs: !hasSharedSync, maxUnwrittenBulkBytes, OnBulkWritten, _state.Stop);
+        _bulk = new BulkWriter(
+            syncs: !hasSharedSync,
+            threadThresholdBytes: maxUnwrittenBulkBytes,
+            written: OnBulkWritten,
+            failed: _state.Stop
+        );
         _committer = new WalCommitter(engine, wal, _bulk, WaitForBulkWrites);
 
         var notifier = new CommitNotifier(engine, _state, _committer, Pool, committed);
@@ -98,6 +104,7 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             ThrowIfStopped();
 
+            // Bulk data goes to segments instead of the WAL, so it has its own queue.
             transaction.IsBulkWritten = transaction.Bulk.IsEmpty;
             if (!transaction.IsBulkWritten)
             {
@@ -110,6 +117,7 @@ internal sealed class CommitQueue : IAsyncDisposable
             int batchSize = _state.Backlog.Next.Count;
             if (!more && _state.IsIdle && batchSize > 0)
             {
+                // No thread is writing, and no call to Kick will follow, so the commit thread must start the batch.
                 _state.WakeCommitThread();
             }
             else if (_state.IsOnStandby && _state.Round.ShouldEndCommitDelay(batchSize))
@@ -123,22 +131,24 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// <summary>Starts writing the transactions that were deferred because more were expected.</summary>
     public void Kick()
     {
+        // Nothing is deferred unless the last submitter has announced more transactions.
         if (!_state.ReadMoreExpectedWithoutLock())
         {
             return;
         }
 
-        bool startOnRing = false;
+        bool wasAssignedToRing = false;
         lock (_state.SyncRoot)
         {
             _state.MoreExpected = false;
             if (_state.IsIdle)
             {
-                startOnRing = _ringWriter.DispatchNextBatch();
+                wasAssignedToRing = _ringWriter.DispatchNextBatch();
             }
         }
 
-        if (startOnRing)
+        // The batch was assigned to this thread's ring under the lock, but its write must start outside it.
+        if (wasAssignedToRing)
         {
             _ringWriter.BeginWrite();
         }

@@ -48,6 +48,9 @@ internal sealed class CommitThread(
         thread.Start();
     }
 
+    /// <summary>
+    /// The body of the thread, which performs one action after another until the store closes or fails.
+    /// </summary>
     private void Run()
     {
         try
@@ -103,6 +106,7 @@ internal sealed class CommitThread(
 
             WaitForNotifier();
 
+            // A batch may be deferred to let more transactions join it, but only for a limited number of wakeups.
             int deferrals = 0;
             while (true)
             {
@@ -112,24 +116,35 @@ internal sealed class CommitThread(
                     return action;
                 }
 
-                TimeSpan timeout = state.IsOnRing ? RingPollInterval : GetTimeUntilSeal();
-                bool isShortWait = timeout != Timeout.InfiniteTimeSpan && timeout <= RingPollInterval;
-                state.SleepState = isShortWait ? CommitSleepState.TimedWait : CommitSleepState.IndefiniteWait;
-                bool wasPulsed = Monitor.Wait(state.SyncRoot, timeout);
-
-                // The state is Awake only if another thread has asked this one to check the queue.
-                if (state.SleepState == CommitSleepState.Awake)
+                (bool hasTimedOut, bool wasAskedToCheckQueue) = Sleep();
+                if (wasAskedToCheckQueue)
                 {
                     deferrals++;
                 }
 
-                state.SleepState = CommitSleepState.Awake;
-                if (!wasPulsed && state.IsOnRing)
+                // An event loop is writing through its ring and may be blocked, so this thread polls on its behalf.
+                if (hasTimedOut && state.IsOnRing)
                 {
                     return CommitThreadAction.PollRing;
                 }
             }
         }
+    }
+
+    /// <summary>
+    /// Sleeps until the thread is woken, or it is time to poll the ring or seal the WAL. The caller holds the lock.
+    /// </summary>
+    private (bool HasTimedOut, bool WasAskedToCheckQueue) Sleep()
+    {
+        TimeSpan timeout = state.IsOnRing ? RingPollInterval : GetTimeUntilSeal();
+        bool isShortWait = timeout != Timeout.InfiniteTimeSpan && timeout <= RingPollInterval;
+        state.SleepState = isShortWait ? CommitSleepState.TimedWait : CommitSleepState.IndefiniteWait;
+        bool wasPulsed = Monitor.Wait(state.SyncRoot, timeout);
+
+        // The state is already Awake only if another thread has asked this one to check the queue.
+        bool wasAskedToCheckQueue = state.SleepState == CommitSleepState.Awake;
+        state.SleepState = CommitSleepState.Awake;
+        return (HasTimedOut: !wasPulsed, wasAskedToCheckQueue);
     }
 
     /// <summary>
@@ -154,6 +169,7 @@ internal sealed class CommitThread(
 
         if (state.Backlog.TryFillNextBatch())
         {
+            // A batch is ready, but waiting for the announced transactions saves a disk write.
             if (mayDefer && state.IsOpen && state.ShouldWaitForMore)
             {
                 return CommitThreadAction.Sleep;
@@ -169,6 +185,7 @@ internal sealed class CommitThread(
             return CommitThreadAction.Sleep;
         }
 
+        // Nothing is queued. An empty batch (a seal) now records that the last batch was written completely.
         if (ShouldSealNow())
         {
             state.Writer = CommitWriterKind.CommitThread;
@@ -191,6 +208,8 @@ internal sealed class CommitThread(
         return !state.IsOpen || GetTimeUntilSeal() == TimeSpan.Zero;
     }
 
+    /// <summary>Returns how long the WAL must remain idle before its last batch is sealed with an empty one.</summary>
+    /// <returns>An infinite time if that batch is already sealed, or if sealing while idle is disabled.</returns>
     private TimeSpan GetTimeUntilSeal()
     {
         TimeSpan sealDelay = engine.Options.WalSealDelay;
@@ -214,31 +233,33 @@ internal sealed class CommitThread(
     }
 
     /// <summary>
-    /// Waits while a notifier is the writer, or is about to become the writer. A notification round that takes too long
-    /// is abandoned. The caller holds the lock.
+    /// Waits while a notifier (a thread that resumes the submitters of the last batch) is the writer, or is about to
+    /// become the writer. A notification round that takes too long is abandoned. The caller holds the lock.
     /// </summary>
     private void WaitForNotifier()
     {
+        const long NoRound = -1;
         state.SleepState = CommitSleepState.Standby;
 
-        long timedRound = -1;
-        long timedSince = 0;
+        long watchedRound = NoRound;
+        long watchedSince = 0;
         while (MustStandBy())
         {
-            if (HasNotifierProgressed(timedRound))
+            // The time limit starts again whenever a notifier makes progress.
+            if (HasNotifierProgressed(watchedRound))
             {
-                timedRound = state.Round.Number;
-                timedSince = Stopwatch.GetTimestamp();
+                watchedRound = state.Round.Number;
+                watchedSince = Stopwatch.GetTimestamp();
             }
 
             Monitor.Wait(state.SyncRoot, NotificationRound.MaxDuration);
-            if (HasNotifierProgressed(timedRound))
-            {
-                continue;
-            }
 
-            if (Stopwatch.GetElapsedTime(timedSince) >= NotificationRound.MaxDuration)
+            bool isRoundStuck =
+                !HasNotifierProgressed(watchedRound)
+                && Stopwatch.GetElapsedTime(watchedSince) >= NotificationRound.MaxDuration;
+            if (isRoundStuck)
             {
+                // The new round does not wait for the submitters of the abandoned one.
                 state.Round.StartNextRound();
             }
         }

@@ -105,6 +105,7 @@ internal sealed class PendingTransaction
 
         foreach (PreparedWrite write in Writes)
         {
+            // Only small (staged) writes have their data in the WAL. Bulk data is written to a segment.
             StagedBlob? blob = write.Staged;
             if (blob is null)
             {
@@ -113,6 +114,7 @@ internal sealed class PendingTransaction
 
             if (blob.FillsBlocks)
             {
+                // Data that needs little padding gets its own blocks. Other data is appended to the record.
                 batch.AddBlocks(blob.Data, blob.Checksum);
             }
             else

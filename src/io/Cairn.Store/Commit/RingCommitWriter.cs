@@ -34,6 +34,7 @@ internal sealed class RingCommitWriter(
             return false;
         }
 
+        // The commit thread takes the batch if this thread has no ring, or if the store is stopping.
         DiskRing? ring = DiskRing.Current;
         if (ring is null || !state.IsOpen || engine.HasFailed)
         {
@@ -41,6 +42,7 @@ internal sealed class RingCommitWriter(
             return false;
         }
 
+        // It also takes a batch that needs more than one write, which has no location for a ring.
         FileLocation? location = committer.FindRingWriteLocation(state.Backlog.Next);
         if (location is null)
         {
@@ -100,9 +102,11 @@ internal sealed class RingCommitWriter(
     /// <summary>Ends the ring's turn as the writer, and passes the next batch on if it is ready.</summary>
     private void FinishWrite()
     {
-        bool startNext = false;
+        bool wasNextAssignedToRing = false;
         lock (state.SyncRoot)
         {
+            // The ring is attended if its event loop is not blocked and the store is not stopping. Only then may it
+            // continue with the next batch. Otherwise the commit thread takes over.
             bool isAttended = state.Writer == CommitWriterKind.Ring && state.IsOpen;
             state.Writer = CommitWriterKind.None;
 
@@ -112,11 +116,12 @@ internal sealed class RingCommitWriter(
             }
             else if (state.IsIdle && !state.ShouldWaitForMore)
             {
-                startNext = DispatchNextBatch();
+                wasNextAssignedToRing = DispatchNextBatch();
             }
         }
 
-        if (startNext)
+        // The write must start outside the lock.
+        if (wasNextAssignedToRing)
         {
             BeginWrite();
         }

@@ -180,6 +180,7 @@ internal sealed class WalCommitter : IDisposable
         RecordBytesWritten();
         Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);
 
+        // The bulk data is now on disk, so reads no longer need its copy in memory.
         if (Batch.HasBulk)
         {
             using (_engine.StoreLock.Enter())
@@ -188,6 +189,7 @@ internal sealed class WalCommitter : IDisposable
             }
         }
 
+        // Submitters that are throttled by the in-flight limits may now continue.
         Interlocked.Add(ref _inFlightBytes, -completedBytes);
         Interlocked.Add(ref _inFlight, -Batch.Count);
         _engine.NotifyWaiters();

@@ -52,6 +52,7 @@ internal sealed class EngineContext : IDisposable
 
     private int _waiters;
 
+    /// <summary>Derives the limits of the store, and creates its components for the given checkpoint.</summary>
     public EngineContext(IBlockStorage storage, Superblock superblock, StoreOptions options, Manifest manifest)
     {
         Storage = storage;
@@ -232,6 +233,7 @@ internal sealed class EngineContext : IDisposable
             return false;
         }
 
+        // The file is deleted outside the lock, and its slot is then returned as one that has no file.
         Storage.Delete(SegmentTable.GetFileName(segment.Slot));
         lock (StoreLock)
         {

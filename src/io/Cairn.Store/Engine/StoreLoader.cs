@@ -11,6 +11,7 @@ namespace Cairn.Store.Engine;
 /// </summary>
 internal static class StoreLoader
 {
+    /// <summary>Opens the last checkpoint, cleans up the files that it does not need, and replays the WAL.</summary>
     /// <param name="destage">
     /// Whether to move small writes to segments during replay. It is false for a store that is only inspected.
     /// </param>

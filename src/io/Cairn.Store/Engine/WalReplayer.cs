@@ -38,6 +38,7 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
 
     private long MaxWindowBytes => MaxStagedBytes / 8;
 
+    /// <summary>Restores the state of the last durable transaction, and prepares the WAL for new batches.</summary>
     /// <exception cref="StoreFailedException">WAL files are missing or corrupt.</exception>
     public void Replay()
     {
@@ -46,18 +47,21 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
         var wal = new WalReader(engine.Storage, engine.Superblock.Salt);
         ulong endSequence = ScanWal(wal);
 
-        // If the scan has rejected the last batch, no later startup may find that batch.
-        if (destage && endSequence != wal.NextSequence)
+        // The scan rejects a last batch whose bulk data did not reach the disk. No later startup may find that batch.
+        bool isLastBatchRejected = endSequence != wal.NextSequence;
+        if (destage && isLastBatchRejected)
         {
             LastBatchVerifier.EraseBatch(engine.Storage, wal.LastBatch);
         }
 
         SyncRecoveredFiles(engine.Storage, wal);
 
+        // Restore the state of the checkpoint.
         engine.Catalog.Load();
         engine.Segments.RebuildSegmentStates();
         engine.Sequence = manifest.Sequence;
 
+        // Apply the later transactions, if there are any.
         ulong firstSequence = manifest.Sequence + 1;
         if (endSequence > firstSequence)
         {
@@ -65,7 +69,9 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
             ReplayAfterCheckpoint(firstFile, endSequence);
         }
 
+        // The states are rebuilt again, because replay may have changed which segments have live data.
         engine.Segments.RebuildSegmentStates();
+
         ulong lastFileNumber = Math.Max(wal.LastNumber, manifest.WalFile - 1);
         engine.WalFileManager.Initialize(wal.Files, lastFileNumber);
     }
@@ -99,6 +105,7 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
             return;
         }
 
+        // Destaging during replay must not overwrite this data, which the checkpoint does not know about.
         List<Extent> bulk = [.. WalRecord.GetBulkExtents(entry.Record)];
         foreach (Extent extent in bulk)
         {
@@ -141,6 +148,9 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
         }
     }
 
+    /// <summary>
+    /// Applies the transactions that have been read, and destages if their small writes use too much memory.
+    /// </summary>
     private void ApplyWindow(Destager? destager)
     {
         engine.IndexReader.Query(_window, Prefetch);
@@ -152,13 +162,15 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
 
             if (engine.Staging.MemoryBytes > MaxStagedBytes)
             {
-                destager?.Run(ulong.MaxValue, () => engine.Staging.MemoryBytes < MaxStagedBytes / 2);
+                destager?.Run(sequence: ulong.MaxValue, shouldStop: HasDestagedEnough);
             }
         }
 
         _window.Clear();
         _windowBytes = 0;
     }
+
+    private bool HasDestagedEnough() => engine.Staging.MemoryBytes < MaxStagedBytes / 2;
 
     /// <returns>True, because a query needs a result.</returns>
     private bool Prefetch(List<WalRecord> records)

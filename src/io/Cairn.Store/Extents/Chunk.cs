@@ -92,7 +92,7 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
     /// </summary>
     private void Replace(int from, int to, Extent? newExtent, ExtentAccounting accounting)
     {
-        // The old extents that overlap the range are extents[first..end].
+        // Find the old extents that overlap the range, extents[first..end], and their parts outside it.
         Span<Extent> extents = MutableExtents;
         int first = SeekExtent(from);
         int end = first;
@@ -125,6 +125,17 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
             accounting.Remove(old, released);
         }
 
+        Splice(first, end, head, newExtent, tail);
+    }
+
+    /// <summary>
+    /// Replaces the extents from index <paramref name="first"/> up to <paramref name="end"/> with those of the three
+    /// given extents that are not null. This does not update the extent accounting.
+    /// </summary>
+    private void Splice(int first, int end, in Extent? head, in Extent? newExtent, in Extent? tail)
+    {
+        Span<Extent> extents = MutableExtents;
+
         // In the common case, the same range is overwritten, and no other extent has to move.
         bool removesOneWholeExtent = end == first + 1 && head is null && tail is null;
         if (removesOneWholeExtent && newExtent is not null)
@@ -133,6 +144,7 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
             return;
         }
 
+        // Remove the old extents by moving the later ones down, and then insert the new ones in order.
         extents[end..].CopyTo(extents[first..]);
         _count -= end - first;
         extents[_count..].Clear();

@@ -12,15 +12,18 @@ internal static class ChunkCodec
     private const byte Stored = 2;
     private const byte Hole = 3;
 
+    /// <summary>
+    /// Writes the extent count, and for each extent the gap before it, its length, kind and location.
+    /// </summary>
     public static void Encode(Chunk chunk, ByteWriter writer)
     {
         writer.WriteVarUInt((ulong)chunk.Extents.Length);
-        int end = 0;
+        int previousEnd = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            writer.WriteVarUInt((ulong)(extent.Offset - end));
+            writer.WriteVarUInt((ulong)(extent.Offset - previousEnd));
             writer.WriteVarUInt((ulong)extent.Length);
-            end = extent.End;
+            previousEnd = extent.End;
 
             if (extent.IsStored)
             {
@@ -41,6 +44,7 @@ internal static class ChunkCodec
         }
     }
 
+    /// <summary>Reads a chunk that <see cref="Encode"/> has written.</summary>
     public static Chunk Decode(ChunkId id, ReadOnlySpan<byte> value)
     {
         var reader = new ByteReader(value);
@@ -48,13 +52,14 @@ internal static class ChunkCodec
         int count = reader.ReadCount(ExtentLayout.ChunkBytes);
         chunk.Reserve(count);
 
-        int end = 0;
+        int previousEnd = 0;
         for (int i = 0; i < count; i++)
         {
-            int gap = reader.ReadCount(ExtentLayout.ChunkBytes - end);
-            int offset = end + gap;
+            // The argument of ReadCount is an upper bound, which keeps the extent within the chunk.
+            int gap = reader.ReadCount(ExtentLayout.ChunkBytes - previousEnd);
+            int offset = previousEnd + gap;
             int length = reader.ReadCount(ExtentLayout.ChunkBytes - offset);
-            end = offset + length;
+            previousEnd = offset + length;
 
             byte kind = reader.ReadByte();
             Extent extent = kind switch
@@ -83,6 +88,7 @@ internal static class ChunkCodec
         }
     }
 
+    /// <summary>Reads the location of an extent in its segment, followed by the checksums of its 4 KiB units.</summary>
     public static Extent DecodeLocation(int offset, int length, ref ByteReader reader)
     {
         int slot = reader.ReadCount(int.MaxValue);
@@ -99,6 +105,7 @@ internal static class ChunkCodec
             throw new MalformedDataException("extent is longer than its stored data");
         }
 
+        // An extent holds the checksum of a single unit inline, which saves an array.
         if (storedLength <= ExtentLayout.UnitBytes)
         {
             uint checksum = reader.ReadUInt32();

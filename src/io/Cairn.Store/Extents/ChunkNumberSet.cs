@@ -18,29 +18,30 @@ internal sealed class ChunkNumberSet
         return index >= 0 && number - _ranges[index].From < _ranges[index].Count;
     }
 
-    /// <summary>Adds a number, which must not be in the set.</summary>
+    /// <summary>Adds a number, which must not be in the set, and merges it with the ranges that it touches.</summary>
     public void Add(uint number)
     {
-        int index = FindRange(number);
-        bool joinsBefore = index >= 0 && _ranges[index].End == number;
-        bool joinsAfter = index + 1 < _ranges.Count && _ranges[index + 1].From == number + 1;
-        if (joinsBefore && joinsAfter)
+        int previous = FindRange(number);
+        int next = previous + 1;
+        bool joinsPrevious = previous >= 0 && _ranges[previous].End == number;
+        bool joinsNext = next < _ranges.Count && _ranges[next].From == number + 1;
+        if (joinsPrevious && joinsNext)
         {
-            uint count = _ranges[index].Count + 1 + _ranges[index + 1].Count;
-            _ranges[index] = new NumberRange(_ranges[index].From, count);
-            _ranges.RemoveAt(index + 1);
+            uint count = _ranges[previous].Count + 1 + _ranges[next].Count;
+            _ranges[previous] = new NumberRange(_ranges[previous].From, count);
+            _ranges.RemoveAt(next);
         }
-        else if (joinsBefore)
+        else if (joinsPrevious)
         {
-            _ranges[index] = new NumberRange(_ranges[index].From, _ranges[index].Count + 1);
+            _ranges[previous] = new NumberRange(_ranges[previous].From, _ranges[previous].Count + 1);
         }
-        else if (joinsAfter)
+        else if (joinsNext)
         {
-            _ranges[index + 1] = new NumberRange(number, _ranges[index + 1].Count + 1);
+            _ranges[next] = new NumberRange(number, _ranges[next].Count + 1);
         }
         else
         {
-            _ranges.Insert(index + 1, new NumberRange(number, 1));
+            _ranges.Insert(next, new NumberRange(number, 1));
         }
     }
 

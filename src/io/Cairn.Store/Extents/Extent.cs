@@ -170,12 +170,15 @@ internal readonly struct Extent
             return CreateStaged(from, length, Write, Position + from - Offset);
         }
 
-        // The units that end before the slice are dropped, together with their checksums.
+        // Stored data is checksummed in 4 KiB units. The units that end before the slice are dropped, and the skip is
+        // the distance from the first remaining unit to the slice.
         int bytesBeforeSlice = Skip + from - Offset;
         int droppedUnits = bytesBeforeSlice / ExtentLayout.UnitBytes;
         int droppedBytes = droppedUnits * ExtentLayout.UnitBytes;
         int position = Position + droppedBytes;
         int skip = bytesBeforeSlice - droppedBytes;
+
+        // A single inline checksum stays as it is. With an array, the index moves past the dropped units.
         uint checksumOrIndex = _checksums is null ? _checksumOrIndex : _checksumOrIndex + (uint)droppedUnits;
 
         // The slice keeps whole units, but the last unit of the original write may be short.
@@ -192,11 +195,13 @@ internal readonly struct Extent
             return false;
         }
 
+        // Both must be staged or both stored. A hole has no bytes to share.
         if (IsStaged != other.IsStaged || IsHole || other.IsHole)
         {
             return false;
         }
 
+        // Both must refer to the same segment if stored, or to the same transaction if staged.
         if (_slotOrSequence != other._slotOrSequence)
         {
             return false;

@@ -41,6 +41,7 @@ internal sealed record Manifest(
 
     public IEnumerable<IndexTable> Tables => Runs.SelectMany(static r => r.Tables);
 
+    /// <summary>Encodes the manifest, and atomically replaces the one on disk.</summary>
     public void Write(IBlockStorage storage)
     {
         var content = new ArrayBufferWriter<byte>();
@@ -64,6 +65,7 @@ internal sealed record Manifest(
         MirroredFile.Write(storage, Name, Magic, Superblock.FormatVersion, content.WrittenSpan);
     }
 
+    /// <summary>Reads and decodes the manifest on disk.</summary>
     public static Manifest Read(IBlockStorage storage)
     {
         byte[] content = MirroredFile.Read(storage, Name, Magic, Superblock.FormatVersion);

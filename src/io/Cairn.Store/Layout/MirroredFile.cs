@@ -20,6 +20,9 @@ internal static class MirroredFile
     private const int HeaderBytes = 20;
     private const int MaxFileBytes = 64 << 20;
 
+    /// <summary>
+    /// Atomically and durably replaces a file with one that has two checksummed copies of the content.
+    /// </summary>
     public static void Write(IBlockStorage storage, string name, ulong magic, uint version, ReadOnlySpan<byte> content)
     {
         int copyBytes = AlignedBuffer.RoundUp(HeaderBytes + content.Length);
@@ -32,6 +35,7 @@ internal static class MirroredFile
         content.CopyTo(copy[HeaderBytes..]);
         BinaryPrimitives.WriteUInt32LittleEndian(copy[ChecksumOffset..], ComputeChecksum(copy));
 
+        // The rename makes the new version visible only after both copies are durable.
         string temporary = name + ".new";
         storage.Delete(temporary);
         using (IBlockFile file = storage.Open(temporary, create: true))
@@ -45,6 +49,9 @@ internal static class MirroredFile
         storage.SyncDirectory("");
     }
 
+    /// <summary>
+    /// Reads a file that stores its content twice, and uses the second copy if the first is unusable.
+    /// </summary>
     /// <param name="version">The version that this release reads and writes.</param>
     /// <returns>The content of the first intact copy.</returns>
     /// <exception cref="StoreFormatException">The file has the wrong type or an unsupported format version.</exception>
@@ -78,7 +85,8 @@ internal static class MirroredFile
                 continue;
             }
 
-            if (!TryParse(copy.Span, magic, out uint foundVersion, out ReadOnlySpan<byte> content))
+            bool isIntact = TryParse(copy.Span, magic, out uint foundVersion, out ReadOnlySpan<byte> content);
+            if (!isIntact)
             {
                 continue;
             }
@@ -91,6 +99,7 @@ internal static class MirroredFile
             unsupportedVersion = foundVersion;
         }
 
+        // Neither copy is usable. An intact copy of another version is reported in preference to corruption.
         if (unsupportedVersion is not null)
         {
             throw CreateVersionException(name, unsupportedVersion.Value, version);
@@ -99,6 +108,7 @@ internal static class MirroredFile
         throw new StoreFailedException($"both copies of {name} are corrupt", readError);
     }
 
+    /// <summary>Verifies the header and checksum of one copy, and extracts its version and content.</summary>
     /// <returns>False if the copy is corrupt or belongs to another type of file.</returns>
     private static bool TryParse(ReadOnlySpan<byte> copy, ulong magic, out uint version, out ReadOnlySpan<byte> content)
     {

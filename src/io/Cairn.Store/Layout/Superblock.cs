@@ -36,6 +36,7 @@ internal sealed record Superblock(
         MirroredFile.Write(storage, Name, Magic, FormatVersion, content.WrittenSpan);
     }
 
+    /// <summary>Reads and decodes the superblock on disk.</summary>
     public static Superblock Read(IBlockStorage storage)
     {
         byte[] content = MirroredFile.Read(storage, Name, Magic, FormatVersion);

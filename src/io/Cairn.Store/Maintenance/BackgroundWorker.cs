@@ -44,6 +44,9 @@ internal sealed class BackgroundWorker(string name, Func<bool> step, Action onId
         }
     }
 
+    /// <summary>
+    /// The body of the thread, which runs the steps after each wakeup until it is stopped or one fails.
+    /// </summary>
     private void Run()
     {
         try

@@ -32,6 +32,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     /// <summary>Writes one checkpoint. The caller does not hold the store's lock.</summary>
     public void Run()
     {
+        // Freeze the state as of the last applied transaction. Later changes belong to the next checkpoint.
         ulong checkpoint = engine.Manifest.Checkpoint + 1;
         ulong sequence;
         ulong replayStart;
@@ -43,10 +44,13 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 
             // The WAL has the only durable copy of staged data, so replay must include the oldest staged write.
             replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
+
+            // Writers that were throttled until the next checkpoint began may now continue.
             commits.ResetWalBytes();
             Monitor.PulseAll(engine.StoreLock);
         }
 
+        // The checkpoint takes effect when the manifest lists its run, which must not be ahead of the WAL.
         IndexRun[] written = WriteIndexRun();
         WaitUntilDurable(sequence);
 
@@ -61,6 +65,14 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
         ));
         _replayStart = replayStart;
 
+        ReleaseObsoleteState(checkpoint, firstNeededWalFile: walFile);
+    }
+
+    /// <summary>
+    /// Releases the frozen changes, segments and WAL files that a durable checkpoint has made obsolete.
+    /// </summary>
+    private void ReleaseObsoleteState(ulong checkpoint, ulong firstNeededWalFile)
+    {
         MemTable frozen;
         lock (engine.StoreLock)
         {
@@ -70,7 +82,7 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
         }
 
         frozen.Dispose();
-        engine.WalFileManager.Recycle(walFile, checkpoint);
+        engine.WalFileManager.Recycle(before: firstNeededWalFile, checkpoint);
     }
 
     /// <summary>

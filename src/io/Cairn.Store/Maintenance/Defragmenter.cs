@@ -30,15 +30,17 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     private byte[] _data = [];
 
     /// <summary>The next chunk to examine. The first pass after a restart begins at the first chunk again.</summary>
-    private ChunkId _next;
+    private ChunkId _nextChunk;
 
     /// <summary>The last transaction before the current pass began.</summary>
-    private ulong? _passSequence;
+    private ulong? _sequenceAtStartOfPass;
 
     public bool HasWork => engine.Catalog.DefragmentationCredit >= MinCredit;
 
-    /// <summary>Examines some chunks, and rewrites at most one group.</summary>
-    /// <returns>False if there is no credit, or no space for the data.</returns>
+    /// <summary>
+    /// Examines the next chunks, rewrites at most one scattered group of them, and pays for both from the credit.
+    /// </summary>
+    /// <returns>False if there was no credit to begin with, or there is no space for the data.</returns>
     public bool RunStep()
     {
         if (!HasWork)
@@ -46,34 +48,38 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return false;
         }
 
-        if (_next == default)
+        // The sequence number shows at the end of the pass whether anything has been written during it.
+        bool isStartOfPass = _nextChunk == default;
+        if (isStartOfPass)
         {
-            _passSequence = engine.Sequence;
+            _sequenceAtStartOfPass = engine.Sequence;
         }
 
-        ChunkId? group = FindScatteredGroup(out long cost, out bool isAtEnd);
+        ChunkId? scatteredGroup = AdvanceToScatteredGroup(out long bytesRead, out bool isEndOfPass);
         bool hasSpace;
-        if (group is null)
+        if (scatteredGroup is null)
         {
+            // There is nothing to rewrite, so only the data that the mover may still hold is written.
             hasSpace = mover.Flush();
         }
         else
         {
-            hasSpace = Rewrite(group.Value, ref cost);
+            hasSpace = Rewrite(scatteredGroup.Value, ref bytesRead);
         }
 
-        ChargeCredit(cost, isAtEnd);
+        ChargeCredit(cost: bytesRead, isEndOfPass);
         if (!hasSpace)
         {
             return false;
         }
 
-        if (HasWork)
+        // If the credit is used up, no further step follows that would flush the mover.
+        if (!HasWork)
         {
-            return true;
+            return mover.Flush();
         }
 
-        return mover.Flush();
+        return true;
     }
 
     /// <summary>Subtracts the cost of a step, in bytes, from the credit.</summary>
@@ -82,7 +88,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         lock (engine.StoreLock)
         {
             // Once a whole pass has seen no write, nothing is left to do.
-            if (isEndOfPass && _passSequence == engine.Sequence)
+            if (isEndOfPass && _sequenceAtStartOfPass == engine.Sequence)
             {
                 engine.Catalog.DefragmentationCredit = 0;
                 return;
@@ -94,51 +100,56 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         }
     }
 
-    /// <summary>Examines the next chunks, and advances <see cref="_next"/> past them.</summary>
+    /// <summary>Examines the next chunks, and advances <see cref="_nextChunk"/> past them.</summary>
     /// <returns>The first chunk of a group that is worth rewriting, or null if the step has found none.</returns>
-    private ChunkId? FindScatteredGroup(out long bytesRead, out bool isAtEnd)
+    private ChunkId? AdvanceToScatteredGroup(out long bytesRead, out bool isEndOfPass)
     {
-        GroupSearch search = new(engine.Catalog, _next);
-        byte[] from = _key.Chunk(_next).ToArray();
-        byte[] to = [(byte)RecordKind.Chunk + 1];
-        IndexScan scan = new(from, to, search.Visit);
+        GroupSearch search = new(engine.Catalog, _nextChunk);
+        byte[] firstKey = _key.Chunk(_nextChunk).ToArray();
+        byte[] keyAfterAllChunks = [(byte)RecordKind.Chunk + 1];
+        IndexScan scan = new(firstKey, keyAfterAllChunks, search.Visit);
         engine.IndexReader.Scan(scan);
 
         bytesRead = search.BytesRead;
-        isAtEnd = scan.IsAtEnd;
-        if (isAtEnd)
+        isEndOfPass = scan.IsAtEnd;
+        if (isEndOfPass)
         {
-            _next = default;
+            // The next pass starts with the first chunk again.
+            _nextChunk = default;
         }
         else if (search.IsScattered)
         {
-            _next = search.Group with { Number = search.Group.Number + GroupChunks };
+            // The caller rewrites this group, so the next step starts after it.
+            _nextChunk = search.Group with { Number = search.Group.Number + GroupChunks };
         }
         else
         {
-            _next = search.Group;
+            // The search has seen enough chunks for one step, and has stopped before examining this group.
+            _nextChunk = search.Group;
         }
 
         return search.IsScattered ? search.Group : null;
     }
 
     /// <summary>Reads the stored data of a group, and writes it again in the order of the object.</summary>
-    /// <param name="first">The first chunk of the group.</param>
-    /// <param name="cost">Is increased by the number of bytes that are read.</param>
+    /// <param name="firstChunk">The first chunk of the group.</param>
+    /// <param name="bytesRead">Is increased by the number of bytes that are read.</param>
     /// <returns>False if there is no space for the data.</returns>
-    private bool Rewrite(ChunkId first, ref long cost)
+    private bool Rewrite(ChunkId firstChunk, ref long bytesRead)
     {
+        // Each piece is one extent to read. Each run is a series of adjacent extents that is rewritten as one.
         List<ExtentRun> runs = [];
-        List<ExtentRead> pieces = PinExtents(first, runs);
+        List<ExtentRead> pieces = PinExtents(firstChunk, runs);
         try
         {
+            // The buffer is allocated on first use.
             if (_data.Length == 0)
             {
                 _data = new byte[GroupBytes];
             }
 
-            _disk.Read(pieces, _data, $"{first}");
-            cost += pieces.Sum(static piece => piece.Extent.Length);
+            _disk.Read(pieces, _data, $"{firstChunk}");
+            bytesRead += pieces.Sum(static piece => piece.Extent.Length);
 
             foreach (ExtentRun run in runs)
             {
@@ -159,13 +170,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         }
         finally
         {
-            lock (engine.StoreLock)
-            {
-                foreach (ExtentRead piece in pieces)
-                {
-                    piece.Segment.Pins--;
-                }
-            }
+            UnpinExtents(pieces);
         }
     }
 
@@ -202,12 +207,14 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     {
         foreach (Extent extent in chunk.Extents)
         {
+            // A segment with pending appends may not have the data on disk yet.
             bool isOnDisk = extent.IsStored && engine.Segments[extent.Slot].Pending.Count == 0;
             if (!isOnDisk)
             {
                 continue;
             }
 
+            // An extent joins the last run if it directly follows it in the same chunk.
             int groupOffset = chunkOffset + extent.Offset;
             bool continuesLastRun = runs.Count > 0 && runs[^1].Chunk == chunk.Id && runs[^1].End == extent.Offset;
             if (!continuesLastRun)
@@ -217,10 +224,22 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
             runs[^1].Extents.Add(extent);
 
+            // The pin keeps the segment from being reused while the extent is read and moved.
             Segment segment = engine.Segments[extent.Slot];
             IBlockFile file = engine.Segments.GetFile(extent.Slot);
             pieces.Add(new ExtentRead(segment, file, extent, groupOffset));
             segment.Pins++;
+        }
+    }
+
+    private void UnpinExtents(List<ExtentRead> pieces)
+    {
+        lock (engine.StoreLock)
+        {
+            foreach (ExtentRead piece in pieces)
+            {
+                piece.Segment.Pins--;
+            }
         }
     }
 
@@ -256,6 +275,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
         public long BytesRead { get; private set; }
 
+        /// <summary>Adds the seeks of one chunk record to those of its group.</summary>
         /// <returns>Whether the scan should continue.</returns>
         public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
@@ -265,6 +285,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             ChunkId id = new(uid, number);
 
             ChunkId group = new(uid, number / GroupChunks * GroupChunks);
+
+            // Each group is counted separately, and a step that finds nothing ends only between two groups.
             if (group != Group)
             {
                 Group = group;
@@ -278,6 +300,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
             _chunksVisited++;
             BytesRead += key.Length + value.Length;
+
+            // A cached chunk may be newer than its record.
             Chunk chunk = catalog.FindCached(id) ?? ChunkCodec.Decode(id, value);
             CountSeeks(chunk);
             return !IsScattered;
@@ -294,6 +318,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
                     continue;
                 }
 
+                // A gap of less than one unit on the disk does not count as a seek.
                 int position = extent.Position + extent.Skip;
                 int gapOnDisk = position - _previous.Position;
                 bool continuesOnDisk = extent.Slot == _previous.Slot && gapOnDisk is >= 0 and < ExtentLayout.UnitBytes;

@@ -31,7 +31,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     private readonly HashSet<ChunkId> _collectedChunks = [];
 
     /// <summary>The current run of adjacent writes in the chunk.</summary>
-    private readonly List<StagedBlob> _run = [];
+    private readonly List<StagedBlob> _runWrites = [];
 
     /// <summary>The number of bytes collected since the last flush.</summary>
     private int _collectedBytes;
@@ -52,6 +52,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         _isUrgent = isUrgent;
         while (true)
         {
+            // Writes that have been destaged or overwritten are dropped first, so the oldest one still needs work.
             DropUnreferenced();
             lock (engine.StoreLock)
             {
@@ -87,47 +88,52 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         _collectedChunks.Clear();
         _collectedBytes = 0;
 
-        StagedBlob? last = null;
+        StagedBlob? lastCollected = null;
         bool hasMore = true;
         while (hasMore)
         {
             YieldToWaiters();
             lock (engine.StoreLock)
             {
-                hasMore = CollectNextWrites(sequence, ref last);
+                hasMore = CollectNextWrites(sequence, ref lastCollected);
             }
         }
     }
 
     /// <summary>Collects as many writes as one acquisition of the lock allows. The caller holds the lock.</summary>
-    /// <param name="sequence">The last transaction whose writes must be destaged.</param>
-    /// <param name="last">The last write that has been collected, or null to start with the oldest.</param>
-    /// <returns>Whether there is more to collect and space for it.</returns>
-    private bool CollectNextWrites(ulong sequence, ref StagedBlob? last)
+    /// <param name="lastSequence">The last transaction whose writes must be destaged.</param>
+    /// <param name="lastCollected">The last write that has been collected, or null to start with the oldest.</param>
+    /// <returns>True if the caller should call this again, and false if the batch is complete.</returns>
+    private bool CollectNextWrites(ulong lastSequence, ref StagedBlob? lastCollected)
     {
-        int bytes = 0;
+        int bytesUnderThisLock = 0;
         while (true)
         {
-            StagedBlob? blob = last is null ? engine.Staging.Oldest : last.Newer;
-            if (blob is null || blob.Id.Sequence > sequence)
+            // The batch is complete when no write is left that must be destaged.
+            StagedBlob? next = lastCollected is null ? engine.Staging.Oldest : lastCollected.Newer;
+            if (next is null || next.Id.Sequence > lastSequence)
             {
                 return false;
             }
 
-            engine.Staging.DeferToDestager(blob); // Keep the blob in the list while other threads hold the lock.
-            if (bytes >= BytesPerLock)
+            // No other thread drops a deferred write, so it stays in the list while the lock is released.
+            engine.Staging.DeferToDestager(next);
+
+            if (bytesUnderThisLock >= BytesPerLock)
             {
-                _collectedBytes += bytes;
-                return _collectedBytes < BytesPerBatch;
+                _collectedBytes += bytesUnderThisLock;
+                bool hasRoomInBatch = _collectedBytes < BytesPerBatch;
+                return hasRoomInBatch;
             }
 
-            if (!TryCollectWrite(blob, ref bytes))
+            // The batch is also complete when the mover's buffer is full.
+            if (!TryCollectWrite(next, ref bytesUnderThisLock))
             {
                 return false;
             }
 
             engine.Catalog.TrimCache();
-            last = blob;
+            lastCollected = next;
         }
     }
 
@@ -135,6 +141,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <returns>False if the mover has no space for one of the chunks.</returns>
     private bool TryCollectWrite(StagedBlob blob, ref int bytes)
     {
+        // Destaging a chunk in place removes its references, so the write may be done before its last chunk.
         for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
         {
             ChunkId id = blob.GetChunk(i);
@@ -143,13 +150,15 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                 continue;
             }
 
+            // The chunk may have been removed since it referred to the write.
             Chunk? chunk = FindChunk(id);
             if (chunk is null)
             {
                 continue;
             }
 
-            // All durable data in a chunk is destaged together, including that of later transactions.
+            // All durable data in a chunk is destaged together, including that of later transactions. If it does not
+            // fit with what the mover already holds, the chunk is left for the next batch.
             if (!_mover.IsEmpty && !CanFitChunk(chunk))
             {
                 return false;
@@ -193,43 +202,53 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     {
         int bytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
-        int first = 0;
-        while (first < extents.Length)
+        int runStart = 0;
+        while (runStart < extents.Length)
         {
-            FindRun(extents[first..], required);
-            if (_run.Count == 0)
+            // This fills _runWrites with one write for each extent of the run that starts here.
+            SelectRun(extents[runStart..], required);
+            if (_runWrites.Count == 0)
             {
-                first++;
+                // This extent is not staged, or cannot be destaged yet.
+                runStart++;
                 continue;
             }
 
-            ReadOnlySpan<Extent> run = extents.Slice(first, _run.Count);
+            ReadOnlySpan<Extent> run = extents.Slice(runStart, _runWrites.Count);
             bytes += run[^1].End - run[0].Offset;
-            bool staysInPlace = _run.Count < MinWritesToCoalesce && _run.TrueForAll(static b => b.Location is not null);
-            if (staysInPlace)
-            {
-                for (int i = 0; i < _run.Count; i++)
-                {
-                    _inPlaceDestager.DestageInPlace(chunk, first + i, _run[i]);
-                }
-            }
-            else
-            {
-                QueueExtentsForMove(chunk, run);
-            }
-
-            first += run.Length;
+            DestageRun(chunk, runStart, run);
+            runStart += run.Length;
         }
 
         return bytes;
     }
 
     /// <summary>
-    /// Sets <see cref="_run"/> to the writes of the leading extents that are adjacent and can be destaged now.
+    /// Destages the current run in place if it is short and already in a segment. Otherwise it is copied, which also
+    /// makes it contiguous.
     /// </summary>
-    private void FindRun(ReadOnlySpan<Extent> extents, StagedBlob required)
+    private void DestageRun(Chunk chunk, int firstExtentIndex, ReadOnlySpan<Extent> run)
     {
-        _run.Clear();
+        bool staysInPlace =
+            _runWrites.Count < MinWritesToCoalesce && _runWrites.TrueForAll(static b => b.Location is not null);
+        if (!staysInPlace)
+        {
+            QueueExtentsForMove(chunk, run);
+            return;
+        }
+
+        for (int i = 0; i < _runWrites.Count; i++)
+        {
+            _inPlaceDestager.DestageInPlace(chunk, firstExtentIndex + i, _runWrites[i]);
+        }
+    }
+
+    /// <summary>
+    /// Sets <see cref="_runWrites"/> to the writes of the leading extents that are adjacent and can be destaged now.
+    /// </summary>
+    private void SelectRun(ReadOnlySpan<Extent> extents, StagedBlob required)
+    {
+        _runWrites.Clear();
         for (int i = 0; i < extents.Length; i++)
         {
             bool followsGap = i > 0 && extents[i].Offset != extents[i - 1].End;
@@ -244,7 +263,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                 return;
             }
 
-            _run.Add(blob);
+            _runWrites.Add(blob);
         }
     }
 
@@ -270,11 +289,11 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <summary>Copies the data of the current run into the mover's buffer.</summary>
     private void QueueExtentsForMove(Chunk chunk, ReadOnlySpan<Extent> run)
     {
-        bool shouldCache = _run.Exists(static b => b.ShouldCache);
+        bool shouldCache = _runWrites.Exists(static b => b.ShouldCache);
         Span<byte> target = _mover.Add(chunk.Id, run, shouldCache);
         for (int i = 0; i < run.Length; i++)
         {
-            ReadOnlySpan<byte> data = _run[i].Data.Slice(run[i].Position, run[i].Length);
+            ReadOnlySpan<byte> data = _runWrites[i].Data.Slice(run[i].Position, run[i].Length);
             int offsetInRun = run[i].Offset - run[0].Offset;
             data.CopyTo(target[offsetInRun..]);
         }

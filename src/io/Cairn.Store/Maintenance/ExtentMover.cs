@@ -94,6 +94,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return true;
         }
 
+        // Allocate the destination, and pin it so that it is not freed before the chunks refer to it.
         Segment segment;
         int position;
         lock (engine.StoreLock)
@@ -109,22 +110,19 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             segment.Pins++;
         }
 
+        // The data must be durable before any chunk refers to its new location.
         int paddedBytes = CompactBuffer();
         Extent[] moved = CreateExtents(segment, position);
         WriteDurably(segment.File!, position, _buffer.Span[..paddedBytes]);
 
-        for (int first = 0; first < moved.Length; first += RangesPerLock)
-        {
-            lock (engine.StoreLock)
-            {
-                RemapNextRanges(first, moved, segment);
-            }
-        }
+        RemapAllRanges(moved, segment);
 
         lock (engine.StoreLock)
         {
             segment.Pins--;
             BytesWritten += paddedBytes;
+
+            // The next batch is limited to the rest of the open segment, so that no space is wasted at its end.
             _batchLimit = Math.Min(_buffer.Capacity, engine.Segments.GetRemainingBytes(stream));
         }
 
@@ -215,6 +213,20 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         }
     }
 
+    /// <summary>
+    /// Points the chunks to their moved data, in small steps so that writers do not wait long for the lock.
+    /// </summary>
+    private void RemapAllRanges(Extent[] moved, Segment segment)
+    {
+        for (int first = 0; first < moved.Length; first += RangesPerLock)
+        {
+            lock (engine.StoreLock)
+            {
+                RemapNextRanges(first, moved, segment);
+            }
+        }
+    }
+
     /// <summary>Remaps up to <see cref="RangesPerLock"/> ranges. The caller holds the store's lock.</summary>
     private void RemapNextRanges(int first, Extent[] moved, Segment segment)
     {
@@ -249,6 +261,31 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return false;
         }
 
+        int unchangedBytes = CollectReplacements(chunk, range, moved);
+
+        // If nothing has changed, the adjacent extents of the range are merged into one.
+        bool isWholeRangeUnchanged = unchangedBytes == range.Length;
+        if (_replacements.Count > 1 && isWholeRangeUnchanged)
+        {
+            engine.Catalog.PutExtent(chunk, moved);
+            return true;
+        }
+
+        foreach (Extent replacement in _replacements)
+        {
+            engine.Catalog.PutExtent(chunk, replacement);
+        }
+
+        return _replacements.Count > 0;
+    }
+
+    /// <summary>
+    /// Sets <see cref="_replacements"/> to a slice of the moved data for each extent in the range that still refers to
+    /// the bytes that were copied.
+    /// </summary>
+    /// <returns>The total length of these slices.</returns>
+    private int CollectReplacements(Chunk chunk, MovedRange range, in Extent moved)
+    {
         _replacements.Clear();
         int replacedBytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
@@ -263,18 +300,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             }
         }
 
-        if (_replacements.Count > 1 && replacedBytes == range.Length)
-        {
-            engine.Catalog.PutExtent(chunk, moved); // Nothing has changed, so the adjacent extents are merged into one.
-            return true;
-        }
-
-        foreach (Extent replacement in _replacements)
-        {
-            engine.Catalog.PutExtent(chunk, replacement);
-        }
-
-        return _replacements.Count > 0;
+        return replacedBytes;
     }
 
     private static bool IsContainedInAny(in Extent current, Extent[] sources)

@@ -64,17 +64,22 @@ internal sealed class GarbageCollector(EngineContext engine)
         return true;
     }
 
+    /// <summary>
+    /// Deletes everything that the garbage queue lists. Each element of the result marks the end of one small step, at
+    /// which the caller may pause. Its value has no meaning.
+    /// </summary>
     private IEnumerable<bool> RunPass()
     {
+        // An entry that is queued from now on sets the flag again, and so causes another pass.
         lock (engine.StoreLock)
         {
             engine.Catalog.Garbage.HasChanged = false;
         }
 
-        byte[] from = [(byte)RecordKind.Garbage];
+        byte[] nextQueueKey = [(byte)RecordKind.Garbage];
         while (true)
         {
-            List<Garbage> batch = List(engine.IndexReader.Scan, ref from, BatchSize);
+            List<Garbage> batch = List(engine.IndexReader.Scan, ref nextQueueKey, BatchSize);
             if (batch.Count == 0)
             {
                 yield break;
@@ -158,41 +163,49 @@ internal sealed class GarbageCollector(EngineContext engine)
         return onode;
     }
 
-    /// <summary>Deletes an omap, or the old values in its history that no clone sees.</summary>
+    /// <summary>
+    /// Deletes an omap, or the old values in its history that no clone sees. It yields after each batch of records.
+    /// </summary>
     private IEnumerable<bool> DeleteOmapRecords(Garbage garbage)
     {
-        List<byte[]> keys = [];
+        // The scan calls this for each record, and pauses when it returns false.
+        List<byte[]> batchKeys = [];
         bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
-            keys.Add(key.ToArray());
-            return keys.Count < BatchSize;
+            batchKeys.Add(key.ToArray());
+            return batchKeys.Count < BatchSize;
         }
 
         RecordKind kind = garbage.Kind == GarbageKind.Omap ? RecordKind.Omap : RecordKind.OmapHistory;
         IndexScan scan = _key.Begin(kind).Number(garbage.Id).ToScan(CollectKey);
-        HistoryEntry previous = new(Name: "", Generation: 0);
+        HistoryEntry lastExamined = new(Name: "", Generation: 0);
         while (!scan.IsAtEnd)
         {
             engine.IndexReader.Scan(scan);
-            lock (engine.StoreLock)
-            {
-                List<byte[]> unneeded = keys;
-                if (kind == RecordKind.OmapHistory)
-                {
-                    unneeded = FindUnseenValues(garbage.Id, keys, ref previous);
-                }
-
-                foreach (byte[] key in unneeded)
-                {
-                    engine.Index.Delete(key);
-                }
-            }
-
+            DeleteOmapBatch(kind, omapId: garbage.Id, batchKeys, ref lastExamined);
             yield return true;
 
             // The next scan resumes where this one stopped.
             scan.IsDone = false;
-            keys.Clear();
+            batchKeys.Clear();
+        }
+    }
+
+    /// <summary>Deletes the records with these keys, except for history records that a clone still sees.</summary>
+    private void DeleteOmapBatch(RecordKind kind, ulong omapId, List<byte[]> keys, ref HistoryEntry lastExamined)
+    {
+        lock (engine.StoreLock)
+        {
+            List<byte[]> unneeded = keys;
+            if (kind == RecordKind.OmapHistory)
+            {
+                unneeded = FindUnseenValues(omapId, keys, ref lastExamined);
+            }
+
+            foreach (byte[] key in unneeded)
+            {
+                engine.Index.Delete(key);
+            }
         }
     }
 
@@ -205,6 +218,7 @@ internal sealed class GarbageCollector(EngineContext engine)
     /// <param name="previous">The last entry that has been examined, which is carried over between batches.</param>
     private List<byte[]> FindUnseenValues(ulong omapId, List<byte[]> keys, ref HistoryEntry previous)
     {
+        // An omap without a sharing record has no clones, so none of its old values is seen.
         OmapSharing? sharing = engine.IndexReader.Query(omapId, engine.Catalog.Omap.FindSharing);
         if (sharing is null)
         {

@@ -78,7 +78,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     {
         if (!HasWork)
         {
-            engine.MergePacer.Grant(null);
+            // No merge will run for now, so writers must not wait for one.
+            engine.MergePacer.RemoveLimit();
             return false;
         }
 
@@ -95,6 +96,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         }
         catch (DiskFullException)
         {
+            // This suspends merging until the next checkpoint.
             _diskFullCheckpoint = engine.Manifest.Checkpoint;
         }
 
@@ -111,42 +113,48 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             return;
         }
 
-        int? first = FindMerge(runs, lowest: current?.End ?? 0);
-        if (first is null)
+        int? firstRun = FindMerge(runs, lowest: current?.End ?? 0);
+        if (firstRun is null)
         {
             return;
         }
 
-        _merges.Push(new Merge(first.Value, runs.Count, Output: null));
-        if (first == 0)
+        _merges.Push(new Merge(First: firstRun.Value, End: runs.Count, Output: null));
+
+        // A merge with the oldest run drops the tombstones, so the count of those that scans skip starts again.
+        bool includesOldestRun = firstRun == 0;
+        if (includesOldestRun)
         {
             _skippedBeforeFullMerge = engine.Index.TombstonesSkipped;
         }
     }
 
-    /// <summary>Considers the runs from <paramref name="lowest"/> onward. Runs are ordered oldest first.</summary>
+    /// <summary>
+    /// Decides which runs to merge, of those from index <paramref name="lowest"/> onward. Runs are ordered oldest
+    /// first, and each is compared with the total size of all newer ones.
+    /// </summary>
     /// <returns>The index of the oldest run that should be merged with all newer ones, or null.</returns>
     private int? FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
     {
-        int? first = null;
+        int? oldestToMerge = null;
         long newerBytes = 0;
         long newerRecords = 0;
         for (int i = runs.Count - 1; i >= lowest; i--)
         {
-            // Tombstones are small, but each frees a record of an older run.
+            // Records are compared as well as bytes, because a tombstone is small but frees a record of an older run.
             bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
             bool isForced = i == 0 && MustMergeOldestRun(runs, newerRecords);
             bool hasNewerRuns = i < runs.Count - 1;
             if (hasNewerRuns && (isSimilar || isForced))
             {
-                first = i;
+                oldestToMerge = i;
             }
 
             newerBytes += runs[i].Bytes;
             newerRecords += runs[i].Records;
         }
 
-        return first;
+        return oldestToMerge;
     }
 
     /// <summary>
@@ -162,6 +170,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             return true;
         }
 
+        // Each newer record may make one in the oldest run obsolete. The fuller the index is, the fewer of them justify
+        // a merge.
         if (space.IsIndexNearlyFull && oldest.Records <= newerRecords * NearlyFullMergeRatio)
         {
             return true;
@@ -177,6 +187,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             return true;
         }
 
+        // Scans have wasted more effort on tombstones than it would take to rewrite the oldest run.
         long skippedSinceFullMerge = engine.Index.TombstonesSkipped - _skippedBeforeFullMerge;
         return skippedSinceFullMerge > Math.Max(MinSkippedTombstones, oldest.Records);
     }
@@ -206,9 +217,11 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// </summary>
     private void ContinueMerge(Merge merge, IReadOnlyList<IndexRun> runs)
     {
+        // The merge's range of runs includes its own output from earlier steps, which is not an input.
         IndexRun[] inputs = [.. runs.Take(merge.First..merge.End).Where(run => run != merge.Output)];
         (IndexTable? table, byte[]? nextKey) = WriteTable(inputs, dropsTombstones: merge.First == 0);
 
+        // In the manifest, the longer output and the unmerged rest of the inputs replace that range.
         IndexRun output = AppendTable(merge.Output, table);
         IndexRun[] remaining = GetRemainingInputs(inputs, nextKey);
         IndexRun[] replacement = output.Tables.Count == 0 ? remaining : [output, .. remaining];
@@ -216,10 +229,12 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         engine.UpdateManifest(old => old with { Runs = ReplaceRuns(old.Runs, merge, replacement) });
         DeleteMergedTables(inputs, remaining);
 
+        // An unfinished merge continues with the runs that have replaced its old ones.
         _merges.Pop();
-        if (nextKey is not null)
+        bool hasUnmergedKeys = nextKey is not null;
+        if (hasUnmergedKeys)
         {
-            _merges.Push(new Merge(merge.First, merge.First + replacement.Length, output));
+            _merges.Push(new Merge(merge.First, End: merge.First + replacement.Length, output));
         }
 
         BytesWritten += table?.Bytes ?? 0;
@@ -284,8 +299,9 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         using MergeCursor records = new([.. inputs.Select(run => OpenCursor(run, pages))]);
         using IndexTableWriter writer = new(engine.TableFiles, FreeSpaceForTable);
 
+        // Overridden records and dropped tombstones do not fill the table, so the number of reads is also limited.
         long maxReads = (MaxReadFactor * engine.TableBytes / ReadaheadBytes) + (MaxReadFactor * inputs.Length);
-        long reads = 0;
+        long readsSoFar = 0;
         bool hasMore = records.MoveNext();
         while (hasMore)
         {
@@ -295,14 +311,16 @@ internal sealed class IndexRunCompactor(EngineContext engine)
                 writer.Add(records.Key, records.Value, records.IsTombstone);
             }
 
-            if (pages.Reads != reads)
+            // Writers that wait for the merge may continue a little after each read from the disk.
+            if (pages.Reads != readsSoFar)
             {
-                reads = pages.Reads;
+                readsSoFar = pages.Reads;
                 PaceWriters();
             }
 
+            // The cursor advances before the loop ends, so that it is left at the first key that has not been merged.
             hasMore = records.MoveNext();
-            if (writer.IsFull(engine.TableBytes) || reads >= maxReads)
+            if (writer.IsFull(engine.TableBytes) || readsSoFar >= maxReads)
             {
                 break;
             }

@@ -207,6 +207,9 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private bool NeedsWork =>
         NeedsCheckpoint || NeedsDestaging || !_engine.WalFileManager.IsNextReady || _preallocator.NeedsPreallocation;
 
+    /// <summary>
+    /// The body of the thread, which alternates between working and waiting until the store stops or fails.
+    /// </summary>
     private void Run()
     {
         try
@@ -246,38 +249,47 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits for work. While the disk is idle, it pre-zeroes segments for the WAL one at a time, pausing in between in
-    /// case client I/O resumes.
+    /// Waits until the loop is woken. Each time that the wait times out instead, it does the work that is reserved for
+    /// quiet periods, in small steps in case client I/O resumes.
     /// </summary>
     private void WaitForWork()
     {
-        ulong lastSequence = _commits.DurableSequence;
+        ulong sequenceAtLastCheck = _commits.DurableSequence;
         TimeSpan timeout = _engine.Options.IdleTimeout;
         while (!WaitForWakeup(timeout))
         {
-            if (HaveWritesPaused(lastSequence) && AreWorkersIdle)
+            if (HaveWritesPaused(sequenceAtLastCheck) && AreWorkersIdle)
             {
                 CorrectUsage();
             }
 
+            // The disk is idle if nothing was read or committed during the wait.
             bool wasRead = TestAndClearReadActivity();
-            bool isIdle = !wasRead && lastSequence == _commits.DurableSequence;
-            lastSequence = _commits.DurableSequence;
-            if (isIdle)
+            bool isDiskIdle = !wasRead && sequenceAtLastCheck == _commits.DurableSequence;
+            sequenceAtLastCheck = _commits.DurableSequence;
+            if (isDiskIdle)
             {
-                timeout = UseIdleDisk(lastSequence);
+                // The idle work decides how soon it needs its next step.
+                timeout = UseIdleDisk(sequenceAtLastCheck);
             }
             else
             {
                 timeout = _engine.Options.IdleTimeout;
             }
 
-            lock (_engine.StoreLock)
-            {
-                // Writes normally detect that other processes have freed file system space. A full store receives no
-                // writes, so it must poll.
-                _engine.Segments.RefreshAvailableSlots();
-            }
+            PollFileSystemSpace();
+        }
+    }
+
+    /// <summary>
+    /// Writes normally detect that other processes have freed file system space. A full store receives no writes, so it
+    /// must poll.
+    /// </summary>
+    private void PollFileSystemSpace()
+    {
+        lock (_engine.StoreLock)
+        {
+            _engine.Segments.RefreshAvailableSlots();
         }
     }
 
@@ -350,8 +362,13 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Performs one round of maintenance: prepares files, destages, writes a checkpoint if there is a reason for one,
+    /// and wakes the workers that reclaim space and merge the index.
+    /// </summary>
     private void RunIteration()
     {
+        // No segment files are created while a checkpoint is about to free existing ones.
         if (!_engine.Segments.NeedsCheckpoint)
         {
             PreallocateSegments();
@@ -360,8 +377,10 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         bool isWalReady = TryPrepareWal();
         DestageIfNeeded();
 
+        // A checkpoint is also written to free space, for the next WAL file or for segments, and on request.
         _currentWaiters.AddRange(DrainWaiters());
-        if (!isWalReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || _currentWaiters.Count > 0)
+        bool isRequested = _currentWaiters.Count > 0;
+        if (!isWalReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || isRequested)
         {
             Checkpoint();
             CompleteCheckpointWaiters();
@@ -477,7 +496,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     {
         if (NeedsDestaging)
         {
-            _destager.Run(ulong.MaxValue, ShouldStopDestaging, isUrgent: false);
+            _destager.Run(sequence: ulong.MaxValue, ShouldStopDestaging, isUrgent: false);
         }
     }
 
@@ -511,6 +530,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         int freeSlotsBefore = _engine.Segments.FreeSlots;
         ulong walFileBefore = _engine.Manifest.WalFile;
         _checkpointer.Run();
+
+        // A cleaner that had given up may succeed if the checkpoint has freed slots or released WAL files.
         if (_engine.Segments.FreeSlots > freeSlotsBefore || _engine.Manifest.WalFile > walFileBefore)
         {
             _reclaimer.OnSlotsReleased();
@@ -562,12 +583,12 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// Acquires slots under the lock, prepares their files without it, and returns them under the lock.
     /// </summary>
     /// <returns>False if no slot was acquired, or there was no space for the files.</returns>
-    private bool TryPrepareFiles(Func<Segment[]> acquire, Func<Segment[], IBlockFile[]> prepare)
+    private bool TryPrepareFiles(Func<Segment[]> acquireSlots, Func<Segment[], IBlockFile[]> prepareFiles)
     {
         Segment[] segments;
         lock (_engine.StoreLock)
         {
-            segments = acquire();
+            segments = acquireSlots();
         }
 
         if (segments.Length == 0)
@@ -578,11 +599,11 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         IBlockFile[]? files = null;
         try
         {
-            files = prepare(segments);
+            files = prepareFiles(segments);
         }
         catch (DiskFullException)
         {
-            // There is no space for the files. The segment table is updated below.
+            // The slots are returned without files below, which records that the file system is full.
         }
 
         lock (_engine.StoreLock)

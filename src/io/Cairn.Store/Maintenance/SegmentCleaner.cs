@@ -53,7 +53,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// Segments with an unreadable block, or from which nothing could be moved. They are skipped until their slot is
     /// reused or the store is reopened.
     /// </summary>
-    private readonly HashSet<(int Slot, uint Generation)> _unreadable = [];
+    private readonly HashSet<(int Slot, uint Generation)> _skipped = [];
 
     /// <summary>The buffer for reading a whole segment, or null while the cleaner is idle.</summary>
     private AlignedBuffer? _content;
@@ -84,7 +84,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// <summary>Frees the memory for a segment, and lets writers run freely, until the next run.</summary>
     public void Dispose()
     {
-        engine.CleanerPacer.Grant(null);
+        engine.CleanerPacer.RemoveLimit();
         _candidates.Clear();
         _content?.Dispose();
         _content = null;
@@ -94,22 +94,47 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// <returns>False if there is no space for the data.</returns>
     private bool Clean(Segment victim)
     {
-        long liveBytes = victim.LiveBytes;
+        // Writers get the reclaimed space gradually: one share while the segment is read, and the rest while its data
+        // is moved.
+        long liveBytesBefore = victim.LiveBytes;
         long gain = engine.Segments.SegmentBytes - victim.LiveBytes;
         long gainOfReading = gain / ReadShareDivisor;
 
+        // A nearly empty segment is not read as a whole, because reading only its live extents is cheaper.
         bool isContentRead = false;
-        if (liveBytes >= engine.Segments.SegmentBytes / SparseDivisor)
+        if (liveBytesBefore >= engine.Segments.SegmentBytes / SparseDivisor)
         {
             isContentRead = TryReadContent(victim, gainOfReading);
         }
 
         long gainOfMoving = isContentRead ? gain - gainOfReading : gain;
+        if (!TryMoveLiveData(victim, isContentRead, gainOfMoving))
+        {
+            return false;
+        }
+
+        // A segment from which nothing could be moved would otherwise be selected again and again.
+        bool madeProgress = victim.LiveBytes < liveBytesBefore;
+        if (!madeProgress)
+        {
+            ExcludeFromCleaning(victim);
+        }
+
+        return true;
+    }
+
+    /// <summary>Moves the data that any chunk still has in the segment, one batch of chunks at a time.</summary>
+    /// <param name="victim">The segment.</param>
+    /// <param name="isContentRead">Whether the whole segment has been read into <see cref="_content"/>.</param>
+    /// <param name="gain">The reclaimed bytes that this work counts as, for pacing.</param>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryMoveLiveData(Segment victim, bool isContentRead, long gain)
+    {
         List<ChunkId> owners = ReadOwners(victim);
         ChunkId[][] batches = [.. owners.Order().Distinct().Chunk(ChunksPerLock)];
         foreach (ChunkId[] batch in batches)
         {
-            Pace(gainOfMoving / batches.Length);
+            PaceWriters(gain / batches.Length);
             foreach (LiveRun run in FindLiveRuns(victim, batch))
             {
                 if (!TryMove(victim, run, isContentRead))
@@ -119,19 +144,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             }
         }
 
-        bool isFlushed = mover.Flush();
-        if (!isFlushed)
-        {
-            return false;
-        }
-
-        bool madeProgress = victim.LiveBytes < liveBytes;
-        if (!madeProgress)
-        {
-            Skip(victim);
-        }
-
-        return true;
+        return mover.Flush();
     }
 
     private bool IsEligible(Segment segment)
@@ -147,7 +160,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             return false;
         }
 
-        return !_unreadable.Contains((segment.Slot, segment.Generation));
+        return !_skipped.Contains((segment.Slot, segment.Generation));
     }
 
     /// <summary>Selects the next segment to clean, pins it, and opens its file.</summary>
@@ -225,7 +238,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         {
             for (int offset = 0; offset < _content.Capacity; offset += ReadBytes)
             {
-                Pace(gain * ReadBytes / _content.Capacity);
+                PaceWriters(gain * ReadBytes / _content.Capacity);
                 victim.File!.Read(offset, _content.Span.Slice(offset, ReadBytes));
             }
 
@@ -279,6 +292,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         return runs;
     }
 
+    /// <summary>
+    /// Adds a run for each series of the chunk's extents that are adjacent and stored in the segment.
+    /// </summary>
     private static void AddLiveRuns(Segment victim, Chunk chunk, List<LiveRun> runs)
     {
         ReadOnlySpan<Extent> extents = chunk.Extents;
@@ -292,9 +308,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             }
 
             int end = first + 1;
-            while (
-                end < extents.Length && IsStoredIn(victim, extents[end]) && extents[end].Offset == extents[end - 1].End
-            )
+            while (end < extents.Length && ContinuesRun(victim, extents[end], previous: extents[end - 1]))
             {
                 end++;
             }
@@ -304,10 +318,15 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         }
     }
 
+    private static bool ContinuesRun(Segment victim, in Extent extent, in Extent previous) =>
+        IsStoredIn(victim, extent) && extent.Offset == previous.End;
+
     private static bool IsStoredIn(Segment segment, in Extent extent) => extent.IsStored && extent.Slot == segment.Slot;
 
     /// <summary>Reads and verifies the data of a run, and passes it to the mover.</summary>
-    /// <returns>False if there is no space for the data.</returns>
+    /// <returns>
+    /// False if there is no space for the data. A corrupt run is left in place, and the result is true.
+    /// </returns>
     private bool TryMove(Segment victim, LiveRun run, bool isContentRead)
     {
         int runStart = run.Extents[0].Offset;
@@ -317,6 +336,9 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             foreach (Extent extent in run.Extents)
             {
                 ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - runStart);
+
+                // The extent is taken from the copy of the whole segment if there is one and its checksums match.
+                // Otherwise it is read from the disk.
                 bool isCopied = false;
                 if (isContentRead)
                 {
@@ -334,7 +356,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         {
             // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it
             // would recompute the checksum and make the corrupt data appear valid.
-            Skip(victim);
+            ExcludeFromCleaning(victim);
             return true;
         }
 
@@ -342,17 +364,17 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     }
 
     /// <summary>Keeps the segment from being selected again.</summary>
-    private void Skip(Segment victim) => _unreadable.Add((victim.Slot, victim.Generation));
+    private void ExcludeFromCleaning(Segment victim) => _skipped.Add((victim.Slot, victim.Generation));
 
     /// <summary>
     /// Lets writers use a share of the space that a step reclaims. The share falls as the cleaner falls further behind.
     /// </summary>
-    private void Pace(long reclaimedBytes)
+    private void PaceWriters(long reclaimedBytes)
     {
         double lag = engine.Segments.CleanerLag;
         if (lag <= MaxUnpacedLag)
         {
-            engine.CleanerPacer.Grant(null);
+            engine.CleanerPacer.RemoveLimit();
             return;
         }
 

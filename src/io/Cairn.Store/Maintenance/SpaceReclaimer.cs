@@ -88,10 +88,13 @@ internal sealed class SpaceReclaimer : IDisposable
     /// </summary>
     public void OnSlotsReleased() => Volatile.Write(ref _unreclaimableBytes, long.MinValue);
 
+    /// <summary>Collects some garbage, and then cleans one segment or, if that is not needed, defragments.</summary>
     /// <returns>False if there was nothing to do.</returns>
     public bool RunStep()
     {
         _engine.ThrowIfFailed();
+
+        // While there is no work, the cleaner's memory is freed. It can still be used afterwards.
         if (!HasWork)
         {
             _cleaner.Dispose();
@@ -108,6 +111,7 @@ internal sealed class SpaceReclaimer : IDisposable
             Defragment();
         }
 
+        // The space that was reclaimed becomes free only with a checkpoint.
         _wakeCheckpointer();
         return true;
     }
@@ -133,7 +137,7 @@ internal sealed class SpaceReclaimer : IDisposable
                 return;
             }
 
-            _engine.CleanerPacer.Grant(null);
+            _engine.CleanerPacer.RemoveLimit();
         }
     }
 
@@ -151,7 +155,7 @@ internal sealed class SpaceReclaimer : IDisposable
 
     private void Defragment()
     {
-        _engine.CleanerPacer.Grant(null);
+        _engine.CleanerPacer.RemoveLimit();
         bool canContinue = _defragmenter.RunStep();
         if (!canContinue)
         {

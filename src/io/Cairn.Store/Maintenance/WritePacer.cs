@@ -38,6 +38,7 @@ internal sealed class WritePacer(StoreLock storeLock)
             bool wasBlocking = IsBlocking;
             if (bytes is null)
             {
+                // Pacing ends, and any debt of the writers is canceled.
                 _isActive = false;
                 _credit = 0;
             }
@@ -53,4 +54,7 @@ internal sealed class WritePacer(StoreLock storeLock)
             }
         }
     }
+
+    /// <summary>Lets writers run at full speed until the next grant.</summary>
+    public void RemoveLimit() => Grant(null);
 }

@@ -16,6 +16,7 @@ internal readonly record struct BlockRead(IBlockFile File, long Offset, IoBuffer
 /// </summary>
 internal static unsafe class BatchReader
 {
+    /// <summary>Performs as many of the reads as possible together, through a pooled io_uring.</summary>
     /// <returns>
     /// For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.
     /// </returns>
@@ -25,15 +26,17 @@ internal static unsafe class BatchReader
         IoUring? ring = null;
 
         // Each prepared read holds a reference to its file, so that the descriptor is not reused in the meantime.
-        List<SafeFileHandle> held = [];
+        List<SafeFileHandle> preparedHandles = [];
         for (int i = 0; i < reads.Length; i++)
         {
+            // A ring can only read a contiguous range of a real file. Other reads are left to the caller.
             FileLocation? location = reads[i].Locate();
             if (location?.File is not PosixBlockFile file)
             {
                 continue;
             }
 
+            // The ring is rented for the first suitable read. There is none if io_uring is unavailable.
             ring ??= IoUringPool.Rent();
             if (ring is null)
             {
@@ -46,17 +49,19 @@ internal static unsafe class BatchReader
                 continue;
             }
 
-            held.Add(handle);
+            preparedHandles.Add(handle);
             ring.Prepare(CreateSubmission(handle, location.Value.Offset, reads[i].Buffer, tag: i));
-            if (held.Count == IoUringPool.Entries)
+
+            // A full ring must be emptied before it takes more reads.
+            if (preparedHandles.Count == IoUringPool.Entries)
             {
-                CompletePreparedReads(ring, held, reads, isRead);
+                CompletePreparedReads(ring, preparedHandles, reads, isRead);
             }
         }
 
         if (ring is not null)
         {
-            CompletePreparedReads(ring, held, reads, isRead);
+            CompletePreparedReads(ring, preparedHandles, reads, isRead);
             IoUringPool.Return(ring);
         }
 
@@ -84,29 +89,30 @@ internal static unsafe class BatchReader
     /// </summary>
     private static void CompletePreparedReads(
         IoUring ring,
-        List<SafeFileHandle> held,
+        List<SafeFileHandle> preparedHandles,
         ReadOnlySpan<BlockRead> reads,
         bool[] isRead
     )
     {
-        if (held.Count == 0)
+        if (preparedHandles.Count == 0)
         {
             return;
         }
 
-        ring.SubmitAndWait(held.Count);
+        ring.SubmitAndWait(preparedHandles.Count);
         while (ring.TryReap(out IoUring.CompletionEntry completion))
         {
+            // The tag is the index of the read, and the result is the number of bytes read or a negative errno.
             int index = (int)completion.Tag;
             isRead[index] = completion.Result == reads[index].Buffer.Length;
         }
 
-        foreach (SafeFileHandle handle in held)
+        foreach (SafeFileHandle handle in preparedHandles)
         {
             handle.DangerousRelease();
         }
 
-        held.Clear();
+        preparedHandles.Clear();
     }
 
     /// <summary>Adds a reference to the file's handle, which the caller must release.</summary>

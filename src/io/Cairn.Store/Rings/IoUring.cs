@@ -92,17 +92,19 @@ internal sealed unsafe class IoUring : IDisposable
 
     private nint SubmissionBytes => (nint)_layout.Submissions * sizeof(SubmissionEntry);
 
+    /// <summary>Sets up a ring with <c>io_uring_setup</c>, and maps its queues into this process.</summary>
     /// <param name="entries">The maximum number of operations in flight, a power of two.</param>
     /// <exception cref="IOException">The kernel's io_uring is missing, too old or disabled.</exception>
     public static IoUring Create(int entries)
     {
+        // The kernel reads the flags from this structure, and fills in its features and the layout of the queues.
         Parameters layout = new() { Flags = Cooperative };
-        int descriptor = (int)Libc.syscall(SetUpSyscall, entries, (nint)(&layout), 0, 0, 0, 0);
+        int descriptor = SetUp(entries, &layout);
         if (descriptor < 0)
         {
             // A kernel before Linux 5.19 rejects the flag, so the call is repeated without it.
             layout = default;
-            descriptor = (int)Libc.syscall(SetUpSyscall, entries, (nint)(&layout), 0, 0, 0, 0);
+            descriptor = SetUp(entries, &layout);
         }
 
         if (descriptor < 0)
@@ -192,6 +194,10 @@ internal sealed unsafe class IoUring : IDisposable
         _ = Libc.munmap(_queues, (nuint)QueueBytes);
         _ = Libc.close(Descriptor);
     }
+
+    /// <summary>Calls <c>io_uring_setup</c>, and returns the ring's descriptor, or -1 if it fails.</summary>
+    private static int SetUp(int entries, Parameters* layout) =>
+        (int)Libc.syscall(SetUpSyscall, entries, (nint)layout, 0, 0, 0, 0);
 
     private ref uint GetRingField(uint offset) => ref *(uint*)(_queues + offset);
 

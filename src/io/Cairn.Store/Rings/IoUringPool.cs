@@ -10,6 +10,7 @@ internal static class IoUringPool
     private static readonly ConcurrentStack<IoUring> Idle = [];
     private static volatile bool IsUnsupported;
 
+    /// <summary>Returns an idle ring, or creates one.</summary>
     /// <returns>Null if io_uring is unavailable, so that the operations must be performed one by one.</returns>
     public static IoUring? Rent()
     {

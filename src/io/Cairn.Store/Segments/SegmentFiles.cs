@@ -57,6 +57,7 @@ internal sealed class SegmentFiles(IBlockStorage storage, int segmentBytes)
             files[i].Allocate(0, segmentBytes);
         }
 
+        // If the files share one sync, syncing the first covers all of them.
         IBlockFile[] filesToSync = storage.HasSharedSync ? files[..1] : files;
         foreach (IBlockFile file in filesToSync)
         {
@@ -85,6 +86,7 @@ internal sealed class SegmentFiles(IBlockStorage storage, int segmentBytes)
             segment.File = file;
         }
 
+        // If the first write to a block is slower than later ones, that cost is paid now instead of in commits.
         if (!segment.IsPrewritten && segment.File.HasFirstWritePenalty)
         {
             segment.File.WriteZeroes(segmentBytes);

@@ -87,16 +87,19 @@ internal sealed class SegmentPreallocator(SegmentTable segments)
     {
         _slots.RefreshAvailableSlots();
         int usedSlots = _slots.SlotCount - _slots.FreeSlots;
-        int target = Math.Max(MinPrezeroedSegments, 2 * usedSlots);
-        int limit = (int)Math.Min(_slots.SlotCount / 8, MaxPrezeroedBytes / segments.SegmentBytes);
-        int wanted = Math.Min(target, limit);
-        int ready = _slots.PrewrittenFreeSlots.Take(wanted).Count();
-        if (ready == wanted)
+        int targetSlots = Math.Max(MinPrezeroedSegments, 2 * usedSlots);
+        int maxSlots = (int)Math.Min(_slots.SlotCount / 8, MaxPrezeroedBytes / segments.SegmentBytes);
+        int wantedSlots = Math.Min(targetSlots, maxSlots);
+
+        // Counting stops at the wanted number, so equality means that there are enough.
+        int readySlots = _slots.PrewrittenFreeSlots.Take(wantedSlots).Count();
+        if (readySlots == wantedSlots)
         {
             return null;
         }
 
-        int otherFreeSlots = _slots.FreeSlots - ready;
+        // The slots that are reserved for destaging and cleaning are not prepared for the WAL.
+        int otherFreeSlots = _slots.FreeSlots - readySlots;
         if (otherFreeSlots <= _slots.SlotsUnavailableToWal)
         {
             return null;

@@ -45,10 +45,14 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
         }
     }
 
-    /// <summary>Records that a chunk has data in a segment.</summary>
+    /// <summary>
+    /// Records that a chunk has data in a segment. These owners are buffered, and written in batches.
+    /// </summary>
     public void AddOwner(int slot, ChunkId owner)
     {
         Segment segment = segments[slot];
+
+        // A segment has a buffer exactly while it is in the queue of those that must be flushed.
         if (segment.NewOwners is null)
         {
             segment.NewOwners = [];
@@ -56,7 +60,8 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
         }
 
         List<ChunkId> owners = segment.NewOwners;
-        if (owners.Count == 0 || owners[^1] != owner)
+        bool repeatsLastOwner = owners.Count > 0 && owners[^1] == owner;
+        if (!repeatsLastOwner)
         {
             owners.Add(owner);
         }
@@ -66,7 +71,8 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
             WriteOwners(segment);
         }
 
-        FlushOwners(MaxUnwrittenSegments);
+        // If too many segments have a buffer, the oldest buffers are written.
+        FlushOwners(keptSegments: MaxUnwrittenSegments);
     }
 
     /// <summary>

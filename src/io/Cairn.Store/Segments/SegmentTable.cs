@@ -152,7 +152,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// <inheritdoc cref="SlotPool.RefreshAvailableSlots"/>
     public void RefreshAvailableSlots() => Slots.RefreshAvailableSlots();
 
-    /// <summary>Reserves a range for an append.</summary>
+    /// <summary>Reserves whole blocks for an append, at the end of the stream's open segment or in a new one.</summary>
     /// <returns>The range, or null if no slot is free for this stream.</returns>
     /// <exception cref="DiskFullException">
     /// The file system has no space for a new segment. The slot count has been reduced.
@@ -161,6 +161,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     {
         Invariant.Require(bytes <= segmentBytes);
         Segment? open = _open[(int)stream];
+
+        // A segment that has no room for the append is sealed, and the rest of it stays unused.
         if (open is not null && open.WriteOffset + bytes > segmentBytes)
         {
             Seal(open);
@@ -233,10 +235,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         {
             if (segment.LiveBytes > 0)
             {
+                // The index refers to data in this slot, so it becomes a sealed segment.
                 RetainForReplay(segment.Slot);
             }
             else if (!slotsWithFiles.Contains(segment.Slot) || !Files.IsFullyAllocated(segment.Slot))
             {
+                // The slot stays free, but its file is missing or short, and must be allocated before it is used.
                 MarkUnallocated(segment);
             }
         }

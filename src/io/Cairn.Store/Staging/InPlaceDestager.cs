@@ -14,7 +14,7 @@ internal sealed class InPlaceDestager(EngineContext engine)
     /// </summary>
     private const int BlobsPerSubmission = 4;
 
-    private readonly ulong _delay = (ulong)engine.Options.InPlaceDestageDelay;
+    private readonly ulong _delayTransactions = (ulong)engine.Options.InPlaceDestageDelay;
 
     /// <summary>
     /// Destages a few of the writes that have become durable. Each submitter does this inline, because the affected
@@ -25,6 +25,7 @@ internal sealed class InPlaceDestager(EngineContext engine)
     {
         for (int i = 0; i < BlobsPerSubmission; i++)
         {
+            // Writes are committed in order, so if this one is not durable yet, no later one is.
             StagedBlob? blob = engine.Staging.NextCandidate;
             if (blob is null || blob.IsLocationPending)
             {
@@ -32,16 +33,19 @@ internal sealed class InPlaceDestager(EngineContext engine)
             }
 
             // The object of a recent write may still receive further pieces.
-            if (blob.Id.Sequence + _delay > engine.Sequence)
+            bool isRecent = blob.Id.Sequence + _delayTransactions > engine.Sequence;
+            if (isRecent)
             {
                 return;
             }
 
             if (CanDestageInline(blob))
             {
-                DestageInPlace(blob.Chunk!, at: 0, blob);
+                DestageInPlace(blob.Chunk!, extentIndex: 0, blob);
             }
 
+            // A write that no extent refers to has been destaged or overwritten. Either branch advances to the next
+            // candidate.
             if (blob.ExtentRefs == 0)
             {
                 engine.Staging.Drop(blob);
@@ -54,11 +58,11 @@ internal sealed class InPlaceDestager(EngineContext engine)
     }
 
     /// <summary>Replaces a staged extent with a stored one that refers to the same data in the WAL file.</summary>
-    /// <param name="at">The index of the chunk's extent that refers to this data.</param>
-    public void DestageInPlace(Chunk chunk, int at, StagedBlob blob)
+    /// <param name="extentIndex">The index of the chunk's extent that refers to this data.</param>
+    public void DestageInPlace(Chunk chunk, int extentIndex, StagedBlob blob)
     {
         // Later writes may have replaced parts of the data, so only the range of the staged extent is kept.
-        Extent staged = chunk.Extents[at];
+        Extent staged = chunk.Extents[extentIndex];
         Extent wholeWrite = blob.ToStoredExtent(staged.Offset - staged.Position);
         Extent stored = wholeWrite.Slice(staged.Offset, staged.End);
 

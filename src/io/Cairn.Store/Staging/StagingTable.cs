@@ -122,6 +122,10 @@ internal sealed class StagingTable
         blob.Release();
     }
 
+    /// <summary>
+    /// Removes a write from the singly linked list. It must be the oldest write, or else the next candidate, whose
+    /// predecessor is known to be the last deferred write.
+    /// </summary>
     private void Unlink(StagedBlob blob)
     {
         StagedBlob? previous = null;

@@ -22,10 +22,13 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// </summary>
     private const int DefragmentationFactor = 32;
 
+    /// <summary>Applies the operations of a validated transaction in order to the PG's collection.</summary>
     /// <param name="placements">The location of the data of each non-empty write, in order.</param>
     public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WriteDataLocation> placements)
     {
         int nextPlacement = 0;
+
+        // The collection is null while it does not exist. The transaction itself may create or remove it.
         Collection? collection = catalog.Find(pg);
         foreach (StoreOp op in transaction)
         {
@@ -65,6 +68,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         catalog.TrimCache();
     }
 
+    /// <summary>Applies an operation on the PG as a whole: a split, or a change of its metadata or log.</summary>
     private void ApplyToCollection(Collection collection, StoreOp op)
     {
         switch (op)
@@ -130,6 +134,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         }
     }
 
+    /// <summary>Applies an operation that changes an existing object, other than a write or a removal.</summary>
     private void ApplyModification(Onode onode, PerObjectStoreOp op)
     {
         // Touching an object only creates it, which the caller has done.
@@ -138,6 +143,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             return;
         }
 
+        // An omap entry is a record of its own. All other operations change the onode itself.
         if (op is SetOmap setOmap)
         {
             catalog.Omap.Set(onode, setOmap.Key, setOmap.Value.Span);
@@ -173,6 +179,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         }
     }
 
+    /// <summary>Removes one or all of an object's xattrs or omap entries.</summary>
     private void RemoveXattrsOrOmap(Onode onode, PerObjectStoreOp op)
     {
         switch (op)
@@ -220,22 +227,23 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// <summary>Adds a staged extent to each chunk that a small write touches.</summary>
     private void WriteStaged(Onode onode, ulong offset, StagedBlob blob)
     {
+        // Small overwrites scatter a large object on the disk, so they earn credit for defragmenting it later.
         bool overwritesLargeObject = onode.Size > ExtentLayout.ChunkBytes && offset < onode.Size;
         if (overwritesLargeObject)
         {
             catalog.DefragmentationCredit += (long)DefragmentationFactor * blob.BlockBytes;
         }
 
-        int done = 0;
-        while (done < blob.Length)
+        int offsetInBlob = 0;
+        while (offsetInBlob < blob.Length)
         {
-            ulong position = offset + (ulong)done;
+            ulong position = offset + (ulong)offsetInBlob;
             int offsetInChunk = (int)(position % ExtentLayout.ChunkBytes);
-            int length = Math.Min(blob.Length - done, ExtentLayout.ChunkBytes - offsetInChunk);
+            int length = Math.Min(blob.Length - offsetInBlob, ExtentLayout.ChunkBytes - offsetInChunk);
 
-            Extent extent = Extent.CreateStaged(offsetInChunk, length, blob.Id, done);
+            Extent extent = Extent.CreateStaged(offsetInChunk, length, blob.Id, position: offsetInBlob);
             blob.Chunk = PutExtent(onode, GetChunkNumber(position), extent);
-            done += length;
+            offsetInBlob += length;
         }
     }
 
@@ -270,6 +278,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             return;
         }
 
+        // The range is cleared first, so it stays empty wherever the source has no data.
         ulong end = move.Offset + move.Length;
         PunchHole(target, move.Offset, end);
 

@@ -17,7 +17,10 @@ internal static class TransactionPrefetcher
     private const int MaxSteps = 8;
     private const ulong MaxReadBytes = 4 << 20;
 
-    /// <returns>True, because a query needs a result.</returns>
+    /// <summary>Loads the records that a transaction will need into the cache, by looking them up.</summary>
+    /// <returns>
+    /// Always true. The result exists only because this runs as a query of the index, which must return one.
+    /// </returns>
     public static bool Prefetch(StoreCatalog catalog, PgId pg, StoreTransaction transaction)
     {
         Collection? collection = catalog.Find(pg);
@@ -26,18 +29,19 @@ internal static class TransactionPrefetcher
             return true;
         }
 
-        bool isCloned = false;
+        // After a clone, an omap change also needs the old value of its key, which the clone keeps.
+        bool followsClone = false;
         foreach (StoreOp op in transaction)
         {
             if (op is CloneObject)
             {
-                isCloned = true;
+                followsClone = true;
             }
 
             switch (op)
             {
                 case PerObjectStoreOp objectOp:
-                    PrefetchObjectOp(catalog, collection, objectOp, isCloned);
+                    PrefetchObjectOp(catalog, collection, objectOp, followsClone);
                     break;
                 case SetLog set:
                     catalog.Log.Prefetch(collection, set.Version);
@@ -57,7 +61,9 @@ internal static class TransactionPrefetcher
     /// <summary>
     /// Looks up what a client's operation needs. It has not been validated yet, so only a bounded part is considered.
     /// </summary>
-    /// <returns>True, because a query needs a result.</returns>
+    /// <returns>
+    /// Always true. The result exists only because this runs as a query of the index, which must return one.
+    /// </returns>
     public static bool Prefetch(StoreCatalog catalog, PgId pg, ObjectId id, IReadOnlyList<ObjectOp> steps)
     {
         Collection? collection = catalog.Find(pg);
@@ -117,6 +123,10 @@ internal static class TransactionPrefetcher
         }
     }
 
+    /// <summary>
+    /// Loads the records for one step of a client's operation into the cache. The results of the lookups are not
+    /// needed.
+    /// </summary>
     private static void PrefetchStep(StoreCatalog catalog, Onode onode, ObjectOp step)
     {
         switch (step)
@@ -143,12 +153,15 @@ internal static class TransactionPrefetcher
         }
     }
 
-    /// <param name="isCloned">Whether the transaction has cloned any object up to this operation.</param>
+    /// <summary>
+    /// Loads the records for one operation on an object into the cache. The results of the lookups are not needed.
+    /// </summary>
+    /// <param name="followsClone">Whether the transaction has cloned any object up to this operation.</param>
     private static void PrefetchObjectOp(
         StoreCatalog catalog,
         Collection collection,
         PerObjectStoreOp op,
-        bool isCloned
+        bool followsClone
     )
     {
         Onode? onode = catalog.Find(collection, op.Object);
@@ -172,10 +185,10 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, truncate.Size, GetBytesAfter(onode, truncate.Size));
                 break;
             case SetOmap set:
-                catalog.Omap.Prefetch(onode, set.Key, isCloned);
+                catalog.Omap.Prefetch(onode, set.Key, followsClone);
                 break;
             case RemoveOmap remove:
-                catalog.Omap.Prefetch(onode, remove.Key, isCloned);
+                catalog.Omap.Prefetch(onode, remove.Key, followsClone);
                 break;
             case ClearOmap:
                 PrefetchSharing(catalog, onode);
@@ -183,6 +196,8 @@ internal static class TransactionPrefetcher
             case CloneObject clone:
                 PrefetchSharing(catalog, onode);
                 FindOlderClone(catalog, onode);
+
+                // An object that already has the ID of the clone is removed first.
                 Onode? replaced = catalog.Find(onode.Collection, clone.Target);
                 PrefetchRemoval(catalog, replaced);
                 break;
@@ -220,6 +235,7 @@ internal static class TransactionPrefetcher
         }
     }
 
+    /// <summary>Loads the chunks that overlap a range of an object into the cache.</summary>
     private static void PrefetchChunks(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
         if (length == 0)
@@ -231,6 +247,8 @@ internal static class TransactionPrefetcher
         ulong lastByte = offset + Math.Min(length - 1, ulong.MaxValue - offset);
         uint first = GetClampedChunkNumber(offset);
         uint last = GetClampedChunkNumber(lastByte);
+
+        // A range within one chunk needs no enumerator.
         if (first == last)
         {
             catalog.FindChunk(onode, first);

@@ -24,7 +24,7 @@ internal sealed class TransactionPreparer(
 
     public void Prepare(StoreTransaction transaction, PendingTransaction pending)
     {
-        StoreTransactionCodec.Encode(transaction, pending.Header, null);
+        StoreTransactionCodec.Encode(transaction, pending.Header, payload: null);
         if (transaction.DataBytes == 0)
         {
             return;
@@ -41,13 +41,15 @@ internal sealed class TransactionPreparer(
     }
 
     /// <summary>
-    /// Returns the submitter's memory if the bulk data is a single block-aligned write; otherwise, empty memory.
+    /// Returns the submitter's memory if the bulk data is a single block-aligned write, which needs no copy.
     /// </summary>
+    /// <returns>Empty memory if the bulk data must be copied.</returns>
     private static ReadOnlyMemory<byte> FindZeroCopyBuffer(PendingTransaction pending)
     {
         ReadOnlyMemory<byte> borrowed = default;
         foreach (PreparedWrite prepared in pending.Writes)
         {
+            // Small (staged) writes are not part of the bulk data.
             if (prepared.Staged is not null)
             {
                 continue;
@@ -106,6 +108,7 @@ internal sealed class TransactionPreparer(
                 continue;
             }
 
+            // A small write is staged in memory and the WAL. A large one goes directly to a segment.
             if (write.Data.Length < bulkThreshold)
             {
                 // The blob gets its ID later, when the transaction has a sequence number.
@@ -147,6 +150,7 @@ internal sealed class TransactionPreparer(
     private static void CopyAndChecksum(PendingTransaction pending)
     {
         Span<byte> copy = pending.Bulk.Copy;
+        bool isBorrowed = copy.IsEmpty;
         foreach (PreparedWrite write in pending.Writes)
         {
             ReadOnlyMemory<byte> remaining = write.Write.Data;
@@ -156,13 +160,15 @@ internal sealed class TransactionPreparer(
                 remaining = remaining[piece.Length..];
 
                 ReadOnlySpan<byte> bytes = data.Span;
-                if (!copy.IsEmpty)
+                if (!isBorrowed)
                 {
+                    // Each piece is padded with zeroes to whole blocks.
                     Span<byte> blocks = copy.Slice(piece.DataOffset, AlignedBuffer.RoundUp(piece.Length));
                     bytes.CopyTo(blocks);
                     blocks[piece.Length..].Clear();
                 }
 
+                // The data may already carry checksums, which need not be computed again.
                 ReadOnlySpan<uint> precomputed = ChecksummedMemory.GetChecksums(data);
                 FillChecksums(bytes, precomputed, piece.Checksums);
             }

@@ -22,7 +22,7 @@ namespace Cairn.Store.Transactions;
 /// transactions in the order in which they were applied. Until it is admitted, it can be rejected without any of it
 /// having been applied. An error after that fails the store, and the next startup restores the state from the WAL.
 /// </remarks>
-internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue commits, Action needsMaintenance)
+internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue commits, Action wakeMaintenance)
 {
     /// <summary>
     /// The number of cleaning rounds without progress after which a waiting submitter fails because the store is full.
@@ -49,6 +49,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     /// <summary>The number of completed maintenance rounds. Guarded by the store's lock.</summary>
     public long MaintenanceRounds { get; set; }
 
+    /// <summary>
+    /// Waits until the store can admit a transaction, applies it in memory, and queues it for commit. The sink is
+    /// notified with the token once it is durable. See <see cref="IObjectStore.Submit"/> for the arguments.
+    /// </summary>
     public void Submit(
         PgId pg,
         StoreTransaction transaction,
@@ -63,6 +67,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         bool isAdmitted = false;
         try
         {
+            // Encoding and copying need no lock.
             pending.Initialize(pg, sink, token, shouldCache);
             _preparer.Prepare(transaction, pending);
             using (engine.StoreLock.Enter())
@@ -75,12 +80,15 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
 
                     Apply(transaction, pending);
                     commits.Enqueue(pending, more);
+
+                    // Each submitter also destages a few earlier writes, so that no backlog builds up.
                     _inPlaceDestager.DestageDurableWrites();
                 }
                 catch (Exception e) when (isAdmitted || !IsRejection(e))
                 {
-                    // This is not a clean rejection. The transaction may be partially applied, or a segment's name may
-                    // not be durable, so the store must fail before another thread acquires the lock.
+                    // Only a rejection before admission leaves the store intact. Here the transaction may be partially
+                    // applied, or a segment's name may not be durable, so the store must fail before another thread
+                    // acquires the lock.
                     engine.Fail(e);
                     throw;
                 }
@@ -88,6 +96,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
         finally
         {
+            // An admitted transaction belongs to the commit queue, which returns it to the pool.
             if (!isAdmitted)
             {
                 commits.Pool.Return(pending);
@@ -106,7 +115,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             TransactionPrefetcher.Prefetch(state.Catalog, state.Pg, state.transaction)
         );
 
-    /// <summary>Waits until the transaction can be admitted, and allocates space for its bulk data.</summary>
+    /// <summary>
+    /// Waits until the transaction can be admitted, and allocates space for its bulk data. It gives up if several
+    /// rounds of background maintenance free no space.
+    /// </summary>
     private void WaitForAdmission(StoreTransaction transaction, PendingTransaction pending)
     {
         if (TryAdmit(transaction, pending))
@@ -114,6 +126,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             return;
         }
 
+        // This thread is about to block, so the commit thread must take over the commits that it has deferred.
         commits.KickBeforeBlocking();
         using EngineContext.WaitScope waitScope = engine.RegisterWaiter();
         long lastProgressRound = MaintenanceRounds;
@@ -135,8 +148,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
                 );
             }
 
-            needsMaintenance();
+            wakeMaintenance();
             WaitForChange();
+
+            // The lock was released during the wait, so records may have been evicted from the cache.
             Prefetch(transaction, pending);
         }
     }
@@ -186,12 +201,14 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             return true;
         }
 
+        // The WAL or the unwritten index changes have reached twice the size that triggers a checkpoint.
         bool isCheckpointOverdue = commits.WalBytes > 2 * engine.MaxWalBytes || engine.AreChangesAtLimit;
         if (isCheckpointOverdue)
         {
             return true;
         }
 
+        // The index is out of space, or merging its runs has fallen behind.
         if (engine.IsWaitingForIndexSpace || engine.MergePacer.IsBlocking)
         {
             return true;
@@ -237,45 +254,60 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         return engine.Staging.MemoryBytes + pending.StagedBytes > engine.MaxStagedBytes;
     }
 
-    /// <summary>Determines the placement of each write's data.</summary>
+    /// <summary>Determines where each write's data goes, and allocates segment space for the bulk writes.</summary>
     /// <returns>False if no segment has room for some of the bulk data.</returns>
     private bool TryAllocateExtents(PendingTransaction pending)
     {
+        // An earlier attempt may have placed some of the writes before it failed.
         pending.Placements.Clear();
         foreach (PreparedWrite write in pending.Writes)
         {
+            // A small (staged) write stays in memory and in the WAL, so it needs no segment yet.
             if (write.Staged is not null)
             {
                 pending.Placements.Add(new WriteDataLocation(write.Staged, Pieces: []));
                 continue;
             }
 
-            var pieces = new List<AllocatedExtent>(write.Pieces.Count);
-            foreach (PreparedExtent piece in write.Pieces)
+            List<AllocatedExtent>? pieces = TryAllocatePieces(write.Pieces);
+            if (pieces is null)
             {
-                (Segment Segment, int Position)? allocation = TryAllocate(piece.Length);
-                if (allocation is null)
-                {
-                    return false;
-                }
-
-                (Segment segment, int position) = allocation.Value;
-                var extent = new Extent(
-                    piece.Offset,
-                    piece.Length,
-                    segment.Slot,
-                    position,
-                    skip: 0,
-                    storedLength: piece.Length,
-                    piece.Checksums
-                );
-                pieces.Add(new AllocatedExtent(piece.Chunk, extent));
+                return false;
             }
 
             pending.Placements.Add(new WriteDataLocation(Staged: null, pieces));
         }
 
         return true;
+    }
+
+    /// <summary>Allocates an extent in a segment for each piece of a bulk write.</summary>
+    /// <returns>Null if no segment has room for one of the pieces.</returns>
+    private List<AllocatedExtent>? TryAllocatePieces(IReadOnlyList<PreparedExtent> pieces)
+    {
+        var allocated = new List<AllocatedExtent>(pieces.Count);
+        foreach (PreparedExtent piece in pieces)
+        {
+            (Segment Segment, int Position)? allocation = TryAllocate(piece.Length);
+            if (allocation is null)
+            {
+                return null;
+            }
+
+            (Segment segment, int position) = allocation.Value;
+            var extent = new Extent(
+                piece.Offset,
+                piece.Length,
+                segment.Slot,
+                position,
+                skip: 0,
+                storedLength: piece.Length,
+                piece.Checksums
+            );
+            allocated.Add(new AllocatedExtent(piece.Chunk, extent));
+        }
+
+        return allocated;
     }
 
     private (Segment Segment, int Position)? TryAllocate(int bytes)
@@ -301,6 +333,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
     }
 
+    /// <summary>Rejects a transaction that needs more space than the store has available.</summary>
     private void ThrowIfInsufficientSpace(StoreTransaction transaction)
     {
         if (!TransactionValidator.NeedsSpace(transaction))
@@ -308,9 +341,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             return;
         }
 
+        // Other processes may have freed file system space, so it is measured again before the write is rejected.
         if (engine.Space.AvailableBytes < transaction.DataBytes)
         {
-            engine.Segments.RefreshAvailableSlots(); // Other processes may have freed space.
+            engine.Segments.RefreshAvailableSlots();
         }
 
         if (engine.Space.AvailableBytes >= transaction.DataBytes)
@@ -318,7 +352,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             return;
         }
 
-        if (engine.Space.IndexUsage >= 1)
+        bool isDbDeviceFull = engine.Space.IndexUsage >= 1;
+        if (isDbDeviceFull)
         {
             throw new StoreFullException($"the DB device is full: the index uses {engine.Manifest.RunBytes} bytes");
         }
@@ -337,6 +372,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         engine.Sequence++;
         pending.Sequence = engine.Sequence;
 
+        // The pacers slow later writers down if cleaning or merging cannot keep up with these bytes.
         int headerBytes = pending.Header.WrittenCount;
         engine.CleanerPacer.Charge(transaction.DataBytes + headerBytes);
         engine.MergePacer.Charge(headerBytes + (pending.Writes.Count * ChunkRecordBytes));
@@ -347,6 +383,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             BuildSegmentAppends(pending);
         }
 
+        // The WAL record starts with the locations of the data, followed by the length of the header.
         WalRecord.EncodeDataLocations(pending.Pg, pending.Placements, pending.RecordPrefix);
         var prefixWriter = new ByteWriter(pending.RecordPrefix);
         prefixWriter.WriteVarUInt((ulong)headerBytes);

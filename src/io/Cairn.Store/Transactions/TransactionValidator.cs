@@ -28,6 +28,10 @@ internal static class TransactionValidator
 
     private const int MaxEntryBytes = MaxRecordBytes - (64 << 10);
 
+    /// <summary>
+    /// Checks that all operations can be applied in order. It changes nothing, and so tracks the effects of earlier
+    /// operations itself: whether the collection exists, and the size of xattrs.
+    /// </summary>
     /// <exception cref="ArgumentException">The transaction exceeds a limit of the store.</exception>
     /// <exception cref="InvariantException">
     /// The transaction refers to a missing collection or an object in another pool, which is a bug in the caller.
@@ -35,24 +39,28 @@ internal static class TransactionValidator
     public static void Validate(PgId pg, StoreTransaction transaction, StoreCatalog catalog)
     {
         Collection? collection = catalog.Find(pg);
-        bool exists = collection is not null;
+        bool collectionExists = collection is not null;
 
-        // This holds the size of each object's xattrs after the operations so far, if they have changed it.
+        // This holds the size of each object's xattrs after the operations so far, if they have changed it. It is
+        // created only when it is needed.
         Dictionary<ObjectId, long>? xattrSizes = null;
         foreach (StoreOp op in transaction)
         {
             if (op is CreateCollection)
             {
-                exists = true;
+                collectionExists = true;
                 continue;
             }
 
-            Invariant.Require(exists, $"cannot apply {op.GetType().Name}: the collection of pg {pg} does not exist");
+            Invariant.Require(
+                collectionExists,
+                $"cannot apply {op.GetType().Name}: the collection of pg {pg} does not exist"
+            );
             ValidateNames(pg, op);
             switch (op)
             {
                 case RemoveCollection:
-                    exists = false;
+                    collectionExists = false;
                     break;
                 case RemoveObject or ClearXattrs:
                     ObjectId cleared = ((PerObjectStoreOp)op).Object;
@@ -119,6 +127,7 @@ internal static class TransactionValidator
                 ValidateRange(write.Object, write.Offset, (ulong)write.Data.Length);
                 break;
             case MoveData move:
+                // Data can be moved only from an object's own pending version into the object.
                 Invariant.Require(
                     move.Source.Equals(move.Object.PendingId) && !move.Object.IsPending,
                     $"cannot move data from {move.Source}"
@@ -181,7 +190,7 @@ internal static class TransactionValidator
     /// </summary>
     private static void ValidateNames(PgId pg, StoreOp op)
     {
-        int length = op switch
+        int longestName = op switch
         {
             SetOmap set => set.Key.Length,
             RemoveOmap remove => remove.Key.Length,
@@ -193,13 +202,21 @@ internal static class TransactionValidator
         {
             ObjectId id = objectOp.Object;
             Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
+
+            // Only the head of an object accepts every operation. Any version can be removed, and a pending one can
+            // also be written.
             Invariant.Require(
                 id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
                 $"{id} is a snapshot clone and cannot be modified"
             );
-            length = Math.Max(length, id.Namespace.Length + id.Name.Length);
+
+            // The namespace and the name are stored in one key, so they share the limit.
+            longestName = Math.Max(longestName, id.Namespace.Length + id.Name.Length);
         }
 
-        RequireArgument(length <= MaxNameLength, $"a name of {length} characters exceeds the limit of {MaxNameLength}");
+        RequireArgument(
+            longestName <= MaxNameLength,
+            $"a name of {longestName} characters exceeds the limit of {MaxNameLength}"
+        );
     }
 }

@@ -84,6 +84,8 @@ internal sealed class WalBatchBuffer : IDisposable
         blocks[data.Length..].Clear();
         _blockBytes += bytes;
 
+        // The checksum of the batch is combined from one checksum for each block. For exactly one block, the caller has
+        // already computed it.
         if (data.Length == IBlockFile.BlockSize)
         {
             _blockChecksums.Add(checksum);

@@ -19,6 +19,9 @@ internal sealed record WalFile(ulong Number, int? Slot)
             ? string.Create(CultureInfo.InvariantCulture, $"{WalFormat.DirectoryName}/{Number:x12}")
             : string.Create(CultureInfo.InvariantCulture, $"{WalFormat.DirectoryName}/{Number:x12}.{Slot:d6}");
 
+    /// <summary>
+    /// Parses a name of the form <c>NUMBER</c> or <c>NUMBER.SLOT</c>, where the number is hexadecimal.
+    /// </summary>
     /// <param name="name">The file name, without the directory.</param>
     /// <returns>Null for a spare file or a file that does not belong to the WAL.</returns>
     public static WalFile? Parse(string name)

@@ -64,7 +64,10 @@ internal sealed class WalFileManager(
             _inUse.Enqueue(active);
         }
 
+        // New batches go to a new file, which is numbered after the last existing one.
         Current = new WalFile(lastNumber, Slot: null);
+
+        // A crash may have left this temporary file behind.
         storage.Delete(WalFormat.LastResortName);
 
         foreach (string name in storage.List(WalFormat.DirectoryName))
@@ -75,6 +78,7 @@ internal sealed class WalFileManager(
             }
         }
 
+        // Recovery found no batches in the other WAL files, so they become spares or segments.
         IEnumerable<WalFile> usedFiles = inUse.Select(static active => active.File);
         foreach (WalFile unused in WalFormat.List(storage).Except(usedFiles))
         {
@@ -246,7 +250,10 @@ internal sealed class WalFileManager(
         }
     }
 
-    /// <summary>Keeps a dedicated file as a spare if possible, and otherwise deletes it.</summary>
+    /// <summary>
+    /// Keeps a WAL file that is not a segment as a spare for reuse, or deletes it if it is oversized or there is no
+    /// room for another spare.
+    /// </summary>
     private void ReleaseDedicatedFile(WalFile file)
     {
         bool isStandardSize;
@@ -255,7 +262,7 @@ internal sealed class WalFileManager(
             isStandardSize = written.Length == fileBytes;
         }
 
-        string spare;
+        string spareName;
         lock (_lock)
         {
             if (!isStandardSize || !HasRoomForSpare())
@@ -264,13 +271,14 @@ internal sealed class WalFileManager(
                 return;
             }
 
-            spare = ReserveSpareName();
+            spareName = ReserveSpareName();
         }
 
-        storage.Rename(file.Name, spare);
+        // The rename may block, so it runs outside the lock. The spare is offered for reuse only afterwards.
+        storage.Rename(file.Name, spareName);
         lock (_lock)
         {
-            _spares.Enqueue(spare);
+            _spares.Enqueue(spareName);
         }
     }
 
@@ -330,10 +338,12 @@ internal sealed class WalFileManager(
         return (null, name);
     }
 
+    /// <summary>Takes a free segment for the WAL, and prepares its file outside the store's lock.</summary>
     /// <param name="isLastResort">Whether a segment that is reserved for cleaning may be used.</param>
     /// <returns>The slot of the prepared segment, or null if none is available.</returns>
     private int? AcquireSegment(bool isLastResort)
     {
+        // There is no segment table if the WAL may not use segments.
         Segment? segment;
         lock (storeLock)
         {
@@ -352,6 +362,7 @@ internal sealed class WalFileManager(
         }
         catch (DiskFullException)
         {
+            // Returning the slot without a file records that the file system has no space for it.
             lock (storeLock)
             {
                 segments!.ReturnSlot(segment, file: null);
@@ -380,11 +391,17 @@ internal sealed class WalFileManager(
         return CreateZeroedFile(name, bytes);
     }
 
+    /// <summary>
+    /// Durably creates a file that is filled with zeroes. If the disk is full, the file is deleted again.
+    /// </summary>
+    /// <returns>The name that was passed in.</returns>
     private string CreateZeroedFile(string name, int bytes)
     {
         try
         {
             using IBlockFile file = storage.Open(name, create: true);
+
+            // Allocate refuses to take the last free space of the disk, which the file of last resort must use.
             if (name != WalFormat.LastResortName)
             {
                 file.Allocate(0, bytes);

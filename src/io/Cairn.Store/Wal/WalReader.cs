@@ -73,6 +73,9 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         }
     }
 
+    /// <summary>
+    /// Visits the transactions of one WAL file, checks it for corruption, and records how far reading got.
+    /// </summary>
     private void ReadFile(WalFile wal, Action<WalEntry> visitor)
     {
         using IBlockFile file = storage.Open(wal.Name, create: false);
@@ -80,30 +83,33 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         int bufferBytes = Math.Max(IBlockFile.BlockSize, AlignedBuffer.RoundUp(fileBytes));
         using var buffer = new AlignedBuffer(bufferBytes);
 
+        // Batches consist of whole blocks, so a partial block at the end is ignored.
         int wholeBlockBytes = fileBytes & -IBlockFile.BlockSize;
         Memory<byte> content = buffer.Memory[..wholeBlockBytes];
         file.Read(0, content.Span);
 
         // The files after a corruption are only searched for the transactions that it has cut off.
         ulong firstSequence = NextSequence;
-        int end = 0;
+        int endOffset = 0;
         if (Corruption is null)
         {
-            end = ReadBatches(content, wal, visitor);
+            endOffset = ReadBatches(content, wal, visitor);
         }
 
-        CheckForLaterBatches(content.Span, wal, end);
+        CheckForLaterBatches(content.Span, wal, endOffset);
 
-        bool hasBatches = end > 0;
+        bool hasBatches = endOffset > 0;
         if (hasBatches)
         {
             _files.Add(new ActiveWalFile(wal, firstSequence));
         }
 
         LastNumber = wal.Number;
+
+        // Once corruption has been found, a file without accepted batches no longer moves the end of the log.
         if (Corruption is null || hasBatches)
         {
-            End = (wal, end);
+            End = (wal, endOffset);
         }
     }
 
@@ -111,15 +117,15 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     /// <returns>The offset after the last such batch, or 0 if there is none.</returns>
     private int ReadBatches(Memory<byte> file, WalFile wal, Action<WalEntry> visitor)
     {
-        int end = 0;
+        int endOfLastBatch = 0;
         int offset = 0;
         while (offset < file.Length)
         {
             bool isIntact = TryParseBatch(file.Span[offset..], wal.Number, out BatchHeader header);
             if (!isIntact || header.FirstSequence != NextSequence)
             {
-                // This is the end of the log, unless the next transaction follows, in which case the corrupt block was
-                // a seal.
+                // This is usually the end of the log. The search continues anyway, because the block may be a corrupt
+                // seal (an empty batch) that the expected transaction follows.
                 offset += IBlockFile.BlockSize;
                 continue;
             }
@@ -127,12 +133,15 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             LastBatch = new WalBatchLocation(wal, offset, header.FirstSequence);
             ReadRecords(file.Slice(offset, header.Length), header, wal, offset, visitor);
             offset += AlignedBuffer.RoundUp(header.Length);
-            end = offset;
+            endOfLastBatch = offset;
         }
 
-        return end;
+        return endOfLastBatch;
     }
 
+    /// <summary>
+    /// Visits each transaction of an intact batch, which starts at <paramref name="batchOffset"/> in the file.
+    /// </summary>
     private void ReadRecords(
         Memory<byte> batch,
         BatchHeader header,
@@ -144,25 +153,28 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         try
         {
             int blockCount = (batch.Length - header.BlocksOffset) / IBlockFile.BlockSize;
-            int nextRecord = WalFormat.HeaderBytes;
+            int recordOffset = WalFormat.HeaderBytes;
             for (uint i = 0; i < header.Count; i++)
             {
-                var reader = new ByteReader(batch.Span[nextRecord..]);
+                // Each record is preceded by the number of its first data block, and by its own length.
+                var reader = new ByteReader(batch.Span[recordOffset..]);
                 int firstBlock = reader.ReadCount(blockCount);
                 int recordBytes = reader.ReadBytes().Length;
-                nextRecord = batch.Length - reader.Remaining;
+                int recordEnd = batch.Length - reader.Remaining;
+                Memory<byte> record = batch.Slice(recordEnd - recordBytes, recordBytes);
 
-                Memory<byte> record = batch.Slice(nextRecord - recordBytes, recordBytes);
                 int blocksOffset = header.BlocksOffset + (firstBlock * IBlockFile.BlockSize);
                 var entry = new WalEntry(
                     NextSequence,
                     record,
-                    batch[blocksOffset..],
+                    Blocks: batch[blocksOffset..],
                     wal.Slot,
-                    batchOffset + blocksOffset
+                    Position: batchOffset + blocksOffset
                 );
                 visitor(entry);
+
                 NextSequence++;
+                recordOffset = recordEnd;
             }
         }
         catch (MalformedDataException e)
@@ -183,11 +195,14 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         for (int offset = end; offset < file.Length; offset += IBlockFile.BlockSize)
         {
             bool isIntact = TryParseBatch(file[offset..], wal.Number, out BatchHeader header);
+
+            // A batch with an earlier sequence number does not show that anything is missing.
             if (!isIntact || header.FirstSequence < NextSequence)
             {
                 continue;
             }
 
+            // The first corruption is the one reported. A repair keeps scanning to find the last lost transaction.
             Corruption ??=
                 $"{wal.Name} is corrupt at offset {end}: transaction {NextSequence} is missing or invalid, "
                 + $"but transaction {header.FirstSequence} follows at offset {offset}";
@@ -203,10 +218,13 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         }
     }
 
+    /// <summary>Verifies the identity, length and checksum of a batch, and decodes its header.</summary>
     /// <returns>Whether the bytes start with an intact batch that this store wrote to the given file.</returns>
     private bool TryParseBatch(ReadOnlySpan<byte> bytes, ulong fileNumber, out BatchHeader header)
     {
         header = default;
+
+        // WAL files are reused without being cleared, so they may contain batches from their earlier use.
         bool belongsToFile =
             BinaryPrimitives.ReadUInt32LittleEndian(bytes[WalHeaderOffsets.Magic..]) == WalFormat.BatchMagic
             && BinaryPrimitives.ReadUInt64LittleEndian(bytes[WalHeaderOffsets.FileNumber..]) == fileNumber
