@@ -88,7 +88,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         {
             VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
             List<VolumeSnapshot> snapshots = await volumes
-                .Snapshots.ListNamedAsync("", token)
+                .Snapshots.ListNamedAsync(name: "", token)
                 .Where(snapshot => VolumeBackup.IsSnapshotFor(name, snapshot))
                 .ToListAsync(token);
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
@@ -141,8 +141,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         BackupConfig trial = await ReadAsync(token);
         Add(trial);
 
+        // A source is POOL or POOL/NAME.
         IEnumerable<string> pools = policy.Sources.Select(static source => source.Split('/')[0]).Distinct();
-        await grant(pools, IsCluster(trial.Targets[policy.Target]));
+        bool isTargetCluster = IsCluster(trial.Targets[policy.Target]);
+        await grant(pools, isTargetCluster);
         await ChangeAsync(Add, token);
 
         void Add(BackupConfig config)
@@ -158,7 +160,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
 
             // The status records are stored under the policy's ID, so they are kept unless the target changes.
             PolicyRecord added = record.Clone();
-            if (old?.Target == policy.Target)
+            if (old is not null && old.Target == policy.Target)
             {
                 added.Id = old.Id;
             }
@@ -236,7 +238,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             );
         }
 
-        await using IObjectLock held = await pool.LockAsync(LocksObject, GetLock(target, volume), token);
+        await using IObjectLock volumeLock = await pool.LockAsync(LocksObject, GetLock(target, volume), token);
+
+        // The run reports its results through the callback, at least one if it succeeds.
         IReadOnlyList<BackupResult> results = [];
         await RunAsync(target, volume, policy: "", retention: [], isFull, progress, OnCompleted, token);
 
@@ -278,6 +282,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
         if (IsCluster(record))
         {
+            // A cluster keeps its backups as the snapshots of a standby, and expires them while it synchronizes.
             BackupResult result = await ClusterBackup.RunAsync(
                 volumes,
                 volume,
@@ -295,6 +300,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         BackupLocation location = BackupLocation.From(record);
         using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
 
+        // The reads are paced only if they compete with a client that has the volume open for writing.
         bool hasWriter = volume.Users.Any(static user => user.IsWritable);
         int percent = hasWriter ? Math.Max(record.DutyCycle, 1) : DutyCycle.Unlimited;
         using DutyCycle pace = new(percent, time);
@@ -308,7 +314,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         }
         catch (BackupException)
         {
-            // The target may be full of backups that have expired.
+            // The target may be full of backups that have expired, so they are removed even after a failure. An error
+            // of that removal is ignored, so that the backup's own error is reported.
             await PruneAsync(backup, target, policy, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
@@ -416,12 +423,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         return RequireTarget(config, name);
     }
 
-    /// <param name="check">Accesses the target, and throws if it cannot be used.</param>
+    /// <summary>Validates a target, checks that it is usable, and stores it in the configuration.</summary>
+    /// <param name="checkAccess">Accesses the target, and throws if it cannot be used.</param>
     private async Task<BackupTarget> AddTargetAsync(
         string name,
         TargetRecord target,
         bool replace,
-        Func<Task> check,
+        Func<Task> checkAccess,
         CancellationToken token
     )
     {
@@ -432,8 +440,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         BackupConfig trial = await ReadAsync(token);
         Add(trial);
 
+        // The backups to every target take their locks on this object.
         await pool.CreateAsync(LocksObject, exclusive: false, token);
-        await check();
+        await checkAccess();
         await ChangeAsync(Add, token);
         return Describe(name, target);
 
@@ -556,7 +565,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     )
     {
         BackupConfig config = await ReadAsync(token);
-        if (result.Standby == "")
+        bool hasUpdatedStandby = result.Standby != "";
+        if (!hasUpdatedStandby)
         {
             return;
         }

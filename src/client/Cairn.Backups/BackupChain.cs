@@ -71,14 +71,14 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public static string CreateName(IEnumerable<BackupInfo> backups)
     {
         // A backup whose record cannot be read is ignored, because it may have been planted.
-        int last = 0;
+        int lastSequence = 0;
         foreach (BackupInfo backup in backups.Where(static backup => backup.Record is not null))
         {
             int sequence = int.Parse(backup.Name[..SequenceDigits], CultureInfo.InvariantCulture);
-            last = Math.Max(last, sequence);
+            lastSequence = Math.Max(lastSequence, sequence);
         }
 
-        if (last >= MaxSequence)
+        if (lastSequence >= MaxSequence)
         {
             throw new BackupException(
                 ErrorCode.LimitExceeded,
@@ -87,7 +87,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
 
         string random = RandomNumberGenerator.GetHexString(RandomDigits, lowercase: true);
-        return $"{last + 1:d8}-{random}";
+        return $"{lastSequence + 1:d8}-{random}";
     }
 
     /// <summary>Lists the backups, oldest first, including those that have lost one or both of their records.</summary>
@@ -136,23 +136,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     )
     {
         ChainState state = await ReadStateAsync(token);
-        string[] sources = [record.Parent, resumed];
-        string? unusable = sources.Except(state.GetProtected()).FirstOrDefault(static source => source != "");
-        if (unusable is not null)
-        {
-            throw new BackupException(
-                ErrorCode.ConcurrentChange,
-                $"cannot build on backup {id}-{unusable}: it was removed, "
-                    + $"or {InventoryPath} was lost or replaced; try again"
-            );
-        }
+        RequireProtected(state, sources: [record.Parent, resumed]);
 
+        // The backup enters the inventory before it writes anything else, so that the inventory covers all of its data.
         Inventory inventory = state.GetNextInventory();
         inventory.Backups.Add(name);
         inventory.Covered.Add(name);
         inventory.Unfinished[name] = record;
 
-        // The parent's writer may have been killed just after it wrote the manifest.
+        // The parent has a manifest, so it is finished, even if its writer was killed before it could record that.
         inventory.Unfinished.Remove(record.Parent);
 
         int bytes = await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
@@ -180,6 +172,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             );
         }
 
+        // The empty marker file shows that the backup was finished, even if an older inventory replaces the new one.
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
         // Killed writers leave temporary files behind. If a writer is still running, its write fails and changes
@@ -218,37 +211,31 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await WriteAsync(InventoryPath, adopted.Inventory.ToByteArray(), token);
     }
 
-    /// <summary>Lists the records, and tries to read those that are expected but not listed.</summary>
+    /// <summary>Reads what the target shows of the chain.</summary>
+    /// <remarks>A listing can omit files, so each file that is expected but not listed is also read by name.</remarks>
     public async Task<ChainState> ReadStateAsync(CancellationToken token)
     {
         List<string> directories = await store.ListAsync($"data/{id}", token);
         List<string> listed = await store.ListAsync(Records, token);
         Inventory inventory = await ReadInventoryAsync(token);
-        ChainState state = new(id, [.. listed], [.. directories.Where(IsName)], inventory)
+        ChainState state = new(id, Listed: [.. listed], Owners: [.. directories.Where(IsName)], inventory)
         {
             PendingTombstones = [.. _pendingTombstones],
         };
 
+        // Records are expected for each known backup, and for each data directory that the inventory does not cover.
         string[] backups = state.GetBackups();
         IEnumerable<string> uncoveredOwners = state.Owners.Except(inventory.Covered);
         IEnumerable<string> expected = backups.Union(uncoveredOwners);
         var records = expected.SelectMany(static name => new[] { name + StartSuffix, name + ManifestSuffix });
-        await FindUnlistedAsync(state, records, token);
+        await AddUnlistedFilesAsync(state, records, token);
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
         IEnumerable<string> withoutStart = backups.Where(name => !state.Has(name + StartSuffix));
         IEnumerable<string> tombstones = withoutStart.Select(static name => name + TombstoneSuffix);
-        await FindUnlistedAsync(state, tombstones, token);
+        await AddUnlistedFilesAsync(state, tombstones, token);
 
-        foreach (string name in backups.Where(state.IsUnfinished))
-        {
-            byte[]? marker = await store.ReadAsync(GetMarkerPath(name), token);
-            if (marker is not null)
-            {
-                state.Marked.Add(name);
-            }
-        }
-
+        await AddMarkersAsync(state, backups, token);
         return state;
     }
 
@@ -393,6 +380,21 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private bool IsValid(Inventory inventory) =>
         inventory.Backups.All(IsName) && inventory.Unfinished.Values.All(IsValid);
 
+    /// <summary>Throws unless the inventory protects each backup that a new one builds on.</summary>
+    /// <param name="sources">The names of those backups. An empty string stands for none.</param>
+    private void RequireProtected(ChainState state, string[] sources)
+    {
+        string? unusable = sources.Except(state.GetProtected()).FirstOrDefault(static source => source != "");
+        if (unusable is not null)
+        {
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"cannot build on backup {id}-{unusable}: it was removed, "
+                    + $"or {InventoryPath} was lost or replaced; try again"
+            );
+        }
+    }
+
     /// <summary>Returns what a state shows about a backup, without its start record.</summary>
     /// <param name="isRemoved">Whether the backup is in <see cref="ChainState.GetRemoved"/>.</param>
     /// <param name="isProtected">Whether the backup is in <see cref="ChainState.GetProtected"/>.</param>
@@ -427,6 +429,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
+            // A missing record is also reported as corrupt. If it has disappeared since the state was read, the cause
+            // is a concurrent removal rather than damage.
             if (state.Has(name + StartSuffix))
             {
                 bool stillExists = await ExistsAsync(name, token);
@@ -565,7 +569,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>
     /// Tries to read the expected files that were not listed, and adds those that exist to the state.
     /// </summary>
-    private async Task FindUnlistedAsync(ChainState state, IEnumerable<string> expected, CancellationToken token)
+    private async Task AddUnlistedFilesAsync(ChainState state, IEnumerable<string> expected, CancellationToken token)
     {
         string[] files = [.. expected.Except(state.Listed)];
         if (files.Length == 0)
@@ -583,6 +587,19 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             }
         });
         state.Unlisted.UnionWith(found);
+    }
+
+    /// <summary>Adds to the state the backups that seem unfinished, but whose marker shows that they are not.</summary>
+    private async Task AddMarkersAsync(ChainState state, string[] backups, CancellationToken token)
+    {
+        foreach (string name in backups.Where(state.IsUnfinished))
+        {
+            byte[]? marker = await store.ReadAsync(GetMarkerPath(name), token);
+            if (marker is not null)
+            {
+                state.Marked.Add(name);
+            }
+        }
     }
 
     private bool IsName(string text) => IsBackupId($"{id}-{text}");

@@ -146,23 +146,25 @@ public sealed class BackupRepository : IDisposable
         bool verifiesAll = ids.Count == 0;
         var backups = verifiesAll ? ListAsync(volume: null, cancellationToken) : GetAllAsync(ids, cancellationToken);
 
-        HashSet<ChainObject> intact = [];
+        HashSet<ChainObject> intactObjects = [];
         string currentChain = "";
         await foreach (BackupInfo backup in backups)
         {
-            // Only the backups of one chain share objects, and those are listed together.
+            // Only the backups of one chain share objects, and those are listed together. So the objects that have been
+            // checked are forgotten when the next chain begins.
             string chain = BackupChain.GetChainId(backup.Id);
             if (chain != currentChain)
             {
                 currentChain = chain;
-                intact = [];
+                intactObjects = [];
             }
 
-            string? problem = await FindProblemAsync(backup, intact, progress, cancellationToken);
+            string? problem = await FindProblemAsync(backup, intactObjects, progress, cancellationToken);
             if (problem is not null && verifiesAll)
             {
-                bool isSettled = await IsSettledAsync(backup, cancellationToken);
-                if (!isSettled)
+                // A backup that is being created or removed only looks damaged, so it is skipped.
+                bool isProblemLasting = await IsProblemLastingAsync(backup, cancellationToken);
+                if (!isProblemLasting)
                 {
                     continue;
                 }
@@ -185,6 +187,8 @@ public sealed class BackupRepository : IDisposable
         IEnumerable<string> chainIds = ids.Where(BackupChain.IsBackupId).Select(BackupChain.GetChainId).Distinct();
         Dictionary<string, BackupChain> chains = chainIds.ToDictionary(static id => id, GetChain);
 
+        // A failure is reported only after space has been freed, because an interrupted removal may have left the data
+        // of a backup that no longer exists.
         BackupException? removalFailure = null;
         try
         {
@@ -197,15 +201,16 @@ public sealed class BackupRepository : IDisposable
 
         try
         {
-            // Space is freed even if a backup does not exist, because an interrupted removal may have left its data.
             await ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken));
         }
         catch (BackupException e) when (removalFailure is null)
         {
+            // The backups are gone, but their space has not been freed.
             throw new BackupException(e.Code, $"removed {string.Join(", ", ids)}, but: {e.Message}", e);
         }
         catch (BackupException e) when (e.Message != removalFailure!.Message)
         {
+            // Both steps have failed, for different reasons. If the reason is the same, it is reported only once.
             throw new BackupException(
                 removalFailure.Code,
                 $"{removalFailure.Message}; also, {e.Message}",
@@ -283,6 +288,7 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Explains why a header file is not the expected one.</summary>
     private static BackupException CreateHeaderMismatch(string url, string found)
     {
+        // If the name and the version are right, only the key check can differ.
         if (found.Split(' ') is [Header, FormatVersion, string keyCheckAndNewline])
         {
             if (keyCheckAndNewline == $"{BackupObjectCodec.Unencrypted}\n")
@@ -293,7 +299,8 @@ public sealed class BackupRepository : IDisposable
                 );
             }
 
-            if (keyCheckAndNewline.Length == BackupObjectCodec.KeyCheckDigits + 1)
+            bool hasKeyCheck = keyCheckAndNewline.Length == BackupObjectCodec.KeyCheckDigits + 1;
+            if (hasKeyCheck)
             {
                 return new BackupException(
                     ErrorCode.WrongKey,
@@ -321,6 +328,7 @@ public sealed class BackupRepository : IDisposable
         CancellationToken token
     )
     {
+        // An index counts as intact only once all of its packs have been checked.
         ChainObject indexObject = new(segment.Owner, segment.Number, ChainObject.Index);
         if (intact.Contains(indexObject))
         {
@@ -551,6 +559,7 @@ public sealed class BackupRepository : IDisposable
             );
         }
 
+        // The target may have lost only its header. The new one must then match the key of the existing backups.
         await RequireKeyMatchesBackupsAsync(url, token);
         await _store.WriteAsync(Header, Encoding.Latin1.GetBytes(expected), token);
     }
@@ -578,7 +587,7 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Whether a problem is lasting, and not caused by a backup or a removal that ran meanwhile.</summary>
-    private async Task<bool> IsSettledAsync(BackupInfo backup, CancellationToken token)
+    private async Task<bool> IsProblemLastingAsync(BackupInfo backup, CancellationToken token)
     {
         if (!backup.IsComplete)
         {
@@ -631,6 +640,9 @@ public sealed class BackupRepository : IDisposable
         return null;
     }
 
+    /// <summary>
+    /// Assembles each segment of a backup in a buffer, and returns copies of the ranges that have data.
+    /// </summary>
     private async IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadSegmentsAsync(
         BackupInfo backup,
         [EnumeratorCancellation] CancellationToken token

@@ -66,19 +66,18 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             {
                 try
                 {
+                    // Each pass evaluates the policies, and hands the due jobs to workers, which run in the background.
                     (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
                     intervalMs = GetIntervalMs(jobs);
                     _due = QueueDueJobs(jobs);
                     StartWorkers(workers, concurrency, token);
 
                     await report([.. jobs.Select(Describe)]);
-                    if (obsoleteKeys.Length > 0)
-                    {
-                        await pool.RemoveOmapKeysAsync(StatusObject, obsoleteKeys.Take(MaxRemovedRecords), token);
-                    }
+                    await RemoveStatusRecordsAsync(obsoleteKeys, token);
                 }
                 catch (IOException e) when (!token.IsCancellationRequested && pool.PoolExists)
                 {
+                    // The failure may be temporary, so the evaluation is repeated with a growing delay.
                     OnFailed("evaluate the policies", e);
                     intervalMs = Math.Min(2 * intervalMs, MaxIntervalMs);
                 }
@@ -88,6 +87,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         }
         finally
         {
+            // No worker may outlive this call. Their errors must not replace the one that has ended the loop.
             Task allWorkers = Task.WhenAll(workers.Select(static worker => worker.Task));
             await allWorkers.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -135,6 +135,17 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         return new StatusRecord { Error = error };
     }
 
+    /// <summary>Returns the keys of the status records that belong to no job.</summary>
+    private static string[] FindObsoleteKeys(IEnumerable<string> statusKeys, List<Job> jobs)
+    {
+        // If a source could not be listed, any record of its policy may still belong to one of its volumes.
+        IEnumerable<Job> failedSources = jobs.Where(static job => job.Volume is null);
+        HashSet<string> incompletePolicyIds = [.. failedSources.Select(static job => job.Policy.Id)];
+
+        IEnumerable<string> unusedKeys = statusKeys.Except(jobs.Select(static job => job.Key));
+        return [.. unusedKeys.Where(key => !incompletePolicyIds.Contains(GetPolicyId(key)))];
+    }
+
     /// <summary>Returns a queue of the due jobs for each target. The job that has waited longest comes first.</summary>
     private Dictionary<string, ConcurrentQueue<Job>> QueueDueJobs(List<Job> jobs)
     {
@@ -172,6 +183,16 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         }
     }
 
+    /// <summary>Removes up to <see cref="MaxRemovedRecords"/> records. Later evaluations remove the rest.</summary>
+    private async Task RemoveStatusRecordsAsync(string[] keys, CancellationToken token)
+    {
+        if (keys.Length > 0)
+        {
+            await pool.RemoveOmapKeysAsync(StatusObject, keys.Take(MaxRemovedRecords), token);
+        }
+    }
+
+    /// <summary>Returns the status of a job for users, including how long ago it last succeeded.</summary>
     private BackupStatus Describe(Job job)
     {
         StatusRecord status = job.Status;
@@ -206,7 +227,6 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         await client.RefreshMapAsync(token); // A new policy may refer to a new pool.
 
         List<Job> jobs = [];
-        HashSet<string> incompletePolicyIds = [];
         Dictionary<long, Task<List<VolumeInfo>>> poolListings = [];
         foreach ((string name, PolicyRecord policy) in config.Policies)
         {
@@ -219,25 +239,21 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                     foreach (VolumeInfo volume in volumes.Where(volume => IsSelected(volume, policy, config)))
                     {
                         StatusRecord status = ParseStatus(records, GetStatusKey(policy, volume));
-                        jobs.Add(new Job(name, policy, schedule, $"{volume}", volume, status));
+                        jobs.Add(new Job(name, policy, schedule, Path: $"{volume}", volume, status));
                     }
                 }
                 catch (CairnException e)
                 {
+                    // A job without a volume never runs. It only shows the failure in the status.
                     jobs.Add(new Job(name, policy, schedule, source.Name, Volume: null, CreateSourceFailure(e)));
-                    incompletePolicyIds.Add(policy.Id);
                 }
             }
         }
 
-        // The sources of a policy can overlap.
+        // The sources of a policy can overlap, so a volume may have been listed twice.
         IEnumerable<Job> distinct = jobs.DistinctBy(static job => (job.Name, job.Path, job.Key));
         List<Job> sorted = [.. distinct.OrderBy(static job => (job.Name, job.Path))];
-
-        // If a source could not be listed, any record of its policy may still belong to one of its volumes.
-        IEnumerable<string> unusedKeys = records.Keys.Except(jobs.Select(static job => job.Key));
-        string[] obsoleteKeys = [.. unusedKeys.Where(key => !incompletePolicyIds.Contains(GetPolicyId(key)))];
-        return (sorted, obsoleteKeys);
+        return (sorted, FindObsoleteKeys(records.Keys, jobs));
     }
 
     /// <summary>Returns the one volume of a source, or all volumes in its pool.</summary>
@@ -358,6 +374,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
 
         return status;
 
+        // The catalog calls this before it removes old backups. The new status clears all earlier failures.
         void RecordSuccess(IReadOnlyList<BackupResult> results)
         {
             status = new StatusRecord { SuccessUnixMs = startedMs, Backup = results[^1].Backup.Id };

@@ -43,13 +43,17 @@ internal sealed class BackupWriter(
         CancellationToken token
     )
     {
+        // The start record names the attempts whose segments this one adopts, which keeps their data from being
+        // deleted.
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
         record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
 
-        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, interrupted?.Name ?? "", token);
+        string resumed = interrupted?.Name ?? "";
+        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, resumed, token);
         _storedBytes = startBytes;
 
-        IEnumerable<SegmentObjects> inherited = await ReadParentAsync(name, interrupted, token);
+        // The new manifest starts as the parent's, with the adopted segments replacing their older versions.
+        IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, interrupted, token);
         foreach (SegmentObjects segment in inherited.Concat(adopted.Values))
         {
             _segments[segment.Number] = segment;
@@ -60,6 +64,7 @@ internal sealed class BackupWriter(
             await RemoveInterruptedAsync(interrupted.Name, record, token);
         }
 
+        // Each remaining segment that has changed is written, and replaces its entry in the manifest.
         var unwritten = ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number));
         await Parallel.ForEachAsync(
             unwritten,
@@ -99,6 +104,20 @@ internal sealed class BackupWriter(
         return kept;
     }
 
+    /// <summary>Splits an extent at the segment boundaries. Each part's offset is relative to its segment.</summary>
+    private static IEnumerable<(long Segment, VolumeExtent Part)> SplitBySegment(VolumeExtent extent)
+    {
+        long position = extent.Offset;
+        long end = extent.Offset + extent.Length;
+        while (position < end)
+        {
+            (long segment, long offset) = Math.DivRem(position, SegmentMap.Bytes);
+            long length = Math.Min(end - position, SegmentMap.Bytes - offset);
+            yield return (segment, new VolumeExtent(offset, length, extent.IsData));
+            position += length;
+        }
+    }
+
     /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
     private async Task RemoveInterruptedAsync(string interrupted, StartRecord record, CancellationToken token)
     {
@@ -124,14 +143,17 @@ internal sealed class BackupWriter(
         var segments = _segments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
         _storedBytes += await chain.WriteManifestAsync(name, segments, token);
 
-        await RequireNotRemovedAsync(name, required: name, token);
+        await AbandonIfRemovedAsync(name, required: name, token);
         _storedBytes += await chain.FinishAsync(name, token);
     }
 
     /// <summary>
-    /// Reads the parent's manifest. Whatever exists after the start record has been written is safe from collectors.
+    /// Returns the segments of the parent, if there is one. If the parent or the interrupted attempt can no longer be
+    /// built on, it removes the new backup and throws.
     /// </summary>
-    private async Task<IEnumerable<SegmentObjects>> ReadParentAsync(
+    /// <remarks>Whatever still exists after the start record has been written is safe from collectors.</remarks>
+    /// <param name="name">The name of the new backup, whose start record has been written.</param>
+    private async Task<IEnumerable<SegmentObjects>> ReadParentOrAbandonAsync(
         string name,
         BackupInfo? interrupted,
         CancellationToken token
@@ -139,7 +161,7 @@ internal sealed class BackupWriter(
     {
         if (interrupted is not null)
         {
-            await RequireNotRemovedAsync(name, required: interrupted.Name, token);
+            await AbandonIfRemovedAsync(name, required: interrupted.Name, token);
         }
 
         if (parent is null)
@@ -168,7 +190,7 @@ internal sealed class BackupWriter(
 
     /// <summary>Removes this backup and throws if the start record of a required one no longer exists.</summary>
     /// <param name="required">The name of this backup, or of one that it builds on.</param>
-    private async Task RequireNotRemovedAsync(string name, string required, CancellationToken token)
+    private async Task AbandonIfRemovedAsync(string name, string required, CancellationToken token)
     {
         bool exists = await chain.ExistsAsync(required, token);
         if (!exists)
@@ -223,6 +245,7 @@ internal sealed class BackupWriter(
             return [];
         }
 
+        // Each attempt has a data directory of its own. The last attempt is read last, so its segments take precedence.
         ConcurrentDictionary<long, SegmentObjects> finished = [];
         foreach (string owner in interrupted.Record!.Resumes.Append(interrupted.Name))
         {
@@ -250,6 +273,7 @@ internal sealed class BackupWriter(
         CancellationToken token
     )
     {
+        // An index is named SEGMENT.index.
         if (file.Split('.') is not [string digits, "index"] || !long.TryParse(digits, out long number))
         {
             return null;
@@ -271,39 +295,35 @@ internal sealed class BackupWriter(
         return hasAllPacks ? SegmentObjects.From(number, owner, index) : null;
     }
 
-    /// <summary>Lists the changes since the parent's snapshot, by segment.</summary>
+    /// <summary>Lists the changes since the parent's snapshot, grouped by segment, in ascending order.</summary>
     private async IAsyncEnumerable<ChangedSegment> ListChangesAsync([EnumeratorCancellation] CancellationToken token)
     {
+        // The extents are enumerated by hand, so that the queries behind each step count toward the duty cycle.
         await using IAsyncEnumerator<VolumeExtent> extents = source
-            .MapChangesAsync(ParentSnapshot?.Info.SnapshotId, 0, source.Size, token)
+            .MapChangesAsync(since: ParentSnapshot?.Info.SnapshotId, offset: 0, source.Size, token)
             .Append(GetTruncatedRange())
             .GetAsyncEnumerator(token);
 
-        ChangedSegment? segment = null;
+        ChangedSegment? current = null;
         while (await pace.RunAsync(() => extents.MoveNextAsync().AsTask(), token))
         {
-            VolumeExtent extent = extents.Current;
-            long position = extent.Offset;
-            long end = extent.Offset + extent.Length;
-            while (position < end)
+            foreach ((long segmentNumber, VolumeExtent change) in SplitBySegment(extents.Current))
             {
-                (long number, long offset) = Math.DivRem(position, SegmentMap.Bytes);
-                if (segment is not null && segment.Number != number)
+                // The extents ascend, so a segment is complete as soon as a change belongs to another one.
+                if (current is not null && current.Number != segmentNumber)
                 {
-                    yield return segment;
-                    segment = null;
+                    yield return current;
+                    current = null;
                 }
 
-                long length = Math.Min(end - position, SegmentMap.Bytes - offset);
-                segment ??= new ChangedSegment(number, Changes: []);
-                segment.Changes.Add(new VolumeExtent(offset, length, extent.IsData));
-                position += length;
+                current ??= new ChangedSegment(segmentNumber, Changes: []);
+                current.Changes.Add(change);
             }
         }
 
-        if (segment is not null)
+        if (current is not null)
         {
-            yield return segment;
+            yield return current;
         }
     }
 
@@ -318,30 +338,23 @@ internal sealed class BackupWriter(
         return new VolumeExtent(source.Size, end - source.Size, IsData: false);
     }
 
-    /// <summary>Writes the new packs of a segment, and then its index.</summary>
+    /// <summary>Writes the new packs of a segment and then its index, and enters it in the future manifest.</summary>
+    /// <param name="name">The name of the backup.</param>
     private async Task WriteSegmentAsync(string name, ChangedSegment segment, CancellationToken token)
     {
         long number = segment.Number;
         SegmentMap map = new(await ReadParentIndexAsync(number, token));
         int[] blocksToStore = map.Apply(segment.Changes);
 
+        // The packs are written one after another, so they share one buffer.
         int bufferBlocks = Math.Min(blocksToStore.Length, SegmentMap.PackBlocks);
-        byte[] buffer = new byte[bufferBlocks * SegmentMap.BlockBytes];
+        SegmentDraft draft = new(name, number, map, Buffer: new byte[bufferBlocks * SegmentMap.BlockBytes]);
         foreach ((int packNumber, int[] blocks) in blocksToStore.Chunk(SegmentMap.PackBlocks).Index())
         {
-            // Reading and compressing count toward the duty cycle, but uploading does not.
-            var uploadAsync = await pace.RunAsync(() => PreparePackAsync(packNumber, blocks), token);
-            if (uploadAsync is not null)
-            {
-                int packBytes = await uploadAsync(token);
-                Interlocked.Add(ref _storedBytes, packBytes);
-            }
-
-            int readBytes = blocks.Length * SegmentMap.BlockBytes;
-            Interlocked.Add(ref _readBytes, readBytes);
-            progress?.Report(readBytes);
+            await WritePackAsync(draft, packNumber, blocks, token);
         }
 
+        // A segment without packs is all zeros, and needs no index.
         SegmentIndex index = map.ToIndex();
         if (index.Packs.Count > 0)
         {
@@ -350,27 +363,50 @@ internal sealed class BackupWriter(
         }
 
         _segments[number] = SegmentObjects.From(number, name, index);
+    }
 
-        // Returns the function that uploads the pack, or null if all of its blocks are zero.
-        async Task<Func<CancellationToken, Task<int>>?> PreparePackAsync(int packNumber, int[] blocks)
+    /// <summary>Stores some blocks as one pack, omitting those that are zero, and reports the progress.</summary>
+    private async Task WritePackAsync(SegmentDraft draft, int packNumber, int[] blocks, CancellationToken token)
+    {
+        // Reading and compressing count toward the duty cycle, but uploading does not.
+        var uploadAsync = await pace.RunAsync(() => PreparePackAsync(draft, packNumber, blocks, token), token);
+        if (uploadAsync is not null)
         {
-            await ReadBlocksAsync(number, blocks, buffer, token);
-            List<int> stored = DropZeroBlocks(blocks, buffer);
-
-            SegmentIndex.Types.Pack pack = new()
-            {
-                Owner = name,
-                Number = packNumber,
-                Blocks = stored.Count,
-            };
-            map.Add(pack, stored);
-            if (stored.Count == 0)
-            {
-                return null;
-            }
-
-            return chain.EncodePack(name, number, packNumber, buffer.AsSpan(0, stored.Count * SegmentMap.BlockBytes));
+            int packBytes = await uploadAsync(token);
+            Interlocked.Add(ref _storedBytes, packBytes);
         }
+
+        int readBytes = blocks.Length * SegmentMap.BlockBytes;
+        Interlocked.Add(ref _readBytes, readBytes);
+        progress?.Report(readBytes);
+    }
+
+    /// <summary>Reads blocks from the snapshot, adds those that are not zero to the map, and compresses them.</summary>
+    /// <returns>The function that uploads the pack, or null if all of its blocks are zero.</returns>
+    private async Task<Func<CancellationToken, Task<int>>?> PreparePackAsync(
+        SegmentDraft draft,
+        int packNumber,
+        int[] blocks,
+        CancellationToken token
+    )
+    {
+        await ReadBlocksAsync(draft.Number, blocks, draft.Buffer, token);
+        List<int> dataBlocks = DropZeroBlocks(blocks, draft.Buffer);
+
+        SegmentIndex.Types.Pack pack = new()
+        {
+            Owner = draft.Owner,
+            Number = packNumber,
+            Blocks = dataBlocks.Count,
+        };
+        draft.Map.Add(pack, dataBlocks);
+        if (dataBlocks.Count == 0)
+        {
+            return null;
+        }
+
+        int dataBytes = dataBlocks.Count * SegmentMap.BlockBytes;
+        return chain.EncodePack(draft.Owner, draft.Number, packNumber, draft.Buffer.AsSpan(0, dataBytes));
     }
 
     /// <summary>Reads the index of a segment in the parent, or returns an empty one if there is none.</summary>
@@ -400,6 +436,11 @@ internal sealed class BackupWriter(
             await source.ReadAsync(offset, destination, innerToken);
         });
     }
+
+    /// <summary>A segment whose packs are being written.</summary>
+    /// <param name="Owner">The name of the backup that writes them.</param>
+    /// <param name="Buffer">Holds the blocks of one pack at a time.</param>
+    private readonly record struct SegmentDraft(string Owner, long Number, SegmentMap Map, byte[] Buffer);
 
     /// <summary>The ranges of a segment that have changed, with offsets from the start of the segment.</summary>
     private sealed record ChangedSegment(long Number, List<VolumeExtent> Changes);

@@ -77,6 +77,7 @@ internal static class ClusterBackup
         return expiredByAll;
     }
 
+    /// <summary>Describes a synchronization as a backup, whose ID is the name of the snapshot that was sent.</summary>
     private static BackupResult ToBackupResult(MirrorResult result, VolumeInfo volume, string targetName)
     {
         VolumeInfo copy = result.Destination;
@@ -93,7 +94,13 @@ internal static class ClusterBackup
         // Only the copy in this cluster records the name of the mirror.
         string cluster = copy.MirrorName == "" ? $"cluster {targetName}" : "this cluster";
         string readiness = copy.MirrorRole == MirrorRole.Ready ? ", which can be promoted" : "";
-        return new BackupResult(backup, result.IsFull, IsResumed: false, result.Bytes, result.Bytes)
+        return new BackupResult(
+            backup,
+            result.IsFull,
+            IsResumed: false,
+            ReadBytes: result.Bytes,
+            StoredBytes: result.Bytes
+        )
         {
             Standby = $"{copy} in {cluster}{readiness}",
         };

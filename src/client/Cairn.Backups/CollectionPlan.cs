@@ -12,6 +12,7 @@ namespace Cairn.Backups;
 /// <param name="Missing">The path of an object that a backup needs, but that the target did not show, or null.</param>
 internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, string? Missing)
 {
+    /// <summary>Finds the stored objects that no backup needs, and the tombstones that are obsolete.</summary>
     /// <param name="stored">The objects in the data directories.</param>
     /// <exception cref="BackupException">Nothing may be deleted until the user has intervened.</exception>
     public static CollectionPlan Create(
@@ -20,6 +21,7 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
         IReadOnlyCollection<DataFile> stored
     )
     {
+        // A listing that omits one record may also hide a backup that needs the data.
         if (state.Unlisted.Count > 0)
         {
             throw CreateRefusal(

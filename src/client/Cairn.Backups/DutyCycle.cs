@@ -26,6 +26,7 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
     /// <summary>The timestamp at which the last step ended.</summary>
     private long _endedAt = time.GetTimestamp();
 
+    /// <summary>Runs a step once the previous one, and the pause that must follow it, have ended.</summary>
     public async Task<T> RunAsync<T>(Func<Task<T>> step, CancellationToken token)
     {
         if (percent >= Unlimited)
@@ -36,22 +37,23 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
         await _turn.WaitAsync(token);
         try
         {
-            TimeSpan remaining = _pause - time.GetElapsedTime(_endedAt);
-            TimeSpan postponed = TimeSpan.Zero;
-            if (remaining >= MinPause)
+            // A pause that is too short for a timer is postponed, and added to the pause after this step.
+            TimeSpan remainingPause = _pause - time.GetElapsedTime(_endedAt);
+            TimeSpan postponedPause = TimeSpan.Zero;
+            if (remainingPause >= MinPause)
             {
-                await Task.Delay(remaining, time, token);
+                await Task.Delay(remainingPause, time, token);
             }
-            else if (remaining > TimeSpan.Zero)
+            else if (remainingPause > TimeSpan.Zero)
             {
-                postponed = remaining;
+                postponedPause = remainingPause;
             }
 
             long startedAt = time.GetTimestamp();
             T result = await step();
             _endedAt = time.GetTimestamp();
 
-            _pause = postponed + GetPauseAfter(time.GetElapsedTime(startedAt, _endedAt));
+            _pause = postponedPause + GetPauseAfter(time.GetElapsedTime(startedAt, _endedAt));
             return result;
         }
         finally

@@ -56,10 +56,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     {
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
-        BackupInfo? newest = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
 
+        // An increment can only build on a backup whose snapshot the volume still has.
+        BackupInfo? newestBase = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
+
+        // At most one interrupted backup is resumed. The others are removed, and the next pruning frees their space.
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
-        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newest, snapshots);
+        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestBase, snapshots);
         _hasGarbage = unfinished.Length > 0;
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
         {
@@ -69,30 +72,21 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupResult> results = [];
         if (resumable is not null)
         {
-            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newest, token);
+            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newestBase, token);
             results.Add(resumed);
             backups.Add(resumed.Backup);
-            newest = resumed.Backup;
+            newestBase = resumed.Backup;
         }
 
         // Removing the old snapshots now also keeps attempts that fail early from leaving a snapshot each.
-        await RemoveOtherSnapshotsAsync(newest, token);
-        string snapshotName = GetPrefix(target) + RandomNumberGenerator.GetHexString(SuffixDigits, lowercase: true);
-        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, snapshotName, token);
+        await RemoveOtherSnapshotsAsync(kept: newestBase, token);
 
-        BackupInfo? parent = isFull ? null : newest;
-        StartRecord start = CreateStartRecord(snapshot, policy, parent);
-        BackupResult result = await WriteAsync(
-            backups,
-            [snapshot, .. snapshots],
-            start,
-            parent,
-            interrupted: null,
-            token
-        );
+        BackupInfo? parent = isFull ? null : newestBase;
+        BackupResult result = await BackUpNewSnapshotAsync(backups, snapshots, policy, parent, token);
         results.Add(result);
 
-        await RemoveOtherSnapshotsAsync(result.Backup, token);
+        // The next increment needs only the snapshot of the new backup.
+        await RemoveOtherSnapshotsAsync(kept: result.Backup, token);
         return results;
     }
 
@@ -120,12 +114,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             return;
         }
 
-        string? missing = await chain.CollectAsync(token);
-        if (missing is not null)
+        // The collector also notices if an object that a remaining backup needs does not exist.
+        string? missingPath = await chain.CollectAsync(token);
+        if (missingPath is not null)
         {
             throw new BackupException(
                 ErrorCode.DataCorrupt,
-                $"backups are damaged: {missing} is missing; "
+                $"backups are damaged: {missingPath} is missing; "
                     + $"run 'cairn backup create {target} {volume} --full' unless you have, and "
                     + $"remove those that fail 'cairn backup verify {target}'"
             );
@@ -226,6 +221,23 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         await RemoveSnapshotsAsync(pool, others, token);
     }
 
+    /// <summary>Creates a snapshot of the volume, and backs it up.</summary>
+    /// <param name="parent">The backup to build on, or null for a full one.</param>
+    private async Task<BackupResult> BackUpNewSnapshotAsync(
+        List<BackupInfo> backups,
+        IReadOnlyList<VolumeSnapshot> snapshots,
+        string policy,
+        BackupInfo? parent,
+        CancellationToken token
+    )
+    {
+        string snapshotName = GetPrefix(target) + RandomNumberGenerator.GetHexString(SuffixDigits, lowercase: true);
+        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, snapshotName, token);
+
+        StartRecord start = CreateStartRecord(snapshot, policy, parent);
+        return await WriteAsync(backups, [snapshot, .. snapshots], start, parent, interrupted: null, token);
+    }
+
     /// <summary>Completes an interrupted backup under a new name.</summary>
     private Task<BackupResult> ResumeAsync(
         List<BackupInfo> backups,
@@ -245,6 +257,8 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
 
     /// <summary>Opens the snapshots that a start record needs, and writes its backup.</summary>
     /// <param name="backups">The existing backups, after which the new name must sort.</param>
+    /// <param name="parent">The backup to build on, or null for a full one.</param>
+    /// <param name="interrupted">The attempt to resume, or null.</param>
     private async Task<BackupResult> WriteAsync(
         List<BackupInfo> backups,
         IReadOnlyList<VolumeSnapshot> snapshots,

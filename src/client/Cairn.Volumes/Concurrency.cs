@@ -24,6 +24,8 @@ internal static class Concurrency
                 Task started = action(item);
                 running.Enqueue(started);
 
+                // The oldest action is awaited to free a slot, or as soon as it has completed, to notice a failure
+                // early.
                 while (running.Count >= limit || IsOldestCompleted(running))
                 {
                     Task oldest = running.Dequeue();
@@ -38,6 +40,7 @@ internal static class Concurrency
         }
         finally
         {
+            // After a failure, the other actions must still end. Only the first error is reported.
             await Task.WhenAll(running).NoContext(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

@@ -17,6 +17,7 @@ internal static class LuksMapping
     {
         try
         {
+            // The kernel lists a device that is stacked on another among its holders. Cairn's mappings have a prefix.
             string deviceName = Path.GetFileName(attached.Device);
             foreach (string holder in Directory.GetDirectories($"/sys/class/block/{deviceName}/holders"))
             {
@@ -54,48 +55,23 @@ internal static class LuksMapping
         CancellationToken token
     )
     {
-        bool isUnlocked = attached.Encrypted is not null;
-        VolumeAttachment raw = attached.Encrypted ?? attached;
-        LuksDevice device = new(raw.Device);
-
-        string name = Prefix + raw.Volume.Replace('/', '=');
-        if (!isUnlocked && File.Exists($"/dev/mapper/{name}"))
+        // The attachment of an unlocked volume is the decrypted device, and refers to the encrypted one beneath it.
+        VolumeAttachment? encrypted = attached.Encrypted;
+        if (encrypted is null)
         {
-            throw new VolumeException(
-                ErrorCode.VolumeMounted,
-                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; "
-                    + "unmount and detach that first"
-            );
+            return await UnlockAsync(attached, passphrase, token).NoContext();
         }
 
-        bool hasHeader = await device.HasHeaderAsync(token).NoContext();
-        if (!hasHeader)
-        {
-            throw new VolumeException(ErrorCode.NotEncrypted, $"volume {raw.Volume} has no valid LUKS header");
-        }
+        LuksDevice device = new(encrypted.Device);
+        await RequireHeaderAsync(device, encrypted, token).NoContext();
 
-        bool isKeyCorrect;
-        if (isUnlocked)
-        {
-            isKeyCorrect = await device.TestAsync(passphrase, slot: null, token).NoContext();
-        }
-        else
-        {
-            string mappingName = name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device);
-            isKeyCorrect = await device.TryOpenAsync(mappingName, passphrase, GetOpenOptions(raw), token).NoContext();
-        }
-
+        bool isKeyCorrect = await device.TestAsync(passphrase, slot: null, token).NoContext();
         if (!isKeyCorrect)
         {
-            throw new VolumeException(ErrorCode.WrongKey, $"the key does not unlock volume {raw.Volume}");
+            throw CreateWrongKeyError(encrypted);
         }
 
-        if (isUnlocked)
-        {
-            return await GrowAsync(attached, token).NoContext();
-        }
-
-        return Resolve(raw);
+        return await GrowAsync(attached, token).NoContext();
     }
 
     /// <summary>Grows the decrypted device, if there is one, to the volume's size.</summary>
@@ -132,6 +108,49 @@ internal static class LuksMapping
             );
         }
     }
+
+    /// <summary>Creates the decrypted device of a locked volume, and returns the attachment with that device.</summary>
+    private static async Task<VolumeAttachment> UnlockAsync(
+        VolumeAttachment raw,
+        ReadOnlyMemory<byte> passphrase,
+        CancellationToken token
+    )
+    {
+        LuksDevice device = new(raw.Device);
+        string name = Prefix + raw.Volume.Replace('/', '=');
+        if (File.Exists($"/dev/mapper/{name}"))
+        {
+            throw new VolumeException(
+                ErrorCode.VolumeMounted,
+                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; "
+                    + "unmount and detach that first"
+            );
+        }
+
+        await RequireHeaderAsync(device, raw, token).NoContext();
+
+        // If the volume's name is too long for a mapping, the mapping is named after the device instead.
+        string mappingName = name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device);
+        bool isKeyCorrect = await device.TryOpenAsync(mappingName, passphrase, GetOpenOptions(raw), token).NoContext();
+        if (!isKeyCorrect)
+        {
+            throw CreateWrongKeyError(raw);
+        }
+
+        return Resolve(raw);
+    }
+
+    private static async Task RequireHeaderAsync(LuksDevice device, VolumeAttachment raw, CancellationToken token)
+    {
+        bool hasHeader = await device.HasHeaderAsync(token).NoContext();
+        if (!hasHeader)
+        {
+            throw new VolumeException(ErrorCode.NotEncrypted, $"volume {raw.Volume} has no valid LUKS header");
+        }
+    }
+
+    private static VolumeException CreateWrongKeyError(VolumeAttachment raw) =>
+        new(ErrorCode.WrongKey, $"the key does not unlock volume {raw.Volume}");
 
     /// <summary>Returns the name of a device-mapper device, or null if the holder is another kind of device.</summary>
     /// <param name="holder">The device's directory in sysfs.</param>

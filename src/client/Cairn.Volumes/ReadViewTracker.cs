@@ -58,19 +58,21 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
     /// <summary>Returns when a failed read should be tried again, or rethrows its error if that cannot help.</summary>
     public async Task RecoverAsync(ReadView view, CairnException error)
     {
+        // A transient error only needs a wait. Without a handle, there is nothing to refresh either.
         if (handle is null || RetryPolicy.IsRetryable(error))
         {
             await retryPolicy.WaitAsync(error).NoContext();
             return;
         }
 
+        // The view may be outdated, so the handle is refreshed. Many reads are fenced at the same time, and one refresh
+        // serves all of them: it is skipped if another read has already replaced the view.
         bool isFenced = error is FencedException;
-
-        // Many reads are fenced at the same time, and one refresh serves all of them.
         await _refreshGate.WaitAsync().NoContext();
         try
         {
-            if (ReferenceEquals(view, _view) || !isFenced)
+            bool isAlreadyRefreshed = !ReferenceEquals(view, _view) && isFenced;
+            if (!isAlreadyRefreshed)
             {
                 await retryPolicy.RunAsync(() => handle.RefreshAsync()).NoContext();
             }

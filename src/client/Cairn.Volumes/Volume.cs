@@ -39,6 +39,7 @@ public sealed class Volume : IAsyncDisposable
     private readonly HolePuncher _holePuncher;
     private int _isClosed;
 
+    /// <summary>Assembles the parts that read and write a volume or one of its snapshots.</summary>
     /// <param name="snapshot">The snapshot to read, or 0 for the live volume.</param>
     /// <param name="ancestors">The volume's parent, its parent, and so on.</param>
     /// <param name="retryPolicy">The policy, which the volume shares with the ancestors that it reads from.</param>
@@ -341,7 +342,8 @@ public sealed class Volume : IAsyncDisposable
                 mode,
                 handle
             );
-            if (volume.IsShared && volume.View.Parent is not null)
+            bool isClone = volume.View.Parent is not null;
+            if (volume.IsShared && isClone)
             {
                 throw new VolumeException(
                     ErrorCode.InvalidArgument,
@@ -350,7 +352,7 @@ public sealed class Volume : IAsyncDisposable
                 );
             }
 
-            handle.Observe(volume.OnHandleChanged, () => volume.WaitReason);
+            handle.Observe(volume.OnHandleChanged, getWaitReason: () => volume.WaitReason);
             return volume;
         }
         catch

@@ -39,9 +39,11 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
 
         VolumeEncryption.ValidatePassphrase(passphrase);
-        IReadOnlyList<VolumeAttachment> before = await ListAsync(mayStart: true, cancellationToken).NoContext();
+
+        // If the volume cannot be unlocked, it is detached only if this call has attached it.
+        IReadOnlyList<VolumeAttachment> existing = await ListAsync(mayStart: true, cancellationToken).NoContext();
         VolumeAttachment attached = await AttachAsync(request, cancellationToken).NoContext();
-        bool isNewDevice = !before.Any(d => d.Device == attached.Device);
+        bool isNewDevice = !existing.Any(d => d.Device == attached.Device);
         try
         {
             return await LuksMapping.OpenAsync(attached, passphrase, cancellationToken).NoContext();
@@ -200,12 +202,16 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         using AsyncDuplexStreamingCall<FreezeRequest, FreezeReply> call = daemon.Freeze(
             cancellationToken: cancellationToken
         );
+
+        // The service sends its first reply when the file systems are frozen.
         await call.RequestStream.WriteAsync(new FreezeRequest { Volumes = { volumes } }, cancellationToken).NoContext();
         await call.ResponseStream.MoveNext(cancellationToken).NoContext();
         IReadOnlyList<string> mountPoints = call.ResponseStream.Current.MountPoints;
         try
         {
             await action().NoContext();
+
+            // Ending the request stream makes the service thaw them, and send its second reply.
             await call.RequestStream.CompleteAsync().NoContext();
             bool hasReply = await call.ResponseStream.MoveNext(cancellationToken).NoContext();
             return hasReply && call.ResponseStream.Current.StayedFrozen;
@@ -339,7 +345,9 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         CancellationToken cancellationToken
     )
     {
-        if (controlSocket is null && !Environment.IsPrivilegedProcess)
+        // Unless a socket was specified, the call goes to the system's service, which only root can use or start.
+        bool isSystemService = controlSocket is null;
+        if (isSystemService && !Environment.IsPrivilegedProcess)
         {
             throw new VolumeException(
                 ErrorCode.FileAccessDenied,
@@ -354,7 +362,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
         {
-            if (mayStart && controlSocket is null)
+            if (mayStart && isSystemService)
             {
                 bool isStarted = await TryStartServiceAsync(cancellationToken).NoContext();
                 if (isStarted)

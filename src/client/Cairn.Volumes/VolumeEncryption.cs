@@ -40,6 +40,7 @@ public static class VolumeEncryption
             return false;
         }
 
+        // The header must leave room for data, and its used part must fit in one object, to be written atomically.
         if (volume.Size <= HeaderBytes || info.ObjectSize < UsedHeaderBytes)
         {
             throw new VolumeException(
@@ -49,9 +50,11 @@ public static class VolumeEncryption
         }
 
         byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
+
+        // The lock keeps others from writing between the check below and the write. It is never taken from an owner.
         await volume.AcquireLockAsync(state => GetLockConflict(info, state)).WaitAsync(cancellationToken).NoContext();
 
-        // Only the cluster can prove that the volume is empty. A header may be missing because it is damaged.
+        // A header may be missing because it is damaged, so only a volume without any data is formatted.
         IAsyncEnumerable<VolumeExtent> extents = volume.MapAsync(0, volume.Size, cancellationToken);
         bool hasData = await extents.AnyAsync(static e => e.IsData, cancellationToken).NoContext();
         if (hasData)

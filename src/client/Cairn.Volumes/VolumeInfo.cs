@@ -149,6 +149,7 @@ public sealed record VolumeInfo
     /// <summary>Returns POOL/VOLUME, followed by @SNAPSHOT for a snapshot.</summary>
     public override string ToString() => Snapshot.Length == 0 ? $"{Pool}/{Name}" : $"{Pool}/{Name}@{Snapshot}";
 
+    /// <summary>Describes a volume, or one of its snapshots, from its record in the catalog.</summary>
     /// <param name="snapshot">The snapshot to describe, or 0.</param>
     /// <param name="snapshotName">Its name, or an empty string.</param>
     internal static VolumeInfo From(PoolContext pool, VolumeRecord record, ulong snapshot = 0, string snapshotName = "")
@@ -307,6 +308,7 @@ public sealed record VolumeSettings
     /// <summary>The labels to set, up to 32 for a volume. An empty value removes a label.</summary>
     public IReadOnlyDictionary<string, string>? Labels { get; init; }
 
+    /// <summary>Returns an update that contains only the settings that are not null.</summary>
     internal VolumeUpdate ToWire()
     {
         VolumeUpdate update = new();

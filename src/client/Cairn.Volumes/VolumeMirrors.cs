@@ -122,6 +122,8 @@ public sealed class VolumeMirrors
         }
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();
+
+        // Changes that the copy was still receiving are rolled back.
         await copy.UndoInterruptedAsync(force).NoContext();
         return copy.Info;
     }

@@ -211,6 +211,8 @@ public sealed class VolumePool
         if (isSmaller && allowShrink)
         {
             current = await ShrinkAsync(current, (ulong)size, force, cancellationToken).NoContext();
+
+            // The resize is complete, unless another process has made the volume even smaller in the meantime.
             if (current.Size >= size)
             {
                 return current;
@@ -218,9 +220,11 @@ public sealed class VolumePool
         }
         else if (!isSmaller && IsShrinkUnfinished(current))
         {
+            // An interrupted shrink may have left data beyond the end, which would reappear if the volume grew.
             current = await FinishShrinkAsync(current, force, cancellationToken).NoContext();
         }
 
+        // The monitors refuse an update that reduces the size, which covers a shrink that was not allowed.
         VolumeUpdate update = new() { Size = (ulong)size };
         return await GrowAsync(current, update, cancellationToken).NoContext();
     }

@@ -58,37 +58,21 @@ public sealed class VolumeProvisioning
             Provision = new() { Create = create, Update = settings.ToWire() },
         };
 
-        // The current content of a source is cloned from a temporary snapshot.
-        OpenHandle? temporary = null;
-        if (source is not null && source.Snapshot is null)
+        if (source is null)
         {
-            temporary = await VolumeSnapshots
-                .CreateTemporaryAsync([(source.Pool, source.Volume)], new VolumeSnapshotCreate(), cancellationToken)
-                .NoContext();
-        }
-
-        try
-        {
-            if (source is not null)
-            {
-                VolumeTarget parent = temporary is null
-                    ? source.Pool.GetTarget(source.Volume)
-                    : temporary.CreateCommand().Volumes[0];
-                command.Volumes.Add(parent);
-                command.Snapshot = source.Snapshot ?? "";
-                command.Handle = temporary?.Number ?? 0;
-                command.Provision.Update.Size = (ulong)size;
-            }
-
             return await _pool.ChangeAsync(name, command, cancellationToken).NoContext();
         }
-        finally
+
+        // A clone starts with the size of its source, and the update grows it to the requested size.
+        command.Provision.Update.Size = (ulong)size;
+        if (source.Snapshot is null)
         {
-            if (temporary is not null)
-            {
-                await temporary.CloseAsync().NoContext();
-            }
+            return await CloneCurrentContentAsync(name, command, source, cancellationToken).NoContext();
         }
+
+        command.Volumes.Add(source.Pool.GetTarget(source.Volume));
+        command.Snapshot = source.Snapshot;
+        return await _pool.ChangeAsync(name, command, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -187,6 +171,33 @@ public sealed class VolumeProvisioning
         bool isFormatting,
         CancellationToken cancellationToken = default
     ) => _pool.SendAsync(volume, new() { MarkFormatting = new() { Formatting = isFormatting } }, cancellationToken);
+
+    /// <summary>
+    /// Sends a command that provisions a clone, with a temporary snapshot of the source as its parent.
+    /// </summary>
+    private async Task<VolumeInfo> CloneCurrentContentAsync(
+        string name,
+        VolumeCommand provision,
+        VolumeSource source,
+        CancellationToken cancellationToken
+    )
+    {
+        OpenHandle temporary = await VolumeSnapshots
+            .CreateTemporaryAsync([(source.Pool, source.Volume)], new VolumeSnapshotCreate(), cancellationToken)
+            .NoContext();
+        try
+        {
+            // The command identifies a temporary snapshot by the handle that owns it.
+            VolumeTarget parent = temporary.CreateCommand().Volumes[0];
+            provision.Volumes.Add(parent);
+            provision.Handle = temporary.Number;
+            return await _pool.ChangeAsync(name, provision, cancellationToken).NoContext();
+        }
+        finally
+        {
+            await temporary.CloseAsync().NoContext();
+        }
+    }
 
     /// <summary>
     /// Sends a command that names the version of the volume's record, and repeats it if that has changed.

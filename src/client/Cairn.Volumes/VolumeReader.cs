@@ -30,7 +30,10 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
         return destination.Length;
     }
 
-    /// <summary>Reads a range within a single object.</summary>
+    /// <summary>
+    /// Reads a range within a single object. If the volume does not have that object, the data comes from the parent of
+    /// a clone, or is zero.
+    /// </summary>
     /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<ObjectChunk> ReadChunkAsync(
@@ -43,12 +46,12 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
         while (true)
         {
             volume.Handle?.ThrowIfInvalid();
-            (ReadView view, bool isAbsent) = LocateObject(number);
+            (ReadView view, bool isKnownAbsent) = LocateObject(number);
             try
             {
-                try
+                if (!isKnownAbsent)
                 {
-                    if (!isAbsent)
+                    try
                     {
                         string name = ObjectNames.Get(number);
                         long start = layout.GetOffsetInObject(offset);
@@ -57,10 +60,10 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
                             .NoContext();
                         return new ObjectChunk(stored, length);
                     }
-                }
-                catch (ObjectNotFoundException)
-                {
-                    // The range has never been written, or has been discarded.
+                    catch (ObjectNotFoundException)
+                    {
+                        // The range has never been written, or has been discarded.
+                    }
                 }
 
                 if (view.Parent is null)
@@ -72,6 +75,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
             }
             catch (CairnException error) when (volume.Views.IsRecoverable(view, error))
             {
+                // After a wait, or a refresh of the view, the loop repeats the read.
                 await volume.Views.RecoverAsync(view, error).NoContext();
             }
         }

@@ -246,6 +246,8 @@ public sealed class VolumeSnapshots
 
             VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
             VolumeDescription restored = VolumePool.GetDescription(reply);
+
+            // The reply lists no snapshot other than the one of the previous content.
             bool hasUndoSnapshot = restored.Snapshots.Count == 1;
             return hasUndoSnapshot ? ToSnapshot(_pool, restored, restored.Snapshots[0]) : null;
         }
@@ -347,6 +349,7 @@ public sealed class VolumeSnapshots
         VolumeSnapshotCreate create = new() { Name = name ?? "" };
         OpenHandle handle = await CreateTemporaryAsync(volumes, create, cancellationToken).NoContext();
 
+        // The commit makes the snapshot permanent, and closes the handle. Closing it without one removes the snapshot.
         VolumeCommand commit = handle.CreateCommand();
         commit.SnapshotCommit = new VolumeSnapshotCommit { Name = name ?? "" };
         VolumeReply reply;
@@ -360,6 +363,18 @@ public sealed class VolumeSnapshots
             throw;
         }
 
+        return ToCommittedSnapshots(volumes, commit, reply);
+    }
+
+    /// <summary>Returns the new snapshot of each volume from the reply to a commit.</summary>
+    /// <param name="volumes">The volumes of the group, with their pools.</param>
+    private static IReadOnlyList<VolumeSnapshot> ToCommittedSnapshots(
+        IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
+        VolumeCommand commit,
+        VolumeReply reply
+    )
+    {
+        // The reply describes the state after the commit, so a volume or its snapshot may be missing from it.
         bool hasAllVolumes = reply.Volumes.Count == commit.Volumes.Count;
         bool hasAllSnapshots = reply.Volumes.All(static v => v.Snapshots.Count == 1);
         if (!hasAllVolumes || !hasAllSnapshots)
@@ -389,31 +404,25 @@ public sealed class VolumeSnapshots
     )
     {
         CatalogClient catalog = volumes[0].Pool.Catalog;
-        volumes = [.. volumes.DistinctBy(static v => v.Pool.GetTarget(v.Volume))];
-        VolumeCommand describe = new()
-        {
-            Volumes = { volumes.Select(static v => v.Pool.GetTarget(v.Volume)) },
-            Describe = new(),
-        };
-        VolumeReply found = await catalog.SendAsync(describe, cancellationToken).NoContext();
+        (VolumeTarget[] targets, PoolContext[] namespaces) = await ResolveAsync(catalog, volumes, cancellationToken)
+            .NoContext();
 
-        VolumeTarget[] targets =
-        [
-            .. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id }),
-        ];
-        PoolContext[] contexts =
-        [
-            .. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id)),
-        ];
-
+        // The coordinator calls the two functions below, and repeats the attempt until a snapshot is consistent. The
+        // handle is that of the latest attempt.
         OpenHandle? handle = null;
         try
         {
             await catalog
-                .Client.CoordinateSnapshotAsync(contexts, CreateSnapshotAsync, DiscardSnapshotAsync, cancellationToken)
+                .Client.CoordinateSnapshotAsync(
+                    namespaces,
+                    CreateSnapshotAsync,
+                    DiscardSnapshotAsync,
+                    cancellationToken
+                )
                 .NoContext();
 
-            IEnumerable<PoolContext> onePerPool = contexts.DistinctBy(static c => c.PoolId);
+            // No later write may be included in the snapshot, so the primaries of each pool must know about it first.
+            IEnumerable<PoolContext> onePerPool = namespaces.DistinctBy(static c => c.PoolId);
             IEnumerable<Task> waits = onePerPool.Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken));
             await Task.WhenAll(waits).NoContext();
             return handle!;
@@ -428,7 +437,6 @@ public sealed class VolumeSnapshots
             throw;
         }
 
-        // This function runs again if a snapshot turns out not to be consistent and is discarded.
         async Task<long> CreateSnapshotAsync(CancellationToken token)
         {
             VolumeCommand command = new() { Volumes = { targets }, SnapshotCreate = create };
@@ -436,7 +444,37 @@ public sealed class VolumeSnapshots
             return (long)handle.Snapshot;
         }
 
+        // Closing the handle of a temporary snapshot removes the snapshot.
         Task DiscardSnapshotAsync(long snapshot, CancellationToken token) => handle!.CloseAsync();
+    }
+
+    /// <summary>
+    /// Looks up the ID of each distinct volume, and the namespace that holds its objects.
+    /// </summary>
+    private static async Task<(VolumeTarget[] Targets, PoolContext[] Namespaces)> ResolveAsync(
+        CatalogClient catalog,
+        IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
+        CancellationToken cancellationToken
+    )
+    {
+        volumes = [.. volumes.DistinctBy(static v => v.Pool.GetTarget(v.Volume))];
+        VolumeCommand describe = new()
+        {
+            Volumes = { volumes.Select(static v => v.Pool.GetTarget(v.Volume)) },
+            Describe = new(),
+        };
+        VolumeReply found = await catalog.SendAsync(describe, cancellationToken).NoContext();
+
+        // The reply describes the volumes in the order of the request.
+        VolumeTarget[] targets =
+        [
+            .. found.Volumes.Select(static v => new VolumeTarget { Pool = v.Pool, Id = v.Record.Id }),
+        ];
+        PoolContext[] namespaces =
+        [
+            .. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id)),
+        ];
+        return (targets, namespaces);
     }
 
     /// <summary>
@@ -454,6 +492,7 @@ public sealed class VolumeSnapshots
         {
             try
             {
+                // A query for no objects is a barrier that involves every PG.
                 await objects.FindObjectsAsync([], timeout.Token).NoContext();
                 return;
             }

@@ -37,7 +37,9 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <summary>Identifies the key without revealing it.</summary>
     public string KeyCheck { get; } = CreateKeyCheck(key);
 
-    /// <summary>Returns the stored form of an object.</summary>
+    /// <summary>
+    /// Returns the stored form of an object: a salt if it is encrypted, the compressed frame, and a tag.
+    /// </summary>
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content)
     {
         using Compressor zstd = new(level: 3);
@@ -71,6 +73,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
             return null;
         }
 
+        // The tag at the end authenticates the compressed frame if there is a key, and is its checksum otherwise.
         Span<byte> frame = stored.AsSpan(_frameOffset..^TagBytes);
         Span<byte> tag = stored.AsSpan(^TagBytes);
         try

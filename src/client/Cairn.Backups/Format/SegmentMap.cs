@@ -102,7 +102,8 @@ internal sealed class SegmentMap
     /// <returns>The blocks that must be stored unless they are zero, in ascending order.</returns>
     public int[] Apply(IReadOnlyList<VolumeExtent> changes)
     {
-        List<int> stored = [];
+        // Every changed block loses its old place. Only those that have data now must be stored.
+        List<int> blocksToStore = [];
         int changedBlocks = 0;
         foreach (VolumeExtent change in changes)
         {
@@ -113,19 +114,19 @@ internal sealed class SegmentMap
 
             if (change.IsData)
             {
-                stored.AddRange(Enumerable.Range(first, count));
+                blocksToStore.AddRange(Enumerable.Range(first, count));
             }
         }
 
-        // With this budget, random overwrites settle at about 1.6 times the live data.
-        AddBlocksToMove(stored, budget: changedBlocks * 2 / 3);
-
-        foreach (int block in stored)
+        // Some unchanged blocks are stored again too, so that their mostly unused packs can be deleted. With this
+        // budget, random overwrites settle at about 1.6 times the live data.
+        AddBlocksToMove(blocksToStore, budget: changedBlocks * 2 / 3);
+        foreach (int block in blocksToStore)
         {
             _places[block] = Zero;
         }
 
-        return [.. stored.Order()];
+        return [.. blocksToStore.Order()];
     }
 
     /// <summary>Records a new pack.</summary>
@@ -144,10 +145,13 @@ internal sealed class SegmentMap
     public SegmentIndex ToIndex()
     {
         SegmentIndex index = new();
+
+        // The index lists only the packs that are still in use, so each gets a new position when it is first met.
         Dictionary<int, int> newPositions = [];
         int block = FindStored(0);
         while (block < Blocks)
         {
+            // Each run of blocks that follow each other in one pack becomes an extent.
             (int pack, int packBlock) = Math.DivRem(_places[block], PackBlocks);
             if (!newPositions.TryGetValue(pack, out int position))
             {
@@ -199,7 +203,7 @@ internal sealed class SegmentMap
     /// <param name="budget">The number of blocks to move. More are moved if <see cref="MaxPacks"/> requires it.</param>
     private void AddBlocksToMove(List<int> stored, int budget)
     {
-        // While the index could get too many packs, the pack with the fewest live blocks is moved entirely.
+        // While the index could get too many packs, the last pack, which has the fewest live blocks, is moved entirely.
         List<LivePack> packs = ListLivePacks();
         while (packs.Count + CountNewPacks(stored.Count + budget) > MaxPacks)
         {

@@ -26,6 +26,7 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
             Manifest.Types.Segment encoded = new() { Number = segment.Number, Owner = indexOwner };
             foreach (PackId pack in segment.Packs)
             {
+                // A pack is stored as one number, which combines the position of its owner with its own number.
                 uint packOwner = GetOrAddOwner(pack.Owner);
                 encoded.Packs.Add((packOwner * SegmentMap.PacksPerBackup) + (uint)pack.Number);
             }
@@ -35,6 +36,7 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
 
         return manifest;
 
+        // The manifest lists the name of each owner once, and refers to it by its position in that list.
         uint GetOrAddOwner(string owner)
         {
             if (!ownerPositions.TryGetValue(owner, out uint position))

@@ -29,6 +29,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         // Nothing stays open.
     }
 
+    /// <summary>Reads an object's file, unless it is empty, too large, or a symbolic link.</summary>
     /// <returns>Null if the file does not exist, or no bytes if it cannot be a valid object.</returns>
     private static byte[]? Read(string file)
     {
@@ -112,6 +113,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         }
     }
 
+    /// <summary>Stores an object atomically and durably, by renaming a temporary file that has been synced.</summary>
     /// <param name="path">The path of the object in the target.</param>
     /// <param name="file">The full path of its file.</param>
     private void Write(string path, string file, ArraySegment<byte> content)
@@ -211,6 +213,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             }
         }
 
+        // The second check catches a file system that was unmounted during the work.
         T RunWhileMounted()
         {
             RequireMounted();

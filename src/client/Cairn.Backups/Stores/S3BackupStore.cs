@@ -39,6 +39,7 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
     /// <summary>What precedes the path of an object in its key. It is empty or ends with a slash.</summary>
     private readonly string _prefix;
 
+    /// <summary>Validates a location of the form https://HOST/BUCKET[/PREFIX], and creates a client for it.</summary>
     public S3BackupStore(BackupLocation location, TimeProvider time)
     {
         Uri url = ParseUrl(location.Url);
@@ -90,6 +91,9 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
     public Task DeleteAsync(string path, CancellationToken token) =>
         RunAsync("delete", path, token, limit => _client.DeleteObjectAsync(_bucket, _prefix + path, limit));
 
+    /// <summary>
+    /// Lists the objects and subdirectories in a directory, page by page, and returns their names in order.
+    /// </summary>
     public async Task<List<string>> ListAsync(string path, CancellationToken token)
     {
         List<string> names = [];
@@ -110,7 +114,8 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
                 return [.. names.Distinct().Order(StringComparer.Ordinal)];
             }
 
-            // Garbage collection must not take a part of a listing for the whole.
+            // A listing that cannot be continued is an error, because garbage collection would take the part for the
+            // whole.
             string? next = page.NextContinuationToken;
             if (string.IsNullOrEmpty(next) || next == request.ContinuationToken)
             {

@@ -91,33 +91,16 @@ internal sealed class CatalogClient
         CancellationToken cancellationToken
     )
     {
-        lock (_lock)
-        {
-            _lastNumber++;
-            command.Handle = _lastNumber;
-            _handles.Add(command.Handle, null);
-        }
-
+        command.Handle = ReserveHandleNumber();
         try
         {
             long sentAt = Time.GetTimestamp();
             VolumeReply reply = await SendWithRetryAsync(command, cancellationToken).NoContext();
             OpenHandle handle = new(this, command, reply, sentAt);
 
-            bool wasSendingHeartbeats;
-            lock (_lock)
-            {
-                _handles[command.Handle] = handle;
-                wasSendingHeartbeats = _isSendingHeartbeats;
-                _isSendingHeartbeats = true;
-            }
-
-            // The heartbeats must start before the wait for leases, or the handle of a job would expire during it.
-            if (!wasSendingHeartbeats)
-            {
-                _ = SendHeartbeatsAsync();
-            }
-
+            // The command may have evicted other handles, whose leases must expire first. The heartbeats start before
+            // that wait, or the handle of a job would expire during it.
+            StartHeartbeats(handle);
             await WaitForLeasesAsync(reply, cancellationToken).NoContext();
             return (handle, reply);
         }
@@ -154,35 +137,30 @@ internal sealed class CatalogClient
     }
 
     /// <summary>Checks handles with the monitors, and applies the result to them.</summary>
-    /// <param name="confirm">See <see cref="VolumeHeartbeat.Confirm"/>.</param>
+    /// <param name="confirm">
+    /// Whether the reply must reflect every completed command. This is false for the periodic heartbeat.
+    /// </param>
     /// <returns>False if the monitors could not check all of them.</returns>
     public async Task<bool> CheckAsync(IReadOnlyList<OpenHandle> handles, bool confirm)
     {
         long sentAt = Time.GetTimestamp();
-        VolumeHeartbeat heartbeat = new() { Confirm = confirm };
-        heartbeat.Handles.AddRange(handles.Select(static h => h.CreateReport()));
-        LimitWaitReasons(heartbeat);
-        if (!confirm)
-        {
-            AddLoads(heartbeat, handles);
-        }
-
-        VolumeCommand command = new() { Heartbeat = heartbeat };
+        VolumeCommand command = new() { Heartbeat = CreateHeartbeat(handles, confirm) };
         VolumeReply reply = await SendAsync(command, CancellationToken.None).NoContext();
 
         ILookup<ulong, HandleStatus> statuses = reply.Handles.ToLookup(static s => s.Number);
-        bool isComplete = true;
+        bool areAllChecked = true;
         await Concurrency.ForEachAsync(handles, Volume.ObjectConcurrency, ApplyStatusAsync).NoContext();
         await CloseStrayHandlesAsync(reply).NoContext();
-        return isComplete;
+        return areAllChecked;
 
         async Task ApplyStatusAsync(OpenHandle handle)
         {
+            // The reply has no status for a handle that is valid and unchanged.
             HandleStatus? status = statuses[handle.Number].FirstOrDefault();
             bool isChecked = await handle.ApplyAsync(status, reply.VerifiedEpoch, sentAt).NoContext();
             if (!isChecked)
             {
-                isComplete = false;
+                areAllChecked = false;
             }
         }
     }
@@ -202,6 +180,20 @@ internal sealed class CatalogClient
         }
 
         return CheckAsync(handles, confirm: true);
+    }
+
+    /// <summary>Creates a heartbeat for some handles. Only a periodic one takes their load reports with it.</summary>
+    private static VolumeHeartbeat CreateHeartbeat(IReadOnlyList<OpenHandle> handles, bool confirm)
+    {
+        VolumeHeartbeat heartbeat = new() { Confirm = confirm };
+        heartbeat.Handles.AddRange(handles.Select(static h => h.CreateReport()));
+        LimitWaitReasons(heartbeat);
+        if (!confirm)
+        {
+            AddLoads(heartbeat, handles);
+        }
+
+        return heartbeat;
     }
 
     private static void LimitWaitReasons(VolumeHeartbeat heartbeat)
@@ -244,6 +236,36 @@ internal sealed class CatalogClient
             _ => TimeSpan.Zero,
         };
 
+    /// <summary>
+    /// Returns a new handle number. It counts as open from now on, so it is not closed as a stray one.
+    /// </summary>
+    private ulong ReserveHandleNumber()
+    {
+        lock (_lock)
+        {
+            _lastNumber++;
+            _handles.Add(_lastNumber, null);
+            return _lastNumber;
+        }
+    }
+
+    /// <summary>Includes a handle in the heartbeats, and starts their loop unless it is already running.</summary>
+    private void StartHeartbeats(OpenHandle handle)
+    {
+        bool wasSendingHeartbeats;
+        lock (_lock)
+        {
+            _handles[handle.Number] = handle;
+            wasSendingHeartbeats = _isSendingHeartbeats;
+            _isSendingHeartbeats = true;
+        }
+
+        if (!wasSendingHeartbeats)
+        {
+            _ = SendHeartbeatsAsync();
+        }
+    }
+
     /// <summary>Closes the handles that the monitors still have on record, but that this client has closed.</summary>
     private async Task CloseStrayHandlesAsync(VolumeReply heartbeatReply)
     {
@@ -262,6 +284,9 @@ internal sealed class CatalogClient
         }
     }
 
+    /// <summary>
+    /// Sends a command in this client's name, and repeats it for as long as the reason for its refusal allows.
+    /// </summary>
     private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
         command.Client = new VolumeClientInfo
@@ -321,6 +346,7 @@ internal sealed class CatalogClient
                 handles = [.. OpenedHandles.Where(static h => h.Error is null)];
                 if (handles.Length == 0)
                 {
+                    // The next handle that is opened starts a new loop.
                     _isSendingHeartbeats = false;
                     return;
                 }

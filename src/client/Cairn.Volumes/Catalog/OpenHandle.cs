@@ -27,6 +27,7 @@ internal sealed class OpenHandle
     private Action? _onChanged;
     private Func<string?>? _getWaitReason;
 
+    /// <summary>Creates the handle that a command has opened, from the monitors' reply.</summary>
     /// <param name="sentAt">The timestamp from before the command was sent.</param>
     public OpenHandle(CatalogClient catalog, VolumeCommand command, VolumeReply reply, long sentAt)
     {
@@ -51,7 +52,8 @@ internal sealed class OpenHandle
             _targets = [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }];
         }
 
-        // A command that opens a handle without an Open action creates a snapshot, or else belongs to a job.
+        // The Open action is kept to register the handle again if the monitors drop it. A command without one creates a
+        // snapshot, or else belongs to a job.
         _open = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
         _open.OpenedVersion = reply.OpenedVersion;
         _open.Resuming = false;
@@ -278,6 +280,8 @@ internal sealed class OpenHandle
 
             long sentAt = _catalog.Time.GetTimestamp();
             VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
+
+            // The handle of a group snapshot has several volumes, and no single record to confirm.
             if (reply.Volumes.Count == 1)
             {
                 Confirm(reply.Volumes[0].Record, reply.VerifiedEpoch, sentAt);

@@ -43,7 +43,8 @@ internal sealed class VolumeMetadataTracker
         _info = VolumeInfo.From(pool, record, snapshot, description?.Name ?? "");
 
         PoolContext liveObjects = ObjectNames.GetContext(pool, record.Id);
-        _objects = snapshot == 0 ? liveObjects : liveObjects.AtSnapshot((long)snapshot);
+        bool isLiveVolume = snapshot == 0;
+        _objects = isLiveVolume ? liveObjects : liveObjects.AtSnapshot((long)snapshot);
 
         ParentLayer? parent = mode.HasFlag(VolumeMode.WithoutParent) ? null : OpenParent(snapshot);
         Views = new ReadViewTracker(new ReadView(_objects, parent), handle, retryPolicy);
@@ -100,9 +101,11 @@ internal sealed class VolumeMetadataTracker
         Views.Current = new ReadView(objects, parent);
     }
 
+    /// <summary>Opens the snapshot from which a cloned volume inherits data.</summary>
     /// <returns>The parent, or null if the volume inherits no data at this snapshot.</returns>
     private ParentLayer? OpenParent(ulong snapshot)
     {
+        // The overlap is the number of bytes at the start of the volume in which the parent's data is visible.
         long overlap = (long)SizeHistory.GetAtSnapshot(_record, snapshot).ParentSize;
         if (overlap == 0)
         {
@@ -118,6 +121,7 @@ internal sealed class VolumeMetadataTracker
             );
         }
 
+        // The first ancestor is the parent, and the others are its own ancestors.
         PoolContext parentPool = _catalog.Client.OpenPool(link.Pool);
         VolumeRecord[] parentAncestors = [.. _ancestors.Skip(1)];
         Volume parent = new(_catalog, parentPool, _ancestors[0], link.Snapshot, parentAncestors, _retryPolicy);

@@ -53,7 +53,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <param name="cancellationToken">
     /// Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.
     /// </param>
-    /// <returns>True if the object was copied up.</returns>
+    /// <returns>True if this call copied up the object.</returns>
     public async ValueTask<bool> CopyUpAsync(
         long number,
         bool isHint = false,
@@ -61,7 +61,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     )
     {
         bool didCopy = false;
-        await exclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
+        await exclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
         while (!IsCopiedUp(number))
         {
             bool isInherited = await IsInheritedAsync(number).NoContext();
@@ -70,11 +70,13 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
                 break;
             }
 
+            // Only one call at a time copies up an object: the one that succeeds in registering its task.
             TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
             Task pending = _pendingCopyUps.GetOrAdd(number, completion.Task);
-            if (pending != completion.Task)
+            bool isAnotherCallCopying = pending != completion.Task;
+            if (isAnotherCallCopying)
             {
-                // Another call is copying up the object. If that copy-up fails, this call has to retry it.
+                // If that copy-up fails, the next iteration retries it.
                 await pending.NoContext();
                 continue;
             }
@@ -135,7 +137,8 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
                 yield return own;
             }
 
-            await exclusiveLock.EnsureAcquiredAsync(inherited, inherited).NoContext();
+            // The caller will change the object, which requires its part of the object map to be loaded.
+            await exclusiveLock.EnsureAcquiredAsync(first: inherited, last: inherited).NoContext();
             yield return inherited;
             next = inherited + 1;
         }
@@ -167,6 +170,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         bool coversObject = from <= objectStart && to >= objectEnd;
         if (coversObject)
         {
+            // An empty object masks all of the parent's data in its range, so nothing needs to be copied.
             exclusiveLock.MarkObjectExists(number);
             ObjectOperation writeEmpty = new ObjectOperation().WriteFull(ReadOnlyMemory<byte>.Empty);
             await volume.ModifyObjectAsync(number, writeEmpty, isHint).NoContext();
@@ -174,6 +178,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         }
         else
         {
+            // The rest of the object must keep the parent's data, so that is copied up first.
             await CopyUpAsync(number, isHint).NoContext();
             long zeroStart = Math.Max(from, objectStart);
             long zeroEnd = Math.Min(to, objectEnd);
@@ -212,13 +217,16 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         _owned.Add(number);
     }
 
+    /// <summary>Creates an object of the clone with the parent's data. No other copy-up of it may be running.</summary>
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
+        // The object map can report an object that does not exist, so the OSD is asked to confirm it.
         if (exclusiveLock.Objects.MayExist(number))
         {
             long? size = await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext();
-            if (size is not null)
+            bool exists = size is not null;
+            if (exists)
             {
                 MarkCopiedUp(number);
                 return false;
@@ -228,9 +236,9 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         await _copyUpSlots.WaitAsync().NoContext();
         try
         {
-            // The buffer is returned to its pool only after it has been sent. After an error, it may still be in use.
+            long objectStart = number << _shift;
             ObjectChunk chunk = await parent
-                .ReadAsync(number << _shift, volume.Info.ObjectSize, cancellationToken)
+                .ReadAsync(objectStart, volume.Info.ObjectSize, cancellationToken)
                 .NoContext();
             try
             {
@@ -238,9 +246,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             }
             catch (ObjectExistsException)
             {
-                // An earlier attempt or a full-object write was in flight, so this copy-up must have no effect.
+                // An earlier attempt or a full-object write has created the object, and must not be overwritten.
             }
 
+            // The buffer is not disposed in a finally block, because after an error a request may still be using it.
             chunk.Dispose();
         }
         finally
@@ -265,6 +274,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
                 break;
             }
 
+            // Each write starts at a block boundary, and extends to the next long run of zeros.
             int firstData = position + leadingZeros;
             int start = firstData - (firstData % Volume.SectorBytes);
             int end = FindExtentEnd(data.Span, start);

@@ -27,13 +27,16 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         );
         try
         {
-            TimeSpan delay = MinPause;
-            bool isFlat = false;
-            while (!isFlat)
+            await Task.Delay(MinPause, time, stopping.Token).NoContext();
+            while (true)
             {
-                await Task.Delay(delay, time, stopping.Token).NoContext();
-                isFlat = await TryFlattenAsync(stopping.Token).NoContext();
-                delay = RetryDelay;
+                bool isFlat = await TryFlattenAsync(stopping.Token).NoContext();
+                if (isFlat)
+                {
+                    return;
+                }
+
+                await Task.Delay(RetryDelay, time, stopping.Token).NoContext();
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
@@ -61,11 +64,12 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
                     continue;
                 }
 
+                // The pause grows with the time of the copy, which leaves a busy cluster to other clients.
                 TimeSpan pause = time.GetElapsedTime(copyStarted) * PauseFactor;
                 await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
 
                 // If the query for the parent's objects timed out, this pass would create an empty object for every
-                // hole. It ends instead, and the next pass repeats the query.
+                // hole. It ends after a while instead, and the next pass repeats the query.
                 if (clone.Parent.IsInexact(number) && time.GetElapsedTime(passStarted) > RetryDelay)
                 {
                     return false;

@@ -25,7 +25,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     private readonly int _shift = int.Log2(parent.Info.ObjectSize);
 
     /// <summary>The numbers of all objects that the parent may have or inherit, once they have been listed.</summary>
-    private long[]? _listed;
+    private long[]? _allObjects;
 
     public Volume Volume => parent;
 
@@ -85,6 +85,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// <summary>Returns the parent's extents for a range within a single object, in order and without gaps.</summary>
     public async Task<IReadOnlyList<VolumeExtent>> GetExtentsAsync(long offset, long length)
     {
+        // The parent's data is visible only up to its size in the clone. Anything beyond that is a hole.
         List<VolumeExtent> extents = [];
         long inheritedLength = Math.Clamp(Size - offset, 0, length);
         if (inheritedLength > 0)
@@ -119,17 +120,19 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         to = Math.Min(to, Objects);
 
-        // For many objects, repeating a query costs far less than masking or copying each object that may not exist.
+        // A query that timed out has reported objects that may not exist. For a large range, repeating it costs far
+        // less than masking or copying each of them.
         if (to - from > Volume.ObjectConcurrency)
         {
             await RetryInexactChunksAsync(from, to).NoContext();
         }
 
+        // A very large range has too many objects to ask for by name, so the parent's objects are listed, only once.
         IEnumerable<long> candidates;
         if (to - from > ObjectBitmap.MaxProbedObjects)
         {
-            _listed ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext();
-            candidates = _listed.Where(number => number >= from && number < to);
+            _allObjects ??= await parent.Extents.ListObjectsAsync(cancellationToken).NoContext();
+            candidates = _allObjects.Where(number => number >= from && number < to);
         }
         else
         {
@@ -199,6 +202,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
         (BitArray found, bool timedOut) = await parent.Views.QueryAsync(FindOwnObjectsAsync).NoContext();
 
+        // If the parent is a clone itself, it also has the objects that it inherits.
         ParentLayer? ancestor = parent.View.Parent;
         if (ancestor is not null)
         {
@@ -210,6 +214,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
 
         _objects.ReplaceChunk(chunk, found);
 
+        // After a timeout, the result may include objects that do not exist. The chunk is noted for another query.
         bool isAncestorInexact = ancestor is not null && ancestor._inexactChunks.ContainsKey(chunk);
         if (timedOut || isAncestorInexact)
         {

@@ -7,20 +7,24 @@ namespace Cairn.Volumes.Extents;
 internal static class BlockExtents
 {
     /// <summary>Lists the extents of a range, merged. A block counts as data unless it is a hole throughout.</summary>
-    /// <param name="list">
+    /// <param name="volumeSize">The size of the volume, at which the range is cut off.</param>
+    /// <param name="listByteExtents">
     /// Lists the extents between a start and an end, in order. There may be gaps between them.
     /// </param>
     public static async IAsyncEnumerable<VolumeExtent> ListAsync(
         long offset,
         long length,
-        long size,
-        Func<long, long, IAsyncEnumerable<VolumeExtent>> list
+        long volumeSize,
+        Func<long, long, IAsyncEnumerable<VolumeExtent>> listByteExtents
     )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
         ArgumentOutOfRangeException.ThrowIfNegative(length);
-        long end = offset + Math.Min(length, size - offset);
-        IAsyncEnumerable<VolumeExtent> byteExtents = list(RoundDown(offset), Math.Min(RoundUp(end), size));
+        long end = offset + Math.Min(length, volumeSize - offset);
+
+        // The status of a block depends on all of its bytes, so the query is widened to whole blocks.
+        long queryEnd = Math.Min(RoundUp(end), volumeSize);
+        IAsyncEnumerable<VolumeExtent> byteExtents = listByteExtents(RoundDown(offset), queryEnd);
 
         // The latest extent is held back, because the next part may continue it.
         VolumeExtent pending = new(offset, 0, IsData: false);
@@ -28,7 +32,7 @@ internal static class BlockExtents
         {
             foreach (Part part in AlignToBlocks(extent))
             {
-                // A block that an earlier part has covered keeps its status.
+                // The part is clipped to the range. A block that an earlier part has covered keeps its status.
                 long pendingEnd = pending.Offset + pending.Length;
                 long from = Math.Max(part.Start, pendingEnd);
                 long to = Math.Min(part.End, end);
@@ -37,7 +41,8 @@ internal static class BlockExtents
                     continue;
                 }
 
-                if (from == pendingEnd && part.IsData == pending.IsData)
+                bool continuesPending = from == pendingEnd && part.IsData == pending.IsData;
+                if (continuesPending)
                 {
                     pending = pending with { Length = to - pending.Offset };
                     continue;

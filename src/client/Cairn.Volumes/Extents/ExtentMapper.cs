@@ -29,19 +29,22 @@ internal sealed class ExtentMapper(Volume volume)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        // A large range has too many objects to probe, so they are listed, and the gaps between them are skipped.
-        long[]? listed = null;
+        // A large range has too many objects to ask for by name, so the existing ones are listed first.
+        long[]? listedObjects = null;
         long objectsInRange = (end - offset) >> _shift;
         if (objectsInRange > ObjectBitmap.MaxProbedObjects)
         {
-            listed = await ListObjectsAsync(cancellationToken).NoContext();
+            listedObjects = await ListObjectsAsync(cancellationToken).NoContext();
         }
 
+        // This is the result of the latest query for existing objects, which can serve several batches.
         FoundObjects found = new(Parent: null, First: 0, new BitArray(0));
         while (offset < end)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            long holeEnd = listed is null ? offset : SkipUnlistedObjects(listed, offset, end);
+
+            // With a listing, everything up to the next listed object is a hole, and needs no query.
+            long holeEnd = listedObjects is null ? offset : SkipUnlistedObjects(listedObjects, offset, end);
             if (holeEnd > offset)
             {
                 yield return new VolumeExtent(offset, holeEnd - offset, IsData: false);
@@ -49,7 +52,8 @@ internal sealed class ExtentMapper(Volume volume)
                 continue;
             }
 
-            long batchEnd = Math.Min(end, ((offset >> _shift) + MapBatchSize) << _shift);
+            long firstInBatch = offset >> _shift;
+            long batchEnd = Math.Min(end, (firstInBatch + MapBatchSize) << _shift);
             IEnumerable<VolumeExtent> batch = await volume
                 .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd))
                 .NoContext();
@@ -61,13 +65,14 @@ internal sealed class ExtentMapper(Volume volume)
             offset = batchEnd;
         }
 
-        // One query for existing objects can serve several batches.
         async Task<IEnumerable<VolumeExtent>> MapBatchAsync(ReadView view, long from, long to)
         {
             long lastInBatch = (to - 1) >> _shift;
-            if (lastInBatch >= found.End || found.Parent != view.Parent)
+            bool isFoundUsable = lastInBatch < found.End && found.Parent == view.Parent;
+            if (!isFoundUsable)
             {
-                int maxCount = listed is null ? FindBatchSize : MapBatchSize;
+                // With a listing, the objects after this batch may be skipped, so the query does not look ahead.
+                int maxCount = listedObjects is null ? FindBatchSize : MapBatchSize;
                 found = await FindObjectsAsync(view, from, end, maxCount).NoContext();
             }
 
@@ -179,6 +184,7 @@ internal sealed class ExtentMapper(Volume volume)
             return await GetParentExtentsAsync(view, start, end).NoContext(); // The object was removed concurrently.
         }
 
+        // The allocated ranges are relative to the object. They are data, and the gaps around them are holes.
         List<VolumeExtent> extents = [];
         long objectStart = start - offsetInObject;
         long position = start;

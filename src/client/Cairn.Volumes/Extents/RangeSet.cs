@@ -45,6 +45,7 @@ internal sealed class RangeSet
             long end = Math.Min(range.End, otherRange.End);
             common.Add(new VolumeRange(start, end));
 
+            // A range that ends here cannot overlap any later range of the other set.
             if (range.End == end)
             {
                 index++;
@@ -62,11 +63,12 @@ internal sealed class RangeSet
     /// <summary>Returns the bytes that are in this set but not in the other.</summary>
     public RangeSet Except(RangeSet other)
     {
-        // Some of the remaining ranges are empty. The constructor drops them.
+        // Both sets are sorted, so one pass over each suffices. The constructor drops the ranges that end up empty.
         List<VolumeRange> remaining = [];
         int otherIndex = 0;
         foreach (VolumeRange range in Ranges)
         {
+            // What remains of a range is the gap before each excluded range, and the rest after the last one.
             long position = range.Start;
             while (otherIndex < other.Ranges.Count && other.Ranges[otherIndex].Start < range.End)
             {

@@ -66,7 +66,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
         async Task RestoreObjectAsync(long number)
         {
-            await volume.ExclusiveLock.EnsureAcquiredAsync(number, number).NoContext();
+            await volume.ExclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
             volume.ExclusiveLock.MarkObjectExists(number);
             try
             {
@@ -74,6 +74,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             }
             catch (CairnException e) when (e.Status == CairnStatus.TooLarge)
             {
+                // The object has too many scattered changes for the OSD to restore it in one operation.
                 await CopyFromSnapshotAsync(number, snapshot, cancellationToken).NoContext();
             }
 
@@ -190,6 +191,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     {
         string name = ObjectNames.Get(number);
         ObjectInfo info = await QuerySnapshotAsync(objects => objects.StatAsync(name, cancellationToken)).NoContext();
+
+        // The object first becomes a hole of its former size, so only the ranges that had data need to be copied.
         ObjectOperation clear = new ObjectOperation().Truncate(0).Truncate(info.Size);
         await volume.ModifyObjectAsync(number, clear).NoContext();
 
@@ -250,35 +253,62 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         await volume.RefreshAsync().NoContext();
         Volume earlier = volume.AtSnapshot(since);
 
-        // During a shrink, objects still have data beyond the end. A restore can make that data visible without
-        // changing them.
-        if (earlier.Info.DataEnd > earlier.Size && volume.Size > earlier.Size)
+        await AddObjectsBeyondEarlierEndAsync(numbers, earlier, cancellationToken).NoContext();
+        await AddObjectsWithChangedInheritanceAsync(numbers, earlier, cancellationToken).NoContext();
+
+        // Only the result for a snapshot can be cached, because the live volume keeps changing.
+        ChangedObjects result = new(earlier, [.. numbers]);
+        bool isSnapshot = volume.Info.SnapshotId > 0;
+        _cached = isSnapshot ? result : null;
+        return result;
+    }
+
+    /// <summary>
+    /// Adds the objects beyond the end of a snapshot that was taken during a shrink. They still had data then, which a
+    /// restore can make visible without changing them.
+    /// </summary>
+    private async Task AddObjectsBeyondEarlierEndAsync(
+        SortedSet<long> numbers,
+        Volume earlier,
+        CancellationToken cancellationToken
+    )
+    {
+        bool wasShrinking = earlier.Info.DataEnd > earlier.Size;
+        if (wasShrinking && volume.Size > earlier.Size)
         {
             long[] all = await ListOwnChangedObjectsAsync(since: null, cancellationToken).NoContext();
             long firstBeyondEnd = earlier.Size >> _shift;
             numbers.UnionWith(all.Where(number => number >= firstBeyondEnd));
         }
+    }
 
-        // A clone may have an object at neither time, but inherit it at only one, because it was flattened, shrunk or
-        // restored in between.
+    /// <summary>
+    /// Adds the objects that a clone inherits from its parent either now or at a snapshot, but not at both times,
+    /// because it was flattened, shrunk or restored in between.
+    /// </summary>
+    private async Task AddObjectsWithChangedInheritanceAsync(
+        SortedSet<long> numbers,
+        Volume earlier,
+        CancellationToken cancellationToken
+    )
+    {
+        // The overlap is the number of bytes at the start of the volume in which the parent's data is visible.
         ParentLayer? earlierParent = earlier.View.Parent;
         ParentLayer? currentParent = volume.View.Parent;
         long earlierOverlap = earlierParent?.Size ?? 0;
         long currentOverlap = currentParent?.Size ?? 0;
-        if (earlierOverlap != currentOverlap)
+        if (earlierOverlap == currentOverlap)
         {
-            ParentLayer larger = earlierOverlap > currentOverlap ? earlierParent! : currentParent!;
-            long first = Math.Min(earlierOverlap, currentOverlap) >> _shift;
-            await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
-            {
-                numbers.Add(number);
-            }
+            return;
         }
 
-        ChangedObjects result = new(earlier, [.. numbers]);
-        bool isSnapshot = volume.Info.SnapshotId > 0;
-        _cached = isSnapshot ? result : null;
-        return result;
+        // The objects in question are those between the ends of the two overlaps.
+        ParentLayer larger = earlierOverlap > currentOverlap ? earlierParent! : currentParent!;
+        long first = Math.Min(earlierOverlap, currentOverlap) >> _shift;
+        await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
+        {
+            numbers.Add(number);
+        }
     }
 
     /// <summary>
@@ -289,14 +319,15 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         RangeSet data = await volume.Extents.GetDataRangesAsync(number).NoContext();
         RangeSet earlierData = await earlier.Extents.GetDataRangesAsync(number).NoContext();
 
-        bool isInherited = await IsInheritedAsync(earlier, number).NoContext();
-        if (!isInherited)
+        bool isEverInherited = await IsInheritedAsync(earlier, number).NoContext();
+        if (!isEverInherited)
         {
-            isInherited = await IsInheritedAsync(volume, number).NoContext();
+            isEverInherited = await IsInheritedAsync(volume, number).NoContext();
         }
 
-        // To an OSD, a copy-up has changed the entire object. Only the data shows what the volume's user changed.
-        bool mustCompareData = isInherited && !earlierData.IsEmpty && !data.IsEmpty;
+        // To an OSD, the copy-up of an inherited object has changed all of it. Only a comparison of the data shows what
+        // the volume's user changed.
+        bool mustCompareData = isEverInherited && !earlierData.IsEmpty && !data.IsEmpty;
         RangeSet changed = mustCompareData
             ? await CompareAsync(number, earlier).NoContext()
             : await GetChangedRangesAsync(number, earlier.Info.SnapshotId).NoContext();
@@ -305,6 +336,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         VolumeRange growth = new(earlier.Size, volume.Size);
         changed = new RangeSet([.. changed.Ranges, growth]);
 
+        // A changed range was written if it has data now, and zeroed if it had data only at the snapshot.
         RangeSet written = changed.Intersect(data);
         RangeSet zeroed = changed.Except(data).Intersect(earlierData);
         IEnumerable<VolumeExtent> extents = ToExtents(written, isData: true).Concat(ToExtents(zeroed, isData: false));

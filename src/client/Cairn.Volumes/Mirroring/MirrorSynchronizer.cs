@@ -23,21 +23,21 @@ internal sealed class MirrorSynchronizer(
     CancellationToken token
 )
 {
+    /// <summary>
+    /// Sends a new snapshot from the copy that has the right to write to the other copy, and removes old snapshots.
+    /// </summary>
     public async Task<MirrorResult> RunAsync(VolumePool pool, VolumeReference volume)
     {
-        (MirrorCopy local, MirrorCopy? remote) = await GetCopiesAsync(pool, volume).NoContext();
+        // The remote copy does not exist before the first transfer, which is therefore a full one.
+        (MirrorCopy local, MirrorCopy? remote) = await GetCopiesOrEnableAsync(pool, volume).NoContext();
         MirrorCopy source = await ChooseSourceAsync(local, remote).NoContext();
         bool isSourceLocal = source == local;
-        MirrorCopy? destination = isSourceLocal ? remote : local;
-        bool isFull = destination is null;
+        MirrorCopy? standby = isSourceLocal ? remote : local;
+        bool isFull = standby is null;
 
-        SentSnapshot sent = await SendAsync(source, destination).NoContext();
+        SentSnapshot sent = await SendAsync(source, standby).NoContext();
         VolumeSnapshot snapshot = sent.Snapshot;
-        destination = await MirrorCopy.GetAsync(destination?.Pool ?? remotePool, sent.Destination, token).NoContext();
-        if (destination.Snapshots.LastOrDefault()?.Name != snapshot.Name)
-        {
-            throw destination.CreateOvertakenError();
-        }
+        MirrorCopy destination = await GetDestinationAsync(standby?.Pool ?? remotePool, sent).NoContext();
 
         // The destination is no longer a standby if it has been promoted by force in the meantime.
         if (destination.Role == VolumeMirrorRole.Standby)
@@ -45,11 +45,13 @@ internal sealed class MirrorSynchronizer(
             await RecordSynchronizationAsync(source, destination, snapshot).NoContext();
         }
 
-        local = isSourceLocal ? source : destination;
-        remote = isSourceLocal ? destination : source;
-        await RecordPeerAsync(local, remote).NoContext();
-        await local.RemoveSnapshotsAsync(GetSnapshotsBefore(local, snapshot)).NoContext();
-        await remote.RemoveSnapshotsAsync(FindExpiredSnapshots(remote, snapshot)).NoContext();
+        MirrorCopy currentLocal = isSourceLocal ? source : destination;
+        MirrorCopy currentRemote = isSourceLocal ? destination : source;
+        await RecordPeerAsync(currentLocal, currentRemote).NoContext();
+
+        // The local copy keeps only the new snapshot. The remote copy also keeps those that have not expired.
+        await currentLocal.RemoveSnapshotsAsync(GetSnapshotsBefore(currentLocal, snapshot)).NoContext();
+        await currentRemote.RemoveSnapshotsAsync(FindExpiredSnapshots(currentRemote, snapshot)).NoContext();
         return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFull, sent.Bytes);
     }
 
@@ -179,6 +181,20 @@ internal sealed class MirrorSynchronizer(
         );
     }
 
+    /// <summary>
+    /// Reads the copy that has just received a snapshot, and throws unless that is still its newest one.
+    /// </summary>
+    private async Task<MirrorCopy> GetDestinationAsync(VolumePool pool, SentSnapshot sent)
+    {
+        MirrorCopy destination = await MirrorCopy.GetAsync(pool, sent.Destination, token).NoContext();
+        if (destination.Snapshots.LastOrDefault()?.Name != sent.Snapshot.Name)
+        {
+            throw destination.CreateOvertakenError();
+        }
+
+        return destination;
+    }
+
     /// <summary>Returns the remote copy's snapshots that are to be removed. The newest is never among them.</summary>
     private IEnumerable<SnapshotDescription> FindExpiredSnapshots(MirrorCopy remote, VolumeSnapshot newest)
     {
@@ -200,7 +216,10 @@ internal sealed class MirrorSynchronizer(
     /// <summary>
     /// Returns both copies as they were at one moment. A volume that is not mirrored yet becomes the primary.
     /// </summary>
-    private async Task<(MirrorCopy Local, MirrorCopy? Remote)> GetCopiesAsync(VolumePool pool, VolumeReference volume)
+    private async Task<(MirrorCopy Local, MirrorCopy? Remote)> GetCopiesOrEnableAsync(
+        VolumePool pool,
+        VolumeReference volume
+    )
     {
         MirrorCopy local = await MirrorCopy.GetAsync(pool, volume, token).NoContext();
         bool isMirrored = local.Role != VolumeMirrorRole.None;
@@ -212,6 +231,7 @@ internal sealed class MirrorSynchronizer(
         MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
         if (isMirrored)
         {
+            // The copies were read one after the other. They show one moment only if the first has not changed since.
             await local.RequireUnchangedAsync().NoContext();
         }
         else
@@ -266,9 +286,11 @@ internal sealed class MirrorSynchronizer(
                     .FindAsync(remotePool.Catalog.Client, target, formerPath: "", token)
                     .NoContext();
                 MirrorCopy remote = await MirrorCopy.GetAsync(pool, found, token).NoContext();
-                if (!IsLocal(remote) && remote.State.Id == local.Info.OriginalId)
+                bool mirrorsThisVolume = !IsLocal(remote) && remote.State.Id == local.Info.OriginalId;
+                if (mirrorsThisVolume)
                 {
-                    return found.Operation == VolumeOperation.Import ? null : remote;
+                    bool isFirstTransferIncomplete = found.Operation == VolumeOperation.Import;
+                    return isFirstTransferIncomplete ? null : remote;
                 }
 
                 // An unrelated volume is an error only if it has the name that the remote copy needs. The recorded peer
@@ -308,6 +330,7 @@ internal sealed class MirrorSynchronizer(
             return local;
         }
 
+        // Either copy may have an interrupted handover to complete, or a duplicate right that it can give up.
         await SettleRoleAsync(local, remote).NoContext();
         await SettleRoleAsync(remote, local).NoContext();
 
@@ -377,10 +400,11 @@ internal sealed class MirrorSynchronizer(
     /// <param name="destination">The standby, or null to create it.</param>
     private async Task<SentSnapshot> SendAsync(MirrorCopy source, MirrorCopy? destination)
     {
-        SnapshotDescription? since = null;
+        // An existing standby needs only the changes since the newest snapshot that both copies have.
+        SnapshotDescription? commonBase = null;
         if (destination is not null)
         {
-            since = FindBase(source, destination);
+            commonBase = FindBase(source, destination);
             await destination.UndoInterruptedAsync(force: false).NoContext();
         }
 
@@ -390,7 +414,8 @@ internal sealed class MirrorSynchronizer(
             .NoContext();
         VolumeSnapshot snapshot = created[0];
 
-        long? copiedBytes = null;
+        bool isDataCopied = false;
+        long copiedBytes = 0;
         try
         {
             RunningJob job = destination is null
@@ -398,9 +423,9 @@ internal sealed class MirrorSynchronizer(
                 : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
             VolumeImporter importer = new(destination?.Pool ?? remotePool);
             VolumeInfo received = await importer.RunAsync(job, TransferAsync, token).NoContext();
-            return new SentSnapshot(snapshot, received, copiedBytes!.Value);
+            return new SentSnapshot(snapshot, received, copiedBytes);
         }
-        catch (CairnException) when (copiedBytes is null)
+        catch (CairnException) when (!isDataCopied)
         {
             // The snapshot is removed only if the data was not copied completely. After that, the standby may have
             // received the snapshot despite the error.
@@ -412,14 +437,17 @@ internal sealed class MirrorSynchronizer(
         {
             if (destination is not null)
             {
-                await VerifyAsync(job, destination, source).NoContext();
+                await RequireStandbyUnchangedAsync(job, destination, source).NoContext();
             }
 
             // Only now is it certain that the source's snapshots after the base are from failed attempts, and that the
             // standby has none of them.
-            ulong baseId = since?.Id ?? 0;
+            ulong baseId = commonBase?.Id ?? 0;
             await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
-            copiedBytes = await CopyAsync(source, (long?)since?.Id, snapshot.Id, job.Volume).NoContext();
+
+            copiedBytes = await CopyAsync(source, since: (long?)commonBase?.Id, until: snapshot.Id, job.Volume)
+                .NoContext();
+            isDataCopied = true;
         }
     }
 
@@ -487,7 +515,7 @@ internal sealed class MirrorSynchronizer(
     }
 
     /// <summary>Throws unless the standby equaled the base snapshot when the import began.</summary>
-    private async Task VerifyAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
+    private async Task RequireStandbyUnchangedAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
     {
         await destination.RequireUnchangedAsync().NoContext();
         try

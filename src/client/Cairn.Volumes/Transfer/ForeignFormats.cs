@@ -18,6 +18,7 @@ internal static class ForeignFormats
     public static string? DescribeFooter(ReadOnlySpan<byte> lastSector) =>
         lastSector.StartsWith("conectix"u8) ? DescribeImage("vhd", driver: "vpc") : null;
 
+    /// <summary>Recognizes a disk image format by its signature, or returns null.</summary>
     private static string? DescribeImageFormat(ReadOnlySpan<byte> head)
     {
         if (head is [(byte)'Q', (byte)'F', (byte)'I', 0xFB, ..])

@@ -33,6 +33,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             await RejectForeignFormatAsync(input, head, length, cancellationToken).NoContext();
         }
 
+        // Unless a size was specified, the volume is as large as the input.
         long? size = options.Size ?? length;
         if (size is null)
         {
@@ -47,6 +48,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             );
         }
 
+        // An input of unknown length must fill the whole volume, or a truncation could not be detected.
         return new RawImageReader(input, head, minLength: length ?? size.Value, size.Value);
     }
 
@@ -62,10 +64,13 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         bool hasEnded = false;
         while (!hasEnded)
         {
-            // Read one byte more than fits in the volume, to detect an input that is too long.
+            // One byte more than fits in the volume is requested, to detect an input that is too long.
             byte[] data = new byte[Math.Clamp(size - offset + 1, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
             int read = 0;
-            if (offset == 0)
+
+            // The head of the image has already been read from the stream, to check its format.
+            bool isFirstChunk = offset == 0;
+            if (isFirstChunk)
             {
                 head.CopyTo(data);
                 read = head.Length;

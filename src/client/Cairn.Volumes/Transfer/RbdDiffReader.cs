@@ -48,6 +48,7 @@ internal sealed class RbdDiffReader(Stream input)
                     size = await ReadInt64Async(cancellationToken).NoContext();
                     break;
                 default:
+                    // Any other tag ends the header, and stays in _nextTag for the reading of the records.
                     _volumeSize = size ?? throw CreateCorruptionError("the volume size is missing from the header");
                     return new DiffHeader(from, to, _volumeSize);
             }
@@ -62,6 +63,7 @@ internal sealed class RbdDiffReader(Stream input)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
+        // The tag of each record is read ahead: the first one together with the header.
         while (_nextTag != RbdDiff.Tag.End)
         {
             if (_nextTag is not (RbdDiff.Tag.Data or RbdDiff.Tag.Zero))
@@ -89,6 +91,7 @@ internal sealed class RbdDiffReader(Stream input)
             _nextTag = await ReadTagAsync(cancellationToken).NoContext();
         }
 
+        // The input must end with the end tag.
         int extraBytes = await TransferChunks.FillAsync(input, _scratch.AsMemory(0, 1), cancellationToken).NoContext();
         if (extraBytes > 0)
         {

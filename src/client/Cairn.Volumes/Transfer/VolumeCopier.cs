@@ -10,6 +10,7 @@ internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, T
     private const int BatchExtents = 32;
     private const int BatchesInFlight = 4;
 
+    /// <summary>Makes the destination equal to the source, by copying the changes in concurrent batches.</summary>
     /// <param name="since">
     /// The earlier snapshot of the source that the destination equals, or null if the destination is empty.
     /// </param>
@@ -27,10 +28,9 @@ internal sealed class VolumeCopier(IProgress<long>? progress, Func<Func<Task>, T
         IAsyncEnumerable<List<VolumeExtent>> batches = BatchAsync(TransferChunks.SplitAsync(changes));
         await Concurrency.ForEachAsync(batches, BatchesInFlight, CopyBatchAsync, token).NoContext();
 
-        // What a shrink has cut off must not reappear if the volume grows later.
-        await destination
-            .WriteZeroesAsync(source.Size, destination.Size - source.Size, allocate: false, token)
-            .NoContext();
+        // The destination is larger if the source has shrunk. What was cut off must not reappear if it grows later.
+        long truncatedBytes = destination.Size - source.Size;
+        await destination.WriteZeroesAsync(source.Size, truncatedBytes, allocate: false, token).NoContext();
         return (totalExtents, totalBytes);
 
         async Task CopyBatchAsync(List<VolumeExtent> batch)

@@ -35,24 +35,14 @@ internal sealed class VolumeExporter(VolumePool pool)
     )
     {
         VolumeInfo info = await pool.GetAsync(volume, cancellationToken).NoContext();
-        VolumeSnapshot? start = null;
-        if (from is not null)
-        {
-            start = await pool.Snapshots.GetAsync(info, from, cancellationToken).NoContext();
-        }
-
-        VolumeSnapshot? end = null;
-        if (to is not null)
-        {
-            end = await pool.Snapshots.GetAsync(info, to, cancellationToken).NoContext();
-        }
-
+        VolumeSnapshot? start = await GetOptionalSnapshotAsync(info, from, cancellationToken).NoContext();
+        VolumeSnapshot? end = await GetOptionalSnapshotAsync(info, to, cancellationToken).NoContext();
         if (start is not null && end is not null && start.Id >= end.Id)
         {
             throw new VolumeException(ErrorCode.InvalidArgument, $"the base snapshot {start} must be older than {end}");
         }
 
-        // The base is not read, but must not be removed in the meantime.
+        // The base is not read. It is opened only so that it cannot be removed in the meantime.
         Volume? heldBase = null;
         if (start is not null)
         {
@@ -78,6 +68,9 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
+    /// <summary>
+    /// Writes a volume as a raw image. Its holes are skipped by seeking if possible, or else written as zeros.
+    /// </summary>
     private static async Task WriteImageAsync(
         Volume source,
         Stream output,
@@ -86,14 +79,14 @@ internal sealed class VolumeExporter(VolumePool pool)
     )
     {
         // Holes can be skipped by seeking only if the output has no existing data that would remain in them.
-        bool isSparse = output.CanSeek && output.Position >= output.Length;
-        byte[] zeros = isSparse ? [] : new byte[Math.Min(source.Size, TransferChunks.MaxBytes)];
+        bool skipsHoles = output.CanSeek && output.Position >= output.Length;
+        byte[] zeros = skipsHoles ? [] : new byte[Math.Min(source.Size, TransferChunks.MaxBytes)];
 
         IAsyncEnumerable<VolumeExtent> extents = source.MapAsync(0, source.Size, cancellationToken);
         await CopyAsync(source, extents, WriteRecordAsync, cancellationToken).NoContext();
 
         // If the image ends with a hole, seeking alone has not extended the output.
-        if (isSparse)
+        if (skipsHoles)
         {
             output.SetLength(output.Position);
         }
@@ -109,13 +102,14 @@ internal sealed class VolumeExporter(VolumePool pool)
                 return;
             }
 
-            if (isSparse)
+            if (skipsHoles)
             {
                 output.Position += record.Length;
                 progress?.Report(record.Length);
                 return;
             }
 
+            // A hole can be of any size, so its zeros are written in chunks.
             long remaining = record.Length;
             while (remaining > 0)
             {
@@ -127,6 +121,10 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
+    /// <summary>Writes a diff: its header, a record for each changed extent, and the end tag.</summary>
+    /// <param name="source">The content at the end of the diff.</param>
+    /// <param name="start">The base snapshot, or null for a full diff.</param>
+    /// <param name="end">The end snapshot, or null if the source is a temporary snapshot.</param>
     private static async Task WriteDiffAsync(
         Volume source,
         VolumeSnapshot? start,
@@ -189,14 +187,15 @@ internal sealed class VolumeExporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
-        Task last = Task.CompletedTask;
+        // Each chunk is read at once, but waits for the task of the previous chunk before it is written.
+        Task latestCopy = Task.CompletedTask;
         IAsyncEnumerable<VolumeExtent> chunks = TransferChunks.SplitAsync(extents);
         return Concurrency.ForEachAsync(chunks, TransferChunks.InFlight, StartNextChunk, cancellationToken);
 
         Task StartNextChunk(VolumeExtent chunk)
         {
-            last = CopyChunkAsync(chunk, previous: last);
-            return last;
+            latestCopy = CopyChunkAsync(chunk, previous: latestCopy);
+            return latestCopy;
         }
 
         async Task CopyChunkAsync(VolumeExtent chunk, Task previous)
@@ -211,6 +210,21 @@ internal sealed class VolumeExporter(VolumePool pool)
             await previous.NoContext();
             await write(record).NoContext();
         }
+    }
+
+    /// <summary>Looks up a snapshot, or returns null if none is given.</summary>
+    private async Task<VolumeSnapshot?> GetOptionalSnapshotAsync(
+        VolumeInfo volume,
+        string? snapshot,
+        CancellationToken cancellationToken
+    )
+    {
+        if (snapshot is null)
+        {
+            return null;
+        }
+
+        return await pool.Snapshots.GetAsync(volume, snapshot, cancellationToken).NoContext();
     }
 
     /// <summary>Opens a snapshot, or a temporary snapshot of the current content if none is given.</summary>

@@ -70,6 +70,7 @@ internal sealed class VolumeImporter(VolumePool pool)
             new VolumeCopier(progress).CopyAsync(source, since: null, import.Volume, cancellationToken);
     }
 
+    /// <summary>Applies a diff to the volume with this name, or creates that volume from a full diff.</summary>
     public async Task<DiffImportResult> ImportDiffAsync(
         string name,
         Stream input,
@@ -80,6 +81,8 @@ internal sealed class VolumeImporter(VolumePool pool)
     {
         RbdDiffReader reader = new(input);
         DiffHeader original = await reader.ReadHeaderAsync(cancellationToken).NoContext();
+
+        // A diff from another system may have snapshot names that are not allowed here.
         DiffHeader header = original with { From = RbdDiff.MapName(original.From), To = RbdDiff.MapName(original.To) };
         RunningJob job = await BeginDiffAsync(name, header, force, cancellationToken).NoContext();
         VolumeInfo result = await RunAsync(job, ApplyDiffAsync, cancellationToken).NoContext();
@@ -88,6 +91,8 @@ internal sealed class VolumeImporter(VolumePool pool)
         async Task ApplyDiffAsync(RunningJob import)
         {
             Volume volume = import.Volume;
+
+            // An existing volume must equal the diff's base. The undo snapshot has its content from before the job.
             if (import.Job.Kind == VolumeJobKind.ImportDiff)
             {
                 Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
@@ -113,6 +118,7 @@ internal sealed class VolumeImporter(VolumePool pool)
             return;
         }
 
+        // An undo is a restore of the snapshot that the import has taken for that purpose.
         bool isUndo = job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot;
         if (job.Kind != VolumeJobKind.ImportDiff && !isUndo)
         {
@@ -223,6 +229,7 @@ internal sealed class VolumeImporter(VolumePool pool)
 
         async Task VerifyExtentAsync(VolumeExtent changed)
         {
+            // Without a base, every extent is data, so the volume is not empty.
             if (baseline is null)
             {
                 throw CreateMismatchError(volume, from, fromId);
@@ -317,6 +324,24 @@ internal sealed class VolumeImporter(VolumePool pool)
         return snapshot.Id;
     }
 
+    /// <summary>Returns the command that begins the import of a diff into an existing volume.</summary>
+    /// <param name="fromId">The ID of the base snapshot, or 0 for a full diff.</param>
+    private static VolumeCommand CreateDiffCommand(DiffHeader header, ulong fromId, bool force)
+    {
+        VolumeBeginJob begin = new()
+        {
+            Kind = VolumeJobKind.ImportDiff,
+            Size = (ulong)header.Size,
+            NewSnapshot = header.To ?? "",
+        };
+        return new VolumeCommand
+        {
+            BeginJob = begin,
+            Snapshot = fromId == 0 ? "" : $"{fromId}",
+            Force = force,
+        };
+    }
+
     /// <summary>Begins the job for a diff, which either creates the volume or changes the existing one.</summary>
     private async Task<RunningJob> BeginDiffAsync(
         string name,
@@ -380,18 +405,7 @@ internal sealed class VolumeImporter(VolumePool pool)
             }
         }
 
-        VolumeBeginJob begin = new()
-        {
-            Kind = VolumeJobKind.ImportDiff,
-            Size = (ulong)header.Size,
-            NewSnapshot = header.To ?? "",
-        };
-        VolumeCommand command = new()
-        {
-            BeginJob = begin,
-            Snapshot = fromId == 0 ? "" : $"{fromId}",
-            Force = force,
-        };
+        VolumeCommand command = CreateDiffCommand(header, fromId, force);
         return await pool.BeginJobAsync(volume, command, cancellationToken).NoContext();
     }
 
@@ -402,7 +416,8 @@ internal sealed class VolumeImporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
-        bool isApplied = false;
+        // Once the work is done, no error leads to an undo, because the job may have been completed regardless.
+        bool isWorkDone = false;
         try
         {
             await using (job.NoContext())
@@ -419,13 +434,14 @@ internal sealed class VolumeImporter(VolumePool pool)
                     throw;
                 }
 
-                isApplied = true;
+                isWorkDone = true;
                 VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
                 return pool.ToInfo(reply);
             }
         }
-        catch (Exception error) when (!isApplied && IsBadInput(error))
+        catch (Exception error) when (!isWorkDone && IsBadInput(error))
         {
+            // The undo needs the volume to be closed, so it runs only after the job has been disposed.
             await UndoFailedImportAsync(job, error, cancellationToken).NoContext();
             throw;
         }

@@ -53,9 +53,20 @@ internal sealed class VolumeMover(
     /// </summary>
     private bool _wasBlocked;
 
-    /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
-    private Volume? _copied;
+    /// <summary>The duration of the previous round, or null if there is none to compare the next one with.</summary>
+    private TimeSpan? _previousDuration;
 
+    /// <summary>
+    /// Whether the <see cref="VolumeMoveOptions.QuotaDelay"/> after the first round is still to come.
+    /// </summary>
+    private bool _mustWaitForQuota = options.QuotaDelay > TimeSpan.Zero;
+
+    /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
+    private Volume? _copiedSnapshot;
+
+    /// <summary>
+    /// Moves a volume to another pool, and returns it as it is there. If that fails, the copy is removed.
+    /// </summary>
     public static async Task<VolumeInfo> MoveAsync(
         VolumePool pool,
         VolumeReference volume,
@@ -65,18 +76,14 @@ internal sealed class VolumeMover(
     )
     {
         VolumeInfo source = await pool.GetAsync(volume, token).NoContext();
-        VolumeCommand openPacer = new()
-        {
-            Volumes = { pool.GetTarget(source), into.GetTarget(default) },
-            MovePace = new VolumeMovePace(),
-        };
-        (OpenHandle pacer, _) = await pool.Catalog.OpenAsync(openPacer, token).NoContext();
+        OpenHandle pacer = await OpenPacerAsync(pool, source, into, token).NoContext();
 
         VolumeMover? mover = null;
         RunningJob? job = null;
         VolumeInfo? moved = null;
         try
         {
+            // The copy is a new volume, which an import job keeps other clients from opening.
             VolumeCommand begin = new()
             {
                 Volumes = { pool.GetTarget(source) },
@@ -84,16 +91,18 @@ internal sealed class VolumeMover(
                 Force = options.Force,
             };
             job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
-            mover = new VolumeMover(pool, source, into, pacer, job.Volume, options, token);
+
+            mover = new VolumeMover(pool, source, into, pacer, copy: job.Volume, options, token);
             moved = await mover.RunAsync().NoContext();
             return moved;
         }
         finally
         {
+            // The pacer is closed first, because that ends any pause or slowdown of the volume's clients.
             await pacer.CloseAsync().NoContext();
-            if (mover?._copied is not null)
+            if (mover?._copiedSnapshot is not null)
             {
-                await mover._copied.DisposeAsync().NoContext();
+                await mover._copiedSnapshot.DisposeAsync().NoContext();
             }
 
             if (job is not null)
@@ -105,6 +114,26 @@ internal sealed class VolumeMover(
                 }
             }
         }
+    }
+
+    /// <summary>
+    /// Opens the handle through which a move slows down and pauses the volume's clients. It has no limits yet.
+    /// </summary>
+    private static async Task<OpenHandle> OpenPacerAsync(
+        VolumePool pool,
+        VolumeInfo source,
+        VolumePool into,
+        CancellationToken token
+    )
+    {
+        // The second target identifies only the destination pool.
+        VolumeCommand open = new()
+        {
+            Volumes = { pool.GetTarget(source), into.GetTarget(volume: default) },
+            MovePace = new VolumeMovePace(),
+        };
+        (OpenHandle pacer, _) = await pool.Catalog.OpenAsync(open, token).NoContext();
+        return pacer;
     }
 
     /// <summary>
@@ -158,26 +187,11 @@ internal sealed class VolumeMover(
     /// <summary>Copies in rounds until the switch to the copy succeeds.</summary>
     private async Task<VolumeInfo> RunAsync()
     {
-        TimeSpan previousDuration = TimeSpan.MaxValue;
-        bool mustWaitForQuota = options.QuotaDelay > TimeSpan.Zero;
         while (true)
         {
             try
             {
-                Round round = await CatchUpAsync().NoContext();
-                bool isConverging = round.Duration < previousDuration * ConvergenceRatio || _wasBlocked;
-                previousDuration = round.Duration;
-                _wasBlocked = false;
-
-                if (mustWaitForQuota)
-                {
-                    await Task.Delay(options.QuotaDelay, _time, token).NoContext();
-                    previousDuration = TimeSpan.MaxValue;
-                    mustWaitForQuota = false;
-                    continue;
-                }
-
-                VolumeInfo? moved = await SwitchOrSlowDownAsync(round, isConverging).NoContext();
+                VolumeInfo? moved = await RunRoundAsync().NoContext();
                 if (moved is not null)
                 {
                     return moved;
@@ -185,13 +199,48 @@ internal sealed class VolumeMover(
             }
             catch (VolumeException e) when (IsObstacle(e))
             {
-                // The clients run without restrictions while the move waits.
+                // The clients run without restrictions while the move waits for the obstacle to be removed.
                 Notify($"waiting: {e.Message}");
                 _pace = new VolumeMovePace();
                 await SetPaceAsync(_pace).NoContext();
                 await Task.Delay(RetryDelay, _time, token).NoContext();
             }
         }
+    }
+
+    /// <summary>
+    /// Copies what has changed since the previous round, and then decides whether to switch to the copy.
+    /// </summary>
+    /// <returns>The moved volume, or null if another round is needed.</returns>
+    private async Task<VolumeInfo?> RunRoundAsync()
+    {
+        Round round = await CatchUpAsync().NoContext();
+        bool isConverging = IsConverging(round);
+        _previousDuration = round.Duration;
+        _wasBlocked = false;
+
+        // After the first round, the cluster needs time to notice whether the copy exceeds a quota. The next round also
+        // copies the changes made during that wait, so it is not compared with this one.
+        if (_mustWaitForQuota)
+        {
+            await Task.Delay(options.QuotaDelay, _time, token).NoContext();
+            _previousDuration = null;
+            _mustWaitForQuota = false;
+            return null;
+        }
+
+        return await SwitchOrSlowDownAsync(round, isConverging).NoContext();
+    }
+
+    /// <summary>Whether the rounds are getting shorter. That is assumed if the durations cannot be compared.</summary>
+    private bool IsConverging(Round round)
+    {
+        if (_previousDuration is null || _wasBlocked)
+        {
+            return true;
+        }
+
+        return round.Duration < _previousDuration.Value * ConvergenceRatio;
     }
 
     /// <summary>Acts on the result of a round.</summary>
@@ -241,7 +290,7 @@ internal sealed class VolumeMover(
         VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
 
         // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
-        VolumeHandle? user = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && IsPending(h.Snapshot));
+        VolumeHandle? user = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && AwaitsCopy(h.Snapshot));
         if (user is not null)
         {
             throw new VolumeException(
@@ -252,7 +301,7 @@ internal sealed class VolumeMover(
 
         foreach (SnapshotDescription description in state.Snapshots)
         {
-            if (!IsPending(description.Id))
+            if (!AwaitsCopy(description.Id))
             {
                 continue;
             }
@@ -265,9 +314,9 @@ internal sealed class VolumeMover(
             }
         }
 
-        bool IsPending(ulong id)
+        bool AwaitsCopy(ulong id)
         {
-            long copiedId = _copied?.Info.SnapshotId ?? 0;
+            long copiedId = _copiedSnapshot?.Info.SnapshotId ?? 0;
             return (long)id > copiedId && (long)id < present.Info.SnapshotId;
         }
     }
@@ -291,10 +340,11 @@ internal sealed class VolumeMover(
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
     private async Task<(long Extents, long Bytes)> CopyAsync(Volume snapshot)
     {
-        Volume? previous = _copied;
-        _copied = snapshot;
+        Volume? previous = _copiedSnapshot;
+        _copiedSnapshot = snapshot;
         try
         {
+            // If the source has grown, the copy must grow before the changes can be written to it.
             if (snapshot.Size > copy.Size)
             {
                 await SendStepAsync(new VolumeMoveStep { Size = (ulong)snapshot.Size }).NoContext();
@@ -345,16 +395,21 @@ internal sealed class VolumeMover(
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
         VolumeReply paused = await SetPaceAsync(new VolumeMovePace(_pace) { Paused = true }).NoContext();
+
+        // All I/O of the volume waits during the pause, so the last round is given only a limited time.
         Task copying = CopyLastChangesAsync();
         await copying
             .WaitAsync(MaxPause, _time, CancellationToken.None)
             .NoContext(ConfigureAwaitOptions.SuppressThrowing);
-        if (!copying.IsCompleted)
+        bool hasTimedOut = !copying.IsCompleted;
+        if (hasTimedOut)
         {
             Notify(
                 "the last changes took too long to copy, so the volume has been resumed; "
                     + "if this continues, run 'cairn health'"
             );
+
+            // The copying continues as an ordinary round, which must end before the next one starts.
             Task resuming = SetPaceAsync(_pace);
             await Task.WhenAll(resuming, copying).NoContext();
             return null;
@@ -363,6 +418,7 @@ internal sealed class VolumeMover(
         // The wait above has suppressed any error, so the task is awaited again to throw it.
         await copying.NoContext();
 
+        // This one command replaces the source by the copy.
         VolumeCommand commit = copy.Handle!.CreateCommand();
         commit.Volumes.Add(pool.GetTarget(source));
         commit.MoveCommit = new VolumeMoveCommit { LockEpoch = (uint)copy.ExclusiveLock.AcquiredEpoch };
@@ -371,6 +427,7 @@ internal sealed class VolumeMover(
 
         async Task CopyLastChangesAsync()
         {
+            // The content is final only once every PG enforces the pause.
             await pool.WaitForFenceAsync(paused, Timeout.InfiniteTimeSpan, token).NoContext();
             await CatchUpAsync().NoContext();
         }

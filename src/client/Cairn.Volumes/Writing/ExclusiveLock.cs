@@ -193,6 +193,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 }
                 else
                 {
+                    // The lock is already owned, but the caller may still refuse its state.
                     ThrowIfRefused(getRefusalReason, ownedState);
                 }
 
@@ -279,6 +280,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         _closing.Cancel();
 
         // An acquisition may still succeed even if its caller is no longer waiting, so it has to complete first.
+        // Passing through the gate waits for that.
         await _acquireGate.WaitAsync().NoContext();
         _acquireGate.Release();
 
@@ -288,21 +290,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         // After a move, the lock to release is the one in the volume's new namespace.
         PoolContext objects = volume.Objects;
         bool isHeld = TryClaimForRelease(objects.GetLock());
+
+        // The monitors remember the endpoint of a former owner, in case its clients reconnect there. If none will, they
+        // are asked to forget it, even if the lock is no longer held.
         string leftEndpoint = mayReconnect ? "" : volume.Handle!.Endpoint;
         try
         {
             bool leavesEndpoint = _wasOwner && leftEndpoint.Length > 0;
             if (isHeld || leavesEndpoint)
             {
-                NamespaceRelease release = new()
-                {
-                    Pool = objects.PoolId,
-                    Namespace = objects.Namespace,
-                    LeftEndpoint = leftEndpoint,
-                    Entity = isHeld ? catalog.Client.Entity : "",
-                    Incarnation = isHeld ? catalog.Client.Id : 0,
-                };
-                Command command = new() { NamespaceRelease = release };
+                Command command = CreateReleaseCommand(objects, isHeld, leftEndpoint);
                 await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
             }
         }
@@ -375,6 +372,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return state.Owners.Count > 0 || state.TakenOverEndpoints.Count > 0;
         }
 
+        // A move has suspended the lock, which this process keeps, but must acquire again.
         if (IsSuspended(own))
         {
             return false;
@@ -432,22 +430,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             }
             else if (getRefusalReason is not null)
             {
+                // The lock has been acquired before, but the caller may still refuse its present state.
                 (_, NamespaceLock state) = await GetStateAsync().NoContext();
                 ThrowIfRefused(getRefusalReason, state);
             }
 
-            if (_isShared)
+            // A shared volume has no object map, because other clients create and remove objects at any time.
+            if (!_isShared)
             {
-                return;
-            }
-
-            for (long start = ObjectBitmap.GetChunkStart(first); start <= last; start += ObjectBitmap.ChunkObjects)
-            {
-                if (!Objects.IsLoaded(start))
-                {
-                    BitArray exists = await QueryChunkAsync(start).NoContext();
-                    Objects.LoadChunk(ObjectBitmap.GetChunkIndex(start), exists);
-                }
+                await LoadMissingChunksAsync(first, last).NoContext();
             }
         }
         finally
@@ -456,33 +447,31 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
+    /// <summary>Loads the object map for a range of objects. The caller holds <see cref="_acquireGate"/>.</summary>
+    private async Task LoadMissingChunksAsync(long first, long last)
+    {
+        for (long start = ObjectBitmap.GetChunkStart(first); start <= last; start += ObjectBitmap.ChunkObjects)
+        {
+            if (!Objects.IsLoaded(start))
+            {
+                BitArray exists = await QueryChunkAsync(start).NoContext();
+                Objects.LoadChunk(ObjectBitmap.GetChunkIndex(start), exists);
+            }
+        }
+    }
+
     /// <summary>Abandons the writes in flight, and acquires an interrupted lock again with a new object map.</summary>
+    /// <param name="resumed">Is completed when the lock has been acquired again or lost.</param>
     private async Task ResumeAsync(TaskCompletionSource resumed)
     {
         try
         {
-            _writesSource.Cancel();
-            while (HasWritesInFlight())
-            {
-                await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
-            }
-
-            await _acquireGate.WaitAsync().NoContext();
-            try
-            {
-                Objects = new ObjectBitmap();
-                _writesSource = CancellationTokenSource.CreateLinkedTokenSource(LostToken);
-
-                long previousEpoch = AcquiredEpoch;
-                await TakeOverAsync(first: 0, state => CanResume(state, previousEpoch) ? null : "lost").NoContext();
-            }
-            finally
-            {
-                _acquireGate.Release();
-            }
+            await AbandonWritesAsync().NoContext();
+            await ReacquireAsync().NoContext();
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
+            // The volume was closed, or the client was disposed.
             resumed.SetCanceled();
             return;
         }
@@ -495,6 +484,34 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         resumed.SetResult();
     }
 
+    /// <summary>Cancels the writes in flight, and waits until all of them have ended.</summary>
+    private async Task AbandonWritesAsync()
+    {
+        _writesSource.Cancel();
+        while (HasWritesInFlight())
+        {
+            await Task.Delay(DrainInterval, catalog.Time, _closing.Token).NoContext();
+        }
+    }
+
+    /// <summary>Acquires an interrupted lock with a new object map, if this process still has a claim to it.</summary>
+    private async Task ReacquireAsync()
+    {
+        await _acquireGate.WaitAsync().NoContext();
+        try
+        {
+            Objects = new ObjectBitmap();
+            _writesSource = CancellationTokenSource.CreateLinkedTokenSource(LostToken);
+
+            long previousEpoch = AcquiredEpoch;
+            await TakeOverAsync(first: 0, state => CanResume(state, previousEpoch) ? null : "lost").NoContext();
+        }
+        finally
+        {
+            _acquireGate.Release();
+        }
+    }
+
     /// <summary>Reads the number of writes in flight with a full memory barrier.</summary>
     private bool HasWritesInFlight() => Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0;
 
@@ -505,13 +522,19 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private bool CanResume(NamespaceLock state, long previousEpoch) =>
         !Lost.IsCompleted && FindOwnEntry(state)?.Epoch > previousEpoch;
 
+    /// <summary>Returns the namespace in which the volume was last seen, and the state of the lock there.</summary>
+    private (PoolContext Objects, NamespaceLock State) GetCachedState()
+    {
+        PoolContext objects = volume.Objects;
+        return (objects, objects.GetLock());
+    }
+
     /// <summary>Returns the volume's current namespace, and the state of the lock there.</summary>
     private async Task<(PoolContext Objects, NamespaceLock State)> GetStateAsync()
     {
         while (true)
         {
-            PoolContext objects = volume.Objects;
-            NamespaceLock state = objects.GetLock();
+            (PoolContext objects, NamespaceLock state) = GetCachedState();
 
             // A namespace without owners may be one that the volume has just been moved out of.
             if (state.Owners.Count == 0)
@@ -558,6 +581,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <param name="first">An object whose chunk of the object map is loaded along the way.</param>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
+        // The cluster sees this process as one writer, so only one of its instances may own the lock. An earlier
+        // instance gives way if it has lost the lock.
         if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
         {
             NamespaceLockOwner? own = FindOwnEntry(volume.Objects.GetLock());
@@ -580,15 +605,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             // The previous owner may have flattened or resized the volume.
             await RefreshVolumeAsync().NoContext();
 
-            // This query is also the barrier, after which every PG rejects the previous owner. A PG that has not
-            // replied does so before it serves any request of this process, and the object map makes no claims about
-            // its objects. A shared volume has no object map, so its query starts beyond the end and names no objects.
-            long start = _isShared ? long.MaxValue : ObjectBitmap.GetChunkStart(first);
-            BitArray exists = await QueryChunkAsync(start).NoContext();
-            if (!_isShared)
-            {
-                Objects.LoadChunk(ObjectBitmap.GetChunkIndex(first), exists);
-            }
+            await FenceAndLoadChunkAsync(first).NoContext();
         }
         catch (Exception e)
         {
@@ -598,6 +615,22 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
 
         BeginOwnership();
+    }
+
+    /// <summary>Waits until the PGs reject the previous owner, and loads an object's chunk of the object map.</summary>
+    private async Task FenceAndLoadChunkAsync(long number)
+    {
+        // The query is also the barrier, after which every PG rejects the previous owner. A PG that has not replied
+        // does so before it serves any request of this process, and the object map makes no claims about its objects.
+        if (_isShared)
+        {
+            // A shared volume has no object map, so its query starts beyond the end and names no objects.
+            await QueryChunkAsync(start: long.MaxValue).NoContext();
+            return;
+        }
+
+        BitArray exists = await QueryChunkAsync(ObjectBitmap.GetChunkStart(number)).NoContext();
+        Objects.LoadChunk(ObjectBitmap.GetChunkIndex(number), exists);
     }
 
     /// <summary>Allows writes, and starts the background tasks of a period of ownership.</summary>
@@ -629,23 +662,17 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>Asks the monitors for the lock until they grant or refuse it.</summary>
+    /// <param name="getRefusalReason">Returns a reason not to take over the lock in a given state, or null.</param>
     private async Task SubmitAcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
     {
         bool isMapRefreshed = false;
         while (true)
         {
-            PoolContext objects;
-            NamespaceLock state;
-            if (getRefusalReason is null)
-            {
-                objects = volume.Objects;
-                state = objects.GetLock();
-            }
-            else
-            {
-                (objects, state) = await GetStateAsync().NoContext();
-            }
-
+            // The monitors reject a request that is based on an outdated state. A refusal by the caller never reaches
+            // them, so its state must be checked against a move of the volume first.
+            (PoolContext objects, NamespaceLock state) = getRefusalReason is null
+                ? GetCachedState()
+                : await GetStateAsync().NoContext();
             _location = objects;
 
             string? reason = getRefusalReason?.Invoke(state);
@@ -684,6 +711,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
+    /// <summary>Returns the command that acquires the lock, provided that it is still in the given state.</summary>
     private Command CreateAcquireCommand(PoolContext objects, NamespaceLock state)
     {
         CairnClient client = catalog.Client;
@@ -691,15 +719,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
 
         // A shared writer cannot join an exclusive one, which relies on being the only writer and would not see the
         // other's writes.
-        bool joins = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
+        bool joinsOwners = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
 
         Command command = TakeoverProtocol.CreateAcquireCommand(
             new NamespaceId(objects.PoolId, objects.Namespace),
-            new Maps.Epoch((uint)state.Epoch),
+            seen: new Maps.Epoch((uint)state.Epoch),
             client.Entity,
             client.Id,
             client.HostName,
-            joins,
+            joinsOwners,
             handle.Endpoint,
             _isShared
         );
@@ -707,6 +735,21 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         command.NamespaceAcquire.PreservesContent = mode.HasFlag(VolumeMode.PreservesContent);
         command.NamespaceAcquire.Resumes = _wasOwner;
         return command;
+    }
+
+    /// <param name="isHeld">Whether to release the lock. Otherwise the command only reports the endpoint.</param>
+    /// <param name="leftEndpoint">The endpoint at which no client will reconnect, or an empty string.</param>
+    private Command CreateReleaseCommand(PoolContext objects, bool isHeld, string leftEndpoint)
+    {
+        NamespaceRelease release = new()
+        {
+            Pool = objects.PoolId,
+            Namespace = objects.Namespace,
+            LeftEndpoint = leftEndpoint,
+            Entity = isHeld ? catalog.Client.Entity : "",
+            Incarnation = isHeld ? catalog.Client.Id : 0,
+        };
+        return new Command { NamespaceRelease = release };
     }
 
     private static CairnException CreateAcquireError(CommandResult result)
@@ -777,7 +820,10 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
-    /// <summary>Finds the objects in a range with the object map, whose missing chunks it loads.</summary>
+    /// <summary>
+    /// Finds the objects in a range with the object map, chunk by chunk. It loads missing chunks, and corrects the map
+    /// where an object turns out not to exist.
+    /// </summary>
     private async IAsyncEnumerable<long> ProbeObjectsAsync(long first, long to)
     {
         long next = first;
@@ -794,23 +840,25 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 objectMap.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart), exists);
             }
 
+            // After a timeout, the map may report many objects that do not exist. The OSDs are then asked again.
             List<long> candidates = objectMap.FindAll(next, end);
-            BitArray? confirmed = null;
+            BitArray? secondAnswer = null;
             if (ShouldQueryAgain(candidates.Count))
             {
                 string[] names = [.. candidates.Select(ObjectNames.Get)];
-                confirmed = await QueryAsync(names).NoContext();
+                secondAnswer = await QueryAsync(names).NoContext();
             }
 
             for (int i = 0; i < candidates.Count; i++)
             {
-                if (confirmed is null || confirmed[i])
+                bool isProvenAbsent = secondAnswer is not null && !secondAnswer[i];
+                if (isProvenAbsent)
                 {
-                    yield return candidates[i];
+                    CorrectObjectMap(candidates[i], first, to);
                 }
                 else
                 {
-                    CorrectObjectMap(candidates[i], first, to);
+                    yield return candidates[i];
                 }
             }
 

@@ -28,12 +28,13 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         long end = offset + length;
         long started = volume.GetTimestamp();
 
-        // A volume may end in the middle of an object. A range that reaches that end covers the rest of the object, so
-        // the object can be removed. If the volume grows in the meantime, a write beyond the old end has to wait. The
-        // other writers of a shared volume would not wait, and may already know a larger size.
+        // A volume may end in the middle of an object. A range that reaches that end is extended to the end of the
+        // object, so that the object can be removed. That is not safe in a shared volume, whose other writers may
+        // already know a larger size.
         bool reachesEnd = end >= volume.Size && !volume.IsShared;
         long extendedEnd = reachesEnd ? layout.GetObjectStart(layout.CountObjects(end)) : end;
 
+        // Overlapping writes are ordered. If the volume grows in the meantime, that includes those beyond the old end.
         WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, extendedEnd - offset);
         try
         {
@@ -46,7 +47,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
                 try
                 {
                     using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
-                    await exclusiveLock.EnsureAcquiredAsync(firstObject, firstObject).NoContext();
+                    await exclusiveLock.EnsureAcquiredAsync(first: firstObject, last: firstObject).NoContext();
 
                     // If the volume has already grown, there may be data beyond its old end. Only the lock owner knows
                     // the current size.
@@ -56,7 +57,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
                 }
                 catch (LockInterruptedException)
                 {
-                    // The whole request is repeated, like an interrupted write.
+                    // The whole request is repeated once the lock has been acquired again.
                 }
 
                 await exclusiveLock.Resumed.NoContext();
@@ -80,6 +81,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         return PunchAsync(volume.Size, volume.Info.DataEnd - volume.Size, isHint: false);
     }
 
+    /// <summary>Clears a range in each object that may have data there, and throws if the lock has been lost.</summary>
     private async Task PunchRangeAsync(long from, long to, bool isHint)
     {
         bool hasObjects = false;
@@ -141,11 +143,15 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         }
     }
 
+    /// <summary>
+    /// Removes an object if a range covers all of it, and otherwise zeroes the part that is in the range.
+    /// </summary>
     private async ValueTask RemoveOrZeroObjectAsync(long number, long from, long to, bool isHint)
     {
         CloneLayer? clone = volume.CloneLayer;
         if (clone is not null)
         {
+            // Removing an object that the parent also has would expose the parent's data, so the clone clears it.
             bool isCleared = await clone.TryZeroInheritedRangeAsync(number, from, to, isHint).NoContext();
             if (isCleared)
             {

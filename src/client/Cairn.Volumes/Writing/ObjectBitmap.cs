@@ -92,6 +92,7 @@ internal sealed class ObjectBitmap
         return found;
     }
 
+    /// <summary>Finds the next object that may exist, skipping a whole word of absent objects at a time.</summary>
     /// <returns>
     /// The first object from <paramref name="from"/> up to but excluding <paramref name="to"/> that may exist, or
     /// <paramref name="to"/> if there is none.
@@ -100,6 +101,7 @@ internal sealed class ObjectBitmap
     {
         while (from < to)
         {
+            // Any object of a chunk that has not been loaded may exist.
             ulong[]? words = GetChunk(GetChunkIndex(from));
             if (words is null)
             {

@@ -51,6 +51,8 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
+        // A policy with an owner serves content whose access rights the monitors have not checked, so a denial is
+        // final. The owner waits for any other error, so that its volume reports the reason.
         if (owner is not null)
         {
             if (error.Status == CairnStatus.PermissionDenied)
@@ -62,6 +64,7 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
+        // The reason is reported for as long as any operation is waiting.
         Volatile.Write(ref _reason, error.Message);
         Interlocked.Increment(ref _waiting);
         try

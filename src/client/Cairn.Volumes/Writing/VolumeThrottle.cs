@@ -41,6 +41,7 @@ internal sealed class VolumeThrottle(TimeProvider time)
         {
             while (true)
             {
+                // A change of the limits cancels this token, which ends the delay below, so that the new limits apply.
                 CancellationToken changed = Volatile.Read(ref _changed).Token;
                 RateLimiter? limiter = Volatile.Read(ref _limiter);
                 if (limiter is null)

@@ -51,6 +51,7 @@ internal sealed class WriteSequencer
             }
         }
 
+        // The waiters that were collected above are signaled outside the lock.
         if (unblocked is not null)
         {
             foreach (Ticket next in unblocked)
@@ -77,6 +78,7 @@ internal sealed class WriteSequencer
         }
     }
 
+    /// <summary>Appends a ticket to the queue, and counts the earlier writes that it has to wait for.</summary>
     private Ticket Enter(Ticket ticket)
     {
         lock (_lock)
