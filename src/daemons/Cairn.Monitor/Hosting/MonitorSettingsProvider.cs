@@ -76,7 +76,7 @@ internal sealed class MonitorSettingsProvider(
         }
         catch (ConfigException e)
         {
-            // Options are validated previous they are stored, so these were set by another release. They are
+            // Options are validated before they are stored, so these were set by another release. They are
             // cached with the previous settings, so that they are not tried again on every call.
             MonitorLog.CentralOptionsIgnored(logger, e.Message);
             return previous with { Central = central };

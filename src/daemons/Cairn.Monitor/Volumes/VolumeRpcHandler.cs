@@ -63,8 +63,8 @@ internal sealed class VolumeRpcHandler(
         // The result is completed with the descriptions of its volumes, which the log does not store.
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
 
-        // Most commands are acknowledged only after a short wait for the backup of the catalog in the pool. Opening,
-        // closing and snapshotting a volume skip that wait.
+        // Most commands are acknowledged only after a short wait for the backup of the catalog in the pool. Opening or
+        // closing a volume skips that wait. A snapshot waits when it is committed, but not when it is created.
         bool waitsForBackup = command is { Open: null, Close: null, SnapshotCreate: null };
         if (result.Status == CommandStatus.Ok && waitsForBackup)
         {

@@ -85,7 +85,7 @@ internal sealed class RequestDispatcher(
         }
         else
         {
-            // The PG is not here or cannot take the request, so the client has to resend it.
+            // This OSD neither has the PG nor is its primary, so the client has to resend it.
             ReturnToClient(request);
         }
     }

@@ -247,7 +247,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// </summary>
     private void RunRound()
     {
-        Progress++; // The watchdog kills the process if this counter stands still.
+        Progress++; // The watchdog kills the process if this counter stands still while the shard is busy.
         _requests.FairQueue.BeginRound();
         RunPostedWork();
 

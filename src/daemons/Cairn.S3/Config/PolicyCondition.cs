@@ -92,8 +92,8 @@ internal sealed class PolicyCondition
     /// <summary>Whether a request satisfies this condition.</summary>
     public bool Holds(PolicyRequest request)
     {
-        // A key has values only for the actions that it applies to. The parts of an upload also have the keys of
-        // PutObject.
+        // A key has values only for the actions that it applies to. An action that accompanies an upload, such as
+        // PutObjectTagging, also has the keys of PutObject.
         bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
         string[] actual = hasKey ? request.GetValues(_key) : [];
 
