@@ -351,8 +351,8 @@ public sealed class WritePlan
     private IEnumerable<int> GetParityShards() => Enumerable.Range(_code.DataShards, _code.ParityShards);
 
     /// <summary>
-    /// Returns a new buffer for a range of a shard. It has the old content that has been read, and zeroes elsewhere.
-    /// <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
+    /// Returns a new buffer for a range of a shard. It has the old content that has been read, and zeroes wherever
+    /// else no write will go. <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
     /// </summary>
     private Memory<byte> LoadOldContent(
         int shard,

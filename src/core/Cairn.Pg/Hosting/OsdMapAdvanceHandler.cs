@@ -109,7 +109,7 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
             return new StoreFullnessChanged(Fullness);
         }
 
-        // The PG receives ActMap once for the newest map, and only after this OSD has booted.
+        // The PG receives ActMap once for the newest map, unless that map shows this OSD's previous process as up.
         if (pg.ActMapEpoch == map.Epoch || !CanAct)
         {
             return null;
