@@ -77,6 +77,22 @@ public sealed class ConditionKeysTests
     }
 
     [Theory]
+    [InlineData("\"\"")]
+    [InlineData("\"arn:aws:iam:::root\"")]
+    [InlineData("\"arn:aws:iam:::user/\"")]
+    [InlineData("[]")]
+    public void A_new_policy_is_refused_if_a_principal_is_empty(string principals)
+    {
+        string statement =
+            $$"""{"Effect": "Deny", "Principal": {"AWS": {{principals}} }, "Action": "s3:*", "Resource": "*"}""";
+        BucketPolicy stored = new($"{{\"Statement\": {statement}}}");
+
+        S3Exception refusal = Assert.Throws<S3Exception>(stored.RequireEnforceable);
+
+        Assert.Equal(S3Error.MalformedPolicy, refusal.Error);
+    }
+
+    [Theory]
     [InlineData("x-amz-copy-source", "x-amz-copy-source", true, true)]
     [InlineData("x-amz-copy-source", "x-amz-copy-source", false, false)]
     [InlineData(SourceAlgorithm, SourceAlgorithm, true, true)]

@@ -98,12 +98,18 @@ internal sealed class BucketPolicy
     }
 
     /// <summary>
-    /// Refuses a wildcard within a principal's name. Names are compared exactly, so it matches nobody.
+    /// Refuses principals that match nobody: an empty list, an empty name, and a wildcard within a name. Names are
+    /// compared exactly.
     /// </summary>
     private void RequireExactPrincipals()
     {
+        bool allHavePrincipals = _statements.All(static statement => statement.Principals.Patterns.Any());
+        Require(allHavePrincipals, MalformedPolicy, "A list of principals cannot be empty.");
+
         foreach (string name in _statements.SelectMany(static statement => statement.Principals.Patterns))
         {
+            Require(name.Length > 0, MalformedPolicy, "A principal's name cannot be empty.");
+
             bool hasWildcard = name.AsSpan().ContainsAny('*', '?');
             Require(name == "*" || !hasWildcard, MalformedPolicy, $"The principal {name} cannot contain a wildcard.");
         }
