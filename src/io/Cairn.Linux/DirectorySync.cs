@@ -11,6 +11,9 @@ public static class DirectorySync
     /// <summary>The flags O_RDONLY and O_CLOEXEC.</summary>
     private const int ReadOnlyCloseOnExec = 0x80000;
 
+    /// <summary>The errno EACCES.</summary>
+    private const int AccessDenied = 13;
+
     /// <summary>The errno EINVAL.</summary>
     private const int InvalidArgument = 22;
 
@@ -28,8 +31,8 @@ public static class DirectorySync
             }
         }
 
-        // Not every file system can sync a directory.
-        bool isUnsupported = Marshal.GetLastPInvokeError() == InvalidArgument;
+        // Not every file system can sync a directory, and a directory that may only be written to cannot be opened.
+        bool isUnsupported = Marshal.GetLastPInvokeError() is InvalidArgument or AccessDenied;
         if (!isUnsupported)
         {
             throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
