@@ -15,6 +15,12 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// <summary>The snapshot id of a <see cref="PendingId"/>. Real ones count up from 1.</summary>
     private const ulong Pending = Head - 1;
 
+    /// <summary>
+    /// What the namespace of a <see cref="TempId"/> starts with. It is longer than any namespace that a client can
+    /// name, so the two never collide.
+    /// </summary>
+    private static readonly string TempPrefix = "temp".PadRight(ObjectLimits.MaxNamespaceBytes + 1, '.');
+
     public ObjectId(long pool, string nspace, string name, ulong snapshot = Head)
         : this(pool, nspace, name, snapshot, ObjectHash.Compute(nspace, name)) { }
 
@@ -57,6 +63,15 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
 
     /// <summary>Whether this is a <see cref="PendingId"/>.</summary>
     public bool IsPending => Snapshot == Pending;
+
+    /// <summary>
+    /// The hidden object in which recovery assembles a new copy of this one, with its clones. Its hash is unrelated to
+    /// this object's, so it must be renamed or removed before the PG is split.
+    /// </summary>
+    public ObjectId TempId => new(Pool, TempPrefix + Namespace, Name);
+
+    /// <summary>Whether this is a <see cref="TempId"/> or one of its clones. Listings omit them.</summary>
+    public bool IsTemp => Namespace.StartsWith(TempPrefix, StringComparison.Ordinal);
 
     /// <summary>Returns the id of the same object at a snapshot, or of its head.</summary>
     public ObjectId AtSnapshot(ulong snapshot) =>

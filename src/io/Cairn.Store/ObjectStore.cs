@@ -5,6 +5,7 @@ using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Store.Commit;
+using Cairn.Store.Conversion;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Layout;
@@ -334,14 +335,14 @@ public sealed class ObjectStore : IObjectStore
         EngineContext engine;
         try
         {
+            // A store of an unsupported format must stay unchanged, so the version is checked before the first write.
+            Superblock superblock = StoreLoader.ReadSuperblock(storage);
             if (storage is SplitStorage pair)
             {
-                // A store of an unsupported format must stay unchanged, so the version is checked before the first
-                // write.
-                StoreLoader.ReadSuperblock(pair);
                 pair.RotatePairingToken();
             }
 
+            StoreConverter.ConvertIfNeeded(storage, superblock);
             engine = StoreLoader.Load(storage, options, destage: true);
         }
         catch

@@ -33,6 +33,7 @@ public sealed class StoreTransactionCodecTests
         Gen.Select(GenObject, Gen.ULong).Select((o, s) => (StoreOp)new TruncateData(o, s)),
         GenObject.Select(o => (StoreOp)new RemoveObject(o)),
         Gen.Select(GenObject, GenObject).Select((o, t) => (StoreOp)new CloneObject(o, t)),
+        Gen.Select(GenObject, GenObject).Select((o, t) => (StoreOp)new RenameObject(o, t)),
         Gen.Select(GenObject, Gen.ULong, Gen.Bool).Select((o, s, g) => (StoreOp)new SetSnapshotInfo(o, s, g)),
         Gen.Select(GenObject, GenVersion, Gen.Long).Select((o, v, ms) => (StoreOp)new SetVersion(o, v, ms)),
         Gen.Select(GenObject, GenText, GenBytes).Select((o, k, v) => (StoreOp)new SetXattr(o, k, v)),

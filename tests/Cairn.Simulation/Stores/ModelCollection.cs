@@ -42,6 +42,26 @@ public sealed record ModelCollection
         return rest with { Objects = rest.Objects.SetItem(target, current).SetItem(head, newHead) };
     }
 
+    /// <summary>Replaces the target and its clones with the source and its clones, if the source exists.</summary>
+    public ModelCollection Rename(ObjectId source, ObjectId target)
+    {
+        if (!Objects.ContainsKey(source))
+        {
+            return this;
+        }
+
+        ModelCollection result = Remove(source).Remove(target);
+        ulong snapshot = ObjectId.Head;
+        while (snapshot != 0)
+        {
+            ModelObject state = Objects[source.AtSnapshot(snapshot)];
+            result = result.Update(target.AtSnapshot(snapshot), _ => state);
+            snapshot = state.Older;
+        }
+
+        return result;
+    }
+
     /// <summary>Removes an object with all its clones, or a single clone.</summary>
     public ModelCollection Remove(ObjectId id)
     {

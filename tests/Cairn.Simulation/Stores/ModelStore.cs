@@ -249,7 +249,7 @@ public sealed class ModelStore : IObjectCatalog
             objects = objects.SkipWhile(entry => entry.Key.CompareTo(after) <= 0);
         }
 
-        var heads = objects.Where(static entry => entry.Key.Snapshot == ObjectId.Head);
+        var heads = objects.Where(static entry => entry.Key.Snapshot == ObjectId.Head && !entry.Key.IsTemp);
         return [.. heads.Take(max).Select(static head => (head.Key, head.Value.Stat))];
     }
 
@@ -259,7 +259,7 @@ public sealed class ModelStore : IObjectCatalog
         foreach (ObjectId id in GetCollection(pg).Objects.Keys)
         {
             bool isHeadInDefaultNamespace = id.Snapshot == ObjectId.Head && id.Namespace.Length == 0;
-            if (isHeadInDefaultNamespace || isSkipped(id))
+            if (isHeadInDefaultNamespace || id.IsTemp || isSkipped(id))
             {
                 continue;
             }

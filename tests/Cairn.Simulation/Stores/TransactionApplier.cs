@@ -57,6 +57,7 @@ public static class TransactionApplier
         {
             RemoveObject => collection.Remove(op.Object),
             CloneObject clone => collection.CreateClone(op.Object, clone.Target),
+            RenameObject rename => collection.Rename(op.Object, rename.Target),
             MoveData move => Move(collection, move),
 
             // Removing xattrs or omap entries does not create the object, but all remaining operations do.
@@ -120,6 +121,7 @@ public static class TransactionApplier
     {
         ModelCollection parent = GetCollection(content, pg);
         ModelCollection child = content.GetValueOrDefault(split.Child, ModelCollection.Empty);
+        Invariant.Require(!parent.Objects.Keys.Any(static id => id.IsTemp), $"pg {pg} is split with a temporary copy");
 
         uint mask = ObjectHash.GetPgNumMask(split.PgNum);
         bool BelongsToChild(ObjectId id) => ObjectHash.StableMod(id.Hash, split.PgNum, mask) == split.Child.Seed;

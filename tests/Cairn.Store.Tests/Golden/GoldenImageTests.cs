@@ -54,6 +54,7 @@ public sealed class GoldenImageTests
         );
         await store.DisposeAsync();
 
+        Assert.Equal(Superblock.FormatVersion, Superblock.Read(GoldenImage.OpenStorage(storage)).StoredVersion);
         ObjectStore again = ObjectStore.Open(GoldenImage.OpenStorage(storage), GoldenImage.Options);
         Assert.Equal(content + "pg 9.0\n", await StoreFormatter.Describe(again));
         await again.DisposeAsync();

@@ -91,8 +91,8 @@ internal sealed class ModelStore
                 text.Append(CultureInfo.InvariantCulture, $" log {version}={StoreFormatter.FormatDigest(value)}\n");
             }
 
-            // Pending data becomes visible when it is moved.
-            foreach ((ObjectId id, ModelObject o) in collection.Objects.Where(static o => !o.Key.IsPending))
+            // Pending data becomes visible when it is moved, and a temporary copy when it is renamed.
+            foreach ((ObjectId id, ModelObject o) in collection.Objects.Where(static o => IsVisible(o.Key)))
             {
                 var stat = new ObjectStat((ulong)o.Data.Length, o.Version, o.ModifiedUnixMs)
                 {
@@ -105,6 +105,8 @@ internal sealed class ModelStore
 
         return text.ToString();
     }
+
+    private static bool IsVisible(ObjectId id) => !id.IsPending && !id.IsTemp;
 }
 
 internal sealed class ModelCollection
@@ -126,6 +128,22 @@ internal sealed class ModelCollection
         )
         {
             Objects.Remove(clone);
+        }
+    }
+
+    /// <summary>Replaces the target and its clones with the source and its clones, if the source exists.</summary>
+    private void Rename(ObjectId source, ObjectId target)
+    {
+        if (!Objects.ContainsKey(source))
+        {
+            return;
+        }
+
+        Remove(target);
+        foreach (ObjectId id in Objects.Keys.Where(id => id.HeadId.Equals(source) && !id.IsPending).ToList())
+        {
+            Objects.Remove(id, out ModelObject? renamed);
+            Objects[target.AtSnapshot(id.Snapshot)] = renamed!;
         }
     }
 
@@ -184,6 +202,9 @@ internal sealed class ModelCollection
                 }
 
                 Apply(new WriteData(move.Object, move.Offset, moved));
+                break;
+            case RenameObject rename:
+                Rename(rename.Object, rename.Target);
                 break;
             case CloneObject clone:
                 Objects.Remove(clone.Target);

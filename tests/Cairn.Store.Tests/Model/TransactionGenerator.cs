@@ -28,7 +28,12 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
 
         for (int ops = _random.Next(1, 5); ops > 0; ops--)
         {
-            transaction.Add(NextOp(pg));
+            transaction.Add(NextOp(PickObject(pg)));
+        }
+
+        if (_random.Next(10) == 0)
+        {
+            AddTempOps(pg, transaction);
         }
 
         if (_random.Next(60) == 0)
@@ -46,9 +51,26 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
         return (pg, transaction);
     }
 
-    private StoreOp NextOp(PgId pg)
+    /// <summary>
+    /// Changes the temporary copy of an object, and sometimes renames it. Only two objects get such copies, so that
+    /// they gain data and clones in several transactions first.
+    /// </summary>
+    private void AddTempOps(PgId pg, StoreTransaction transaction)
     {
-        ObjectId id = PickObject(pg);
+        ObjectId id = GetObject(pg, _random.Next(2));
+        for (int ops = _random.Next(6); ops > 0; ops--)
+        {
+            transaction.Add(NextOp(id.TempId));
+        }
+
+        if (_random.Next(2) == 0)
+        {
+            transaction.Add(new RenameObject(id.TempId, id));
+        }
+    }
+
+    private StoreOp NextOp(ObjectId id)
+    {
         return _random.Next(33) switch
         {
             28 => new WriteData(id.PendingId, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),
@@ -109,11 +131,9 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
 
     private static Eversion GetVersion(ulong version) => new(new Epoch(1 + (uint)(version / 50)), version);
 
-    private ObjectId PickObject(PgId pg)
-    {
-        int number = _random.Next(12);
-        return new(pg.Pool, number % 3 == 0 ? "ns" : "", $"o{number}");
-    }
+    private ObjectId PickObject(PgId pg) => GetObject(pg, _random.Next(12));
+
+    private static ObjectId GetObject(PgId pg, int number) => new(pg.Pool, number % 3 == 0 ? "ns" : "", $"o{number}");
 
     private ObjectId PickClone(ObjectId id) => id.AtSnapshot((ulong)_random.Next(1, 6));
 

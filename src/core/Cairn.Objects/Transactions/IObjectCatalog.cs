@@ -4,7 +4,8 @@ namespace Cairn.Objects.Transactions;
 
 /// <summary>
 /// Provides a store's metadata as of the last submitted transaction, whether or not it is durable yet. Calls are
-/// synchronous, and read the index from the disk if it is not cached.
+/// synchronous, and read the index from the disk if it is not cached. Listings omit temporary objects (see
+/// <see cref="ObjectId.TempId"/>).
 /// </summary>
 public interface IObjectCatalog
 {

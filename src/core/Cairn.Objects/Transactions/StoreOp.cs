@@ -45,6 +45,12 @@ public sealed record RemoveObject(ObjectId Object) : PerObjectStoreOp(Object);
 /// </summary>
 public sealed record CloneObject(ObjectId Object, ObjectId Target) : PerObjectStoreOp(Object);
 
+/// <summary>
+/// Replaces <paramref name="Target"/> and its clones with <c>Object</c> and its clones, without copying data.
+/// <c>Object</c> must be the target's <see cref="ObjectId.TempId"/>. Has no effect if it does not exist.
+/// </summary>
+public sealed record RenameObject(ObjectId Object, ObjectId Target) : PerObjectStoreOp(Object);
+
 /// <summary>Sets <see cref="ObjectStat.Since"/> and <see cref="ObjectStat.IsWhiteout"/> of the object's head.</summary>
 public sealed record SetSnapshotInfo(ObjectId Object, ulong Since, bool IsWhiteout) : PerObjectStoreOp(Object);
 

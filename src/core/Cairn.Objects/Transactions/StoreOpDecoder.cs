@@ -40,7 +40,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
 
     private static bool IsObjectOp(StoreOpTag tag) =>
         tag is >= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap
-        || tag is StoreOpTag.SetSnapshotInfo or StoreOpTag.MoveData;
+        || tag is StoreOpTag.SetSnapshotInfo or StoreOpTag.MoveData or StoreOpTag.RenameObject;
 
     private StoreOp DecodeObjectOp(StoreOpTag tag, ObjectId id, ref ByteReader reader) =>
         tag switch
@@ -52,6 +52,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
             StoreOpTag.TruncateData => new TruncateData(id, reader.ReadVarUInt()),
             StoreOpTag.RemoveObject => new RemoveObject(id),
             StoreOpTag.CloneObject => new CloneObject(id, ReadObjectId(ref reader)),
+            StoreOpTag.RenameObject => new RenameObject(id, ReadObjectId(ref reader)),
             StoreOpTag.SetSnapshotInfo => ReadSetSnapshotInfo(id, ref reader),
             StoreOpTag.SetVersion => new SetVersion(id, ReadVersion(ref reader), reader.ReadVarInt()),
             StoreOpTag.SetXattr => new SetXattr(id, reader.ReadString(), reader.ReadBytes().ToArray()),

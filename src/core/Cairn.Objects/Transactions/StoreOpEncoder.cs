@@ -111,6 +111,10 @@ internal struct StoreOpEncoder
                 WriteHeader(StoreOpTag.CloneObject, op, writer);
                 WriteObjectId(clone.Target, writer);
                 break;
+            case RenameObject rename:
+                WriteHeader(StoreOpTag.RenameObject, op, writer);
+                WriteObjectId(rename.Target, writer);
+                break;
             case SetSnapshotInfo set:
                 WriteHeader(StoreOpTag.SetSnapshotInfo, op, writer);
                 writer.WriteVarUInt(set.Since);

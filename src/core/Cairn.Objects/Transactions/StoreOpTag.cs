@@ -31,4 +31,5 @@ internal enum StoreOpTag : byte
     ClearLog = 23,
     SetSnapshotInfo = 24,
     MoveData = 25,
+    RenameObject = 26,
 }

@@ -84,24 +84,10 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
         {
             if (catalog.Find(parent, id) is null)
             {
-                MoveWithClones(id, child, parent);
+                catalog.Clones.Move(catalog.Find(child, id)!, parent, id);
             }
 
             catalog.TrimCache();
-        }
-    }
-
-    private void MoveWithClones(ObjectId head, Collection from, Collection to)
-    {
-        Onode? onode = catalog.Find(from, head);
-        while (onode is not null)
-        {
-            Onode? older = onode.OlderSnapshot == 0 ? null : catalog.FindAdjacent(onode, onode.OlderSnapshot);
-            catalog.Unlist(onode);
-
-            Onode copy = catalog.CreateOnode(to, onode.Id, onode.Uid);
-            copy.CopyFrom(onode);
-            onode = older;
         }
     }
 }

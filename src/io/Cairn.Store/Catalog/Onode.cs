@@ -128,7 +128,7 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
 
     public override void Encode(ByteWriter writer) => OnodeCodec.Encode(this, writer);
 
-    /// <summary>Takes over the content of the same object in another collection.</summary>
+    /// <summary>Takes over the content of the same object under another name or in another collection.</summary>
     public void CopyFrom(Onode other)
     {
         Size = other.Size;

@@ -81,6 +81,25 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
+    /// Moves an object and its older clones to another name or collection, where it must not exist. Only the onodes are
+    /// rewritten, because chunks and omaps are stored under numeric IDs.
+    /// </summary>
+    public void Move(Onode newest, Collection collection, ObjectId target)
+    {
+        Onode? onode = newest;
+        while (onode is not null)
+        {
+            Onode? older = onode.OlderSnapshot == 0 ? null : GetAdjacentClone(onode, onode.OlderSnapshot);
+            catalog.Unlist(onode);
+
+            Onode moved = catalog.CreateOnode(collection, target.AtSnapshot(onode.Id.Snapshot), onode.Uid);
+            moved.CopyFrom(onode);
+            catalog.OnXattrsChanged(moved);
+            onode = older;
+        }
+    }
+
+    /// <summary>
     /// Transfers the data that the newest clone still shares with the head to that clone. Must be called before a range
     /// of a chunk changes.
     /// </summary>

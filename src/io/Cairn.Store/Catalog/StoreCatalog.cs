@@ -121,7 +121,7 @@ internal sealed class StoreCatalog
     public Chunk? FindCached(ChunkId id) => _cache.Find(id);
 
     /// <summary>Creates an empty object, which must not exist.</summary>
-    /// <param name="uid">The ID that the object had in another collection, or 0 for a new object.</param>
+    /// <param name="uid">The ID that the object had before it was moved, or 0 for a new object.</param>
     public Onode CreateOnode(Collection collection, ObjectId id, ulong uid = 0)
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");

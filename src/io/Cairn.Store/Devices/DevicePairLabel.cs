@@ -30,7 +30,8 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
             return null;
         }
 
-        var reader = new ByteReader(MirroredFile.Read(device, Name, Magic, FormatVersion));
+        (_, byte[] content) = MirroredFile.Read(device, Name, Magic, oldest: FormatVersion, newest: FormatVersion);
+        var reader = new ByteReader(content);
         try
         {
             var fsid = new Guid(reader.ReadBytes());

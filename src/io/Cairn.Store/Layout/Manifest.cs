@@ -68,7 +68,13 @@ internal sealed record Manifest(
     /// <summary>Reads and decodes the manifest on disk.</summary>
     public static Manifest Read(IBlockStorage storage)
     {
-        byte[] content = MirroredFile.Read(storage, Name, Magic, Superblock.FormatVersion);
+        (_, byte[] content) = MirroredFile.Read(
+            storage,
+            Name,
+            Magic,
+            Superblock.OldestFormatVersion,
+            Superblock.FormatVersion
+        );
         var reader = new ByteReader(content);
         try
         {

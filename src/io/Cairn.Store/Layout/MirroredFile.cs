@@ -52,11 +52,18 @@ internal static class MirroredFile
     /// <summary>
     /// Reads a file that stores its content twice, and uses the second copy if the first is unusable.
     /// </summary>
-    /// <param name="version">The version that this release reads and writes.</param>
-    /// <returns>The content of the first intact copy.</returns>
+    /// <param name="oldest">The oldest format version that this release reads.</param>
+    /// <param name="newest">The format version that this release writes.</param>
+    /// <returns>The version and content of the first intact copy.</returns>
     /// <exception cref="StoreFormatException">The file has the wrong type or an unsupported format version.</exception>
     /// <exception cref="StoreFailedException">Both copies are corrupt.</exception>
-    public static byte[] Read(IBlockStorage storage, string name, ulong magic, uint version)
+    public static (uint Version, byte[] Content) Read(
+        IBlockStorage storage,
+        string name,
+        ulong magic,
+        uint oldest,
+        uint newest
+    )
     {
         using IBlockFile file = storage.Open(name, create: false);
 
@@ -91,9 +98,9 @@ internal static class MirroredFile
                 continue;
             }
 
-            if (foundVersion == version)
+            if (foundVersion >= oldest && foundVersion <= newest)
             {
-                return content.ToArray();
+                return (foundVersion, content.ToArray());
             }
 
             unsupportedVersion = foundVersion;
@@ -102,7 +109,7 @@ internal static class MirroredFile
         // Neither copy is usable. An intact copy of another version is reported in preference to corruption.
         if (unsupportedVersion is not null)
         {
-            throw CreateVersionException(name, unsupportedVersion.Value, version);
+            throw CreateVersionException(name, unsupportedVersion.Value, oldest, newest);
         }
 
         throw new StoreFailedException($"both copies of {name} are corrupt", readError);
@@ -139,19 +146,20 @@ internal static class MirroredFile
     /// <summary>Computes the checksum of everything after the checksum field, including the padding.</summary>
     private static uint ComputeChecksum(ReadOnlySpan<byte> copy) => Crc32C.Compute(copy[LengthOffset..]);
 
-    private static StoreFormatException CreateVersionException(string name, uint found, uint version)
+    private static StoreFormatException CreateVersionException(string name, uint found, uint oldest, uint newest)
     {
-        if (found > version)
+        if (found > newest)
         {
             return new StoreFormatException(
                 ErrorCode.UpgradeRequired,
-                $"{name} has format version {found}, which is newer than version {version} used by this release"
+                $"{name} has format version {found}, which is newer than version {newest} used by this release"
             );
         }
 
         return new StoreFormatException(
             ErrorCode.NotSupported,
-            $"{name} has format version {found}, which predates Cairn 0.1; this release requires version {version}. "
+            $"{name} has format version {found}, which predates Cairn 0.1; "
+                + $"this release requires version {oldest} or later. "
                 + "The store was not modified. To retrieve its data, use the build that wrote it"
         );
     }

@@ -20,7 +20,13 @@ internal sealed record Superblock(
     private const ulong Magic = 0x4b434f4c424e5243; // "CRNBLOCK"
 
     /// <summary>The store's format version. FORMAT.md describes it.</summary>
-    public const uint FormatVersion = 6;
+    public const uint FormatVersion = 7;
+
+    /// <summary>The format version of release 0.1, which is the oldest that can be read.</summary>
+    public const uint OldestFormatVersion = 6;
+
+    /// <summary>The format version that the superblock on disk has.</summary>
+    public uint StoredVersion { get; private init; } = FormatVersion;
 
     public void Write(IBlockStorage storage)
     {
@@ -39,7 +45,7 @@ internal sealed record Superblock(
     /// <summary>Reads and decodes the superblock on disk.</summary>
     public static Superblock Read(IBlockStorage storage)
     {
-        byte[] content = MirroredFile.Read(storage, Name, Magic, FormatVersion);
+        (uint version, byte[] content) = MirroredFile.Read(storage, Name, Magic, OldestFormatVersion, FormatVersion);
         var reader = new ByteReader(content);
         try
         {
@@ -52,7 +58,10 @@ internal sealed record Superblock(
             long capacityBytes = reader.ReadVarInt();
             int segmentBytes = (int)reader.ReadVarInt();
             int walFileBytes = (int)reader.ReadVarInt();
-            return new Superblock(identity, salt, capacityBytes, segmentBytes, walFileBytes);
+            return new Superblock(identity, salt, capacityBytes, segmentBytes, walFileBytes)
+            {
+                StoredVersion = version,
+            };
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
         {

@@ -14,6 +14,9 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
 
     private readonly RecordKey _key = new();
 
+    /// <summary>Whether the listings omit temporary objects (see <see cref="ObjectId.TempId"/>).</summary>
+    public bool OmitsTemp { get; init; }
+
     /// <summary>Lists heads in <see cref="ObjectId"/> order.</summary>
     public List<(ObjectId Id, ObjectStat Stat)> ListHeads(ObjectId? after, int max)
     {
@@ -81,8 +84,13 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     {
         bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
-            // A cached onode may be newer than its record.
             ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
+            if (IsOmitted(id))
+            {
+                return true;
+            }
+
+            // A cached onode may be newer than its record.
             Onode? cached = catalog.FindCached(range.Keyspace, id);
             ObjectStat stat = cached?.Stat ?? OnodeCodec.DecodeStat(value, out _);
             found.Add((id, stat));
@@ -139,7 +147,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
             recordsPassed = 0;
 
             // The PGs of a split share a keyspace, so the scan also finds objects that belong to other PGs.
-            if (range.Contains(id.SortHash))
+            if (range.Contains(id.SortHash) && !IsOmitted(id))
             {
                 found.Add(id);
             }
@@ -171,6 +179,8 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
             scan(records);
         }
     }
+
+    private bool IsOmitted(ObjectId id) => OmitsTemp && id.IsTemp;
 
     private static bool IsSameGroup(ObjectId a, ObjectId b) => a.Snapshot == b.Snapshot && a.Namespace == b.Namespace;
 

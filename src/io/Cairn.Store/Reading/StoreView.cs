@@ -129,7 +129,7 @@ internal sealed class StoreView(EngineContext engine)
     private KeyspaceLister CreateLister(PgId pg)
     {
         KeyspaceRange[] ranges = Query(pg, static collection => collection.Keyspaces.List(), []);
-        return new KeyspaceLister(engine.Catalog, engine.IndexReader.Scan, pg.Pool, ranges);
+        return new KeyspaceLister(engine.Catalog, engine.IndexReader.Scan, pg.Pool, ranges) { OmitsTemp = true };
     }
 
     /// <summary>

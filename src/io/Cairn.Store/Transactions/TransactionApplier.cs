@@ -120,6 +120,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             case CloneObject clone:
                 Clone(collection, onode, clone.Target);
                 break;
+            case RenameObject rename:
+                Rename(collection, onode, rename.Target);
+                break;
             case RemoveXattr or ClearXattrs or RemoveOmap or ClearOmap:
                 if (onode is not null)
                 {
@@ -363,6 +366,23 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         {
             catalog.Clones.Remove(existing);
         }
+    }
+
+    /// <summary>Replaces the target with the source, if the source exists.</summary>
+    private void Rename(Collection collection, Onode? source, ObjectId target)
+    {
+        if (source is null)
+        {
+            return;
+        }
+
+        Onode? replaced = catalog.Find(collection, target);
+        if (replaced is not null)
+        {
+            catalog.Clones.Remove(replaced);
+        }
+
+        catalog.Clones.Move(source, collection, target);
     }
 
     private void Split(Collection parent, SplitCollection split)

@@ -165,6 +165,14 @@ internal static class TransactionPrefetcher
     )
     {
         Onode? onode = catalog.Find(collection, op.Object);
+        if (op is RenameObject rename)
+        {
+            // The source may not exist yet, because an earlier operation of the transaction creates it.
+            PrefetchClones(catalog, onode);
+            PrefetchRemoval(catalog, catalog.Find(collection, rename.Target));
+            return;
+        }
+
         if (onode is null)
         {
             return;
@@ -204,6 +212,15 @@ internal static class TransactionPrefetcher
             case RemoveObject:
                 PrefetchRemoval(catalog, onode);
                 break;
+        }
+    }
+
+    /// <summary>Looks up the onodes of all older clones of an object.</summary>
+    private static void PrefetchClones(StoreCatalog catalog, Onode? onode)
+    {
+        while (onode is not null)
+        {
+            onode = FindOlderClone(catalog, onode);
         }
     }
 

@@ -71,6 +71,11 @@ internal static class TransactionValidator
                     xattrSizes ??= [];
                     AddXattr(set, xattrSizes, catalog, collection);
                     break;
+                case RenameObject rename:
+                    ValidateRename(rename);
+                    xattrSizes ??= [];
+                    CarryOverXattrs(rename, xattrSizes, catalog, collection);
+                    break;
                 default:
                     ValidateArguments(pg, op);
                     break;
@@ -101,18 +106,47 @@ internal static class TransactionValidator
         Collection? collection
     )
     {
-        if (!xattrSizes.TryGetValue(set.Object, out long before))
-        {
-            Onode? onode = collection is null ? null : catalog.Find(collection, set.Object);
-            before = onode?.XattrBytes ?? 0;
-        }
-
+        long before = GetXattrBytes(set.Object, xattrSizes, catalog, collection);
         long after = before + OnodeCodec.GetXattrSize(set.Name, set.Value.Length);
         RequireArgument(
             after <= MaxXattrBytes,
             $"{set.Object} would have {after} bytes of xattrs, which exceeds the limit of {MaxXattrBytes}"
         );
         xattrSizes[set.Object] = after;
+    }
+
+    /// <summary>
+    /// Updates <paramref name="xattrSizes"/> for a rename. The target keeps its own xattrs if the source does not
+    /// exist, so it is given the larger of the two sizes.
+    /// </summary>
+    private static void CarryOverXattrs(
+        RenameObject rename,
+        Dictionary<ObjectId, long> xattrSizes,
+        StoreCatalog catalog,
+        Collection? collection
+    )
+    {
+        long sourceBytes = GetXattrBytes(rename.Object, xattrSizes, catalog, collection);
+        long targetBytes = GetXattrBytes(rename.Target, xattrSizes, catalog, collection);
+        xattrSizes[rename.Target] = Math.Max(sourceBytes, targetBytes);
+        xattrSizes[rename.Object] = 0;
+    }
+
+    /// <summary>Returns the size of an object's xattrs after the operations so far.</summary>
+    private static long GetXattrBytes(
+        ObjectId id,
+        Dictionary<ObjectId, long> xattrSizes,
+        StoreCatalog catalog,
+        Collection? collection
+    )
+    {
+        if (xattrSizes.TryGetValue(id, out long changedSize))
+        {
+            return changedSize;
+        }
+
+        Onode? onode = collection is null ? null : catalog.Find(collection, id);
+        return onode?.XattrBytes ?? 0;
     }
 
     /// <summary>Performs the checks that do not depend on the store's content or on earlier operations.</summary>
@@ -166,6 +200,13 @@ internal static class TransactionValidator
         bool targetIsSnapshot = clone.Target.Snapshot is > 0 and < ObjectId.Head && !clone.Target.IsPending;
         bool isValidClone = targetIsSnapshot && clone.Target.HeadId.Equals(clone.Object);
         Invariant.Require(isValidClone, $"{clone.Target} is not a valid clone of {clone.Object}");
+    }
+
+    /// <summary>Checks that the source is the target's temporary copy.</summary>
+    private static void ValidateRename(RenameObject rename)
+    {
+        bool isOwnName = rename.Target.Snapshot == ObjectId.Head && rename.Object.Equals(rename.Target.TempId);
+        Invariant.Require(isOwnName, $"{rename.Object} is not the temporary copy of {rename.Target}");
     }
 
     private static void ValidateRange(ObjectId id, ulong offset, ulong length) =>
