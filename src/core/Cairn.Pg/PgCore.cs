@@ -46,7 +46,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         WriteReplicator = new WriteReplicator(this, ObjectLocks, this);
         ReplicaWrites = new ReplicaWriteHandler(this);
 
-        PushReceiver = new PushReceiver(this);
+        PushReceiver = new PushReceiver(this, isStored ? TempCopies.Load(this) : new TempCopies(this));
         BackfillReceiver = new BackfillReceiver(this);
         RemoteReservation = new ReplicaReservation(this);
         MissingLocator = new MissingLocator(this, ObjectLocks);
@@ -226,6 +226,12 @@ internal sealed class PgCore : PgContext, IWriteObserver
     /// <summary>Merges the history that the active primary has sent.</summary>
     public void MergePrimaryHistory(PgHistory history)
     {
+        // Only a new clean epoch shows that no transfer is running. A later update may arrive during a repair.
+        if (history.LastEpochClean > History.LastEpochClean)
+        {
+            PushReceiver.OnClean();
+        }
+
         PgHistory merged = History.MergeWith(history, Now.UnixMs);
         History = merged with
         {
@@ -256,6 +262,11 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
     public override void ShareHistory()
     {
+        if (IsClean)
+        {
+            PushReceiver.OnClean();
+        }
+
         Save(new StoreTransaction());
         foreach (PeerId osd in Replicas)
         {

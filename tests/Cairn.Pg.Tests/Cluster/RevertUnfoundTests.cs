@@ -153,9 +153,6 @@ public sealed class RevertUnfoundTests
         Assert.Equal("old", cluster.Read("a"));
     }
 
-    /// <summary>
-    /// A transfer of several chunks overwrites the target's copy in place, so it must not run on all replicas at once.
-    /// </summary>
     [Fact]
     public void The_acknowledged_version_survives_the_loss_of_the_primary_while_it_pushes_an_interrupted_write()
     {

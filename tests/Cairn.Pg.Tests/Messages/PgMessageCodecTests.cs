@@ -61,8 +61,10 @@ public sealed class PgMessageCodecTests
         {
             Pg = Pg,
             Epoch = Epoch,
+            KeepsOlderCopy = true,
         };
         var decoded = (Push)RoundTrip(sent);
+        Assert.True(decoded.KeepsOlderCopy);
         Assert.Equal(
             (sent.Object, sent.Version, sent.Size, sent.From, sent.Next),
             (decoded.Object, decoded.Version, decoded.Size, decoded.From, decoded.Next)

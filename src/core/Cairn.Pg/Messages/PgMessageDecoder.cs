@@ -284,7 +284,14 @@ internal static class PgMessageDecoder
         IReadOnlyList<DataRange> extents = ObjectChangesCodec.ReadRanges(ref reader);
         Eversion newest = PgCodec.ReadEversion(ref reader);
         IReadOnlyList<string>? removedOmapKeys = ObjectChangesCodec.ReadKeys(ref reader);
-        return push with { Extents = extents, Newest = newest, RemovedOmapKeys = removedOmapKeys };
+        bool keepsOlderCopy = ReadBool(ref reader);
+        return push with
+        {
+            Extents = extents,
+            Newest = newest,
+            RemovedOmapKeys = removedOmapKeys,
+            KeepsOlderCopy = keepsOlderCopy,
+        };
     }
 
     private static PushedClone ReadCloneInfo(ref ByteReader reader)

@@ -304,6 +304,7 @@ internal static class PgMessageEncoder
         ObjectChangesCodec.Write(writer, push.Extents);
         PgCodec.Write(writer, push.Newest);
         ObjectChangesCodec.WriteKeys(writer, push.RemovedOmapKeys);
+        WriteBool(writer, push.KeepsOlderCopy);
 
         foreach (DataPart part in push.Data)
         {

@@ -54,7 +54,7 @@ public sealed record PullRefused(ObjectId Object, Eversion Version, string Reaso
 /// <summary>
 /// A chunk of an object. It is sent to a replica that is missing the object, or in reply to a <see cref="Pull"/>.
 /// </summary>
-/// <param name="From">Where this chunk starts. The first chunk replaces whatever the receiver has.</param>
+/// <param name="From">Where this chunk starts.</param>
 /// <param name="Next">Where the next chunk starts, or null if this is the last one and the object is complete.</param>
 /// <param name="ModifiedUnixMs">The modification time of the clone or head that is being sent.</param>
 /// <param name="Size">The total size of the clone or head that is being sent.</param>
@@ -73,8 +73,7 @@ public sealed record Push(
 ) : PgMessage
 {
     /// <summary>
-    /// If not zero, the push contains only the changes since this version. The receiver must have exactly that version,
-    /// and applies the push atomically.
+    /// If not zero, the push contains only the changes since this version. The receiver must have exactly that version.
     /// </summary>
     public Eversion Since { get; init; }
 
@@ -94,6 +93,15 @@ public sealed record Push(
     /// is sent. The object is now at this version or a newer one, which the receiver is still missing.
     /// </summary>
     public Eversion Newest { get; init; }
+
+    /// <summary>
+    /// Whether the receiver must keep its copy of the object until the last chunk has arrived. Such a transfer is
+    /// either a single chunk or the entire object.
+    /// </summary>
+    public bool KeepsOlderCopy { get; init; }
+
+    /// <summary>Whether this chunk changes an older version, and further chunks follow.</summary>
+    public bool IsIncompleteDelta => Since != Eversion.Zero && Next is not null;
 
     public long DataBytes => Data.Sum(static p => (long)p.Bytes.Length);
 }

@@ -9,19 +9,35 @@ using Cairn.Pg.Storage;
 namespace Cairn.Pg.Recovery;
 
 /// <summary>
-/// Applies the chunks of an object in place. Until the last one arrives, the object is not trusted: it is in the
-/// missing set or beyond last_backfill, and has no version.
+/// Applies the chunks of an object, each in one store transaction. Only the last one gives the object its version and
+/// updates the missing set, so after a crash between them the object is recovered again.
 /// </summary>
 /// <remarks>
-/// Each chunk is one store transaction. If there are several, the first one invalidates the local copy, and only the
-/// last one sets its version and updates the missing set. After a crash between them, the object is recovered again.
+/// Most transfers are applied in place. If they have several chunks, the first one invalidates the local copy: it is in
+/// the missing set or beyond last_backfill, and has no version. If the primary asks for the local copy to be kept (see
+/// <see cref="SoleCopyRisk"/>), the chunks go to a temporary object instead, which replaces it after the last one.
 /// </remarks>
-internal sealed class PushReceiver(PgContext pg)
+internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 {
     /// <summary>The objects that are partly received, each with the chunk that must come next.</summary>
     private readonly Dictionary<ObjectId, ChunkId> _partial = [];
 
-    public void EndInterval() => _partial.Clear();
+    public void EndInterval()
+    {
+        _partial.Clear();
+        tempCopies.DiscardAll();
+    }
+
+    /// <summary>Removes the temporary copies of abandoned transfers, which a clean PG will never continue.</summary>
+    public void OnClean()
+    {
+        foreach (ObjectId id in _partial.Keys.Where(tempCopies.Contains).ToArray())
+        {
+            _partial.Remove(id);
+        }
+
+        tempCopies.DiscardAll();
+    }
 
     /// <summary>Handles a chunk that the primary has pushed to this replica.</summary>
     public void OnPush(PeerId from, Push push)
@@ -65,11 +81,7 @@ internal sealed class PushReceiver(PgContext pg)
         }
 
         pg.Backend.OnPushReceived(push.Object);
-        AddContents(push, transaction);
-        if (push.CloneInfo is not null)
-        {
-            CompleteClone(push, push.CloneInfo, transaction);
-        }
+        WriteChunk(push, transaction);
 
         if (push.Next is null)
         {
@@ -91,6 +103,12 @@ internal sealed class PushReceiver(PgContext pg)
         if (push.Newest > pg.Log.Head)
         {
             // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
+            return false;
+        }
+
+        if (push.KeepsOlderCopy && push.IsIncompleteDelta)
+        {
+            // The rest of the object would be missing from a temporary copy. No primary sends this.
             return false;
         }
 
@@ -147,6 +165,16 @@ internal sealed class PushReceiver(PgContext pg)
     /// <summary>Prepares the local copy for the first chunk of a transfer.</summary>
     private void BeginObject(Push push, StoreTransaction transaction)
     {
+        // An earlier transfer of the object may have been abandoned.
+        tempCopies.Discard(push.Object, transaction);
+
+        if (NeedsTempCopy(push))
+        {
+            tempCopies.Begin(push.Object, transaction);
+            CreateEmptyObject(push.Object.TempId, push.Size, transaction);
+            return;
+        }
+
         if (push.Since == Eversion.Zero)
         {
             RecreateObject(push, transaction);
@@ -161,6 +189,18 @@ internal sealed class PushReceiver(PgContext pg)
         }
     }
 
+    /// <summary>Whether a transfer would otherwise destroy a local copy that must be kept.</summary>
+    private bool NeedsTempCopy(Push first)
+    {
+        // A single chunk replaces the local copy atomically.
+        if (!first.KeepsOlderCopy || first.Next is null)
+        {
+            return false;
+        }
+
+        return pg.Catalog.TryStat(pg.Id, first.Object, out _);
+    }
+
     private void RecreateObject(Push push, StoreTransaction transaction)
     {
         if (push.Next is not null)
@@ -170,10 +210,26 @@ internal sealed class PushReceiver(PgContext pg)
         }
 
         transaction.Add(new RemoveObject(push.Object));
-        transaction.Add(new TouchObject(push.Object));
-        if (push.Size > 0)
+        CreateEmptyObject(push.Object, push.Size, transaction);
+    }
+
+    private static void CreateEmptyObject(ObjectId id, ulong size, StoreTransaction transaction)
+    {
+        transaction.Add(new TouchObject(id));
+        if (size > 0)
         {
-            transaction.Add(new TruncateData(push.Object, push.Size));
+            transaction.Add(new TruncateData(id, size));
+        }
+    }
+
+    /// <summary>Writes a chunk to the temporary copy if the transfer has one, and otherwise to the object.</summary>
+    private void WriteChunk(Push push, StoreTransaction transaction)
+    {
+        Push chunk = tempCopies.Contains(push.Object) ? push with { Object = push.Object.TempId } : push;
+        AddContents(chunk, transaction);
+        if (chunk.CloneInfo is not null)
+        {
+            CompleteClone(chunk, chunk.CloneInfo, transaction);
         }
     }
 
@@ -273,6 +329,11 @@ internal sealed class PushReceiver(PgContext pg)
     /// <summary>Gives the object its version after the last chunk, and updates the missing set.</summary>
     private void CompleteObject(Push push, StoreTransaction transaction)
     {
+        if (tempCopies.Contains(push.Object))
+        {
+            tempCopies.Commit(push.Object, transaction);
+        }
+
         transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
 
         bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);

@@ -85,6 +85,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         {
             Source = source,
             Since = hasOlderVersion ? item.Have : Eversion.Zero,
+            KeepsOlderCopy = SoleCopyRisk.AppliesToPull(pg, id, item.Need),
             IsUrgent = isUrgent,
             OnComplete = onComplete,
         };
@@ -166,6 +167,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         var push = new RecoveryOp(id, Eversion.Zero)
         {
             Since = since,
+            KeepsOlderCopy = SoleCopyRisk.AppliesToPush(pg, id, targets),
             Targets = targets,
             OnComplete = onComplete,
             SentAtMs = RecoveryOp.NotSent,
@@ -199,6 +201,12 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
 
         if (ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newestClone)
+        {
+            return false;
+        }
+
+        // The clones overwrite the targets' copies in place.
+        if (SoleCopyRisk.AppliesToPush(pg, id, targets))
         {
             return false;
         }
@@ -451,12 +459,19 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
+        if (!pull.Allows(chunk))
+        {
+            pull.RestartWithEntireObject();
+            SendPull(pull);
+            return;
+        }
+
         // A source that cannot determine the changes sends the entire object, and the chunk's base version is zero.
         pull.Since = chunk.Since;
         RecoveredBytes += chunk.DataBytes;
 
         bool isLast = chunk.Next is null;
-        bool isApplied = receiver.TryApply(chunk, onDurable: () => OnPullChunkDurable(pull, isLast));
+        bool isApplied = receiver.TryApply(pull.Mark(chunk), onDurable: () => OnPullChunkDurable(pull, isLast));
         if (!isApplied)
         {
             // The chunk does not fit the local copy. The request will time out and be repeated.
@@ -619,6 +634,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        if (!push.Allows(chunk))
+        {
+            push.RestartWithEntireObject();
+            SendChunk(push);
+            return;
+        }
+
         // If the changes are unknown, the entire object is sent, and the chunk's base version is zero.
         push.Since = chunk.Since;
         push.Next = chunk.Next;
@@ -630,7 +652,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             if (!push.Finished.Contains(osd))
             {
                 push.AwaitingAck.Add(osd);
-                pg.Send(osd, chunk);
+                pg.Send(osd, push.Mark(chunk));
             }
         }
     }
@@ -642,9 +664,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         if (push.Resends > MaxResends)
         {
             // The targets may have discarded the earlier chunks, or may not have the older version.
-            push.StartChunk(TransferCursor.Start);
-            push.Since = Eversion.Zero;
-            push.ReadAhead = null;
+            push.RestartWithEntireObject();
         }
 
         SendChunk(push);

@@ -23,6 +23,12 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// </summary>
     public Eversion Since { get; set; }
 
+    /// <summary>
+    /// Whether the receivers' copies must survive an interrupted transfer. A delta of several chunks would overwrite
+    /// them in place, so the entire object is transferred instead. See <see cref="SoleCopyRisk"/>.
+    /// </summary>
+    public bool KeepsOlderCopy { get; init; }
+
     /// <summary>If set, only the clones up to this one are sent. If null, the head is sent.</summary>
     public ulong? NewestClone { get; init; }
 
@@ -84,6 +90,20 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// unreadable.
     /// </summary>
     public required Action<bool> OnComplete { get; init; }
+
+    /// <summary>Whether the transfer may use a chunk. See <see cref="KeepsOlderCopy"/>.</summary>
+    public bool Allows(Push chunk) => !KeepsOlderCopy || !chunk.IsIncompleteDelta;
+
+    /// <summary>Returns a chunk that tells its receiver whether to keep the older copy.</summary>
+    public Push Mark(Push chunk) => chunk with { KeepsOlderCopy = KeepsOlderCopy };
+
+    /// <summary>Starts again with the first chunk of the entire object.</summary>
+    public void RestartWithEntireObject()
+    {
+        StartChunk(TransferCursor.Start);
+        Since = Eversion.Zero;
+        ReadAhead = null;
+    }
 
     /// <summary>Makes the chunk at this position the current one.</summary>
     public void StartChunk(TransferCursor from)

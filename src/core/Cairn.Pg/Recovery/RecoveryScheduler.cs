@@ -197,12 +197,12 @@ internal sealed class RecoveryScheduler(
             return false;
         }
 
-        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || !pg.Backend.IsRecoverable(id))
+        if (!pg.Catalog.TryStat(pg.Id, id, out _) || !pg.Backend.IsRecoverable(id))
         {
             return false;
         }
 
-        SortedSet<PeerId> targets = SelectPushTargets(id, stat.Version, lackingReplicas);
+        SortedSet<PeerId> targets = SelectPushTargets(id, lackingReplicas);
         Eversion since = GetPeerObjectVersion(targets.Min, id);
 
         // If there are many clones, they are pushed first, while writes continue. The head follows in a later push.
@@ -225,19 +225,9 @@ internal sealed class RecoveryScheduler(
     /// all of its members have the same older version and the same shard. The others are served afterward.
     /// </summary>
     /// <param name="id">The object.</param>
-    /// <param name="version">The version that is to be pushed.</param>
     /// <param name="replicas">The replicas that lack the object. There is at least one.</param>
-    private SortedSet<PeerId> SelectPushTargets(ObjectId id, Eversion version, SortedSet<PeerId> replicas)
+    private SortedSet<PeerId> SelectPushTargets(ObjectId id, SortedSet<PeerId> replicas)
     {
-        // A transfer of several chunks overwrites the target's copy in place. If the only complete copy failed in the
-        // meantime, the other replicas would have the only versions left to revert to. They therefore wait, and the
-        // replica with the oldest version goes first.
-        bool hasOlderCopies = replicas.Any(osd => GetPeerObjectVersion(osd, id) != Eversion.Zero);
-        if (hasOlderCopies && IsOnlyCopy(id, version))
-        {
-            return [replicas.MinBy(osd => GetPeerObjectVersion(osd, id))];
-        }
-
         // All targets get the same chunks, which fit only one shard and one base version.
         PeerId first = replicas.Min;
         Eversion since = GetPeerObjectVersion(first, id);
@@ -255,10 +245,6 @@ internal sealed class RecoveryScheduler(
         // remove it.
         return _urgent.Contains(id) || !writeReplicator.IsFull(osd);
     }
-
-    /// <summary>Whether no peer is known to have this version of the object.</summary>
-    private bool IsOnlyCopy(ObjectId id, Eversion version) =>
-        pg.Backend.HasWholeCopies && pg.Backend.FindSource(id, version, mayGuess: false) is null;
 
     /// <summary>
     /// Returns the version that a peer has of a missing object, or zero if the entire object must be sent.

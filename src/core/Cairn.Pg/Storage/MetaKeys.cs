@@ -1,11 +1,12 @@
 using System.Globalization;
+using System.Security.Cryptography;
 using System.Text;
 using Cairn.Objects;
 
 namespace Cairn.Pg.Storage;
 
 /// <summary>
-/// The keys of a PG's metadata in its collection. They are ASCII, and sort in version and object order.
+/// The keys of a PG's metadata in its collection. They are ASCII, and those of objects sort by hash.
 /// </summary>
 internal static class MetaKeys
 {
@@ -31,20 +32,39 @@ internal static class MetaKeys
     /// </summary>
     public const string TrimmedAges = "forgotten";
 
+    /// <summary>The length of the longest key that the store accepts.</summary>
+    private const int MaxKeyLength = 5440;
+
     private const string MissingPrefix = "missing.";
+
+    private const string TempPrefix = "temp.";
 
     /// <summary>The range of the keys of all missing objects. The slash is the character after the period.</summary>
     public static (string From, string To) AllMissing => (MissingPrefix, "missing/");
 
-    public static string GetMissingKey(ObjectId id)
+    /// <summary>The range of the keys of all objects that have a temporary copy.</summary>
+    public static (string From, string To) AllTemp => (TempPrefix, "temp/");
+
+    public static string GetMissingKey(ObjectId id) => GetObjectKey(MissingPrefix, id);
+
+    public static string GetTempKey(ObjectId id) => GetObjectKey(TempPrefix, id);
+
+    private static string GetObjectKey(string prefix, ObjectId id)
     {
-        var key = new StringBuilder(MissingPrefix, capacity: 64);
+        var key = new StringBuilder(prefix, capacity: 64);
         key.Append(CultureInfo.InvariantCulture, $"{id.SortHash:x8}.");
         AppendEscaped(key, id.Namespace);
         key.Append('/');
         AppendEscaped(key, id.Name);
         key.Append(CultureInfo.InvariantCulture, $"@{id.Snapshot:x}");
-        return key.ToString();
+        if (key.Length <= MaxKeyLength)
+        {
+            return key.ToString();
+        }
+
+        // Escaping can triple the length of a name. The value identifies the object, so the key need only be unique.
+        byte[] digest = SHA256.HashData(Encoding.ASCII.GetBytes(key.ToString()));
+        return $"{prefix}{id.SortHash:x8}#{Convert.ToHexStringLower(digest)}";
     }
 
     private static void AppendEscaped(StringBuilder key, string text)
