@@ -189,7 +189,8 @@ public sealed class InterruptedTransferTests
     {
         const int StoreKeyLimit = 5440;
         string stem = new('#', ObjectLimits.MaxNameBytes - 1);
-        ObjectId[] ids = [new(1, "", stem + "a"), new(1, "", stem + "b")];
+        string nspace = new('#', ObjectLimits.MaxNamespaceBytes);
+        ObjectId[] ids = [new(1, nspace, stem + "a"), new(1, nspace, stem + "b")];
 
         string[] keys = [.. ids.Select(MetaKeys.GetMissingKey), .. ids.Select(MetaKeys.GetTempKey)];
 

@@ -94,7 +94,7 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// <summary>Whether the transfer may use a chunk. See <see cref="KeepsOlderCopy"/>.</summary>
     public bool Allows(Push chunk) => !KeepsOlderCopy || !chunk.IsIncompleteDelta;
 
-    /// <summary>Returns a chunk that tells its receiver whether to keep the older copy.</summary>
+    /// <summary>Returns the chunk with <see cref="Push.KeepsOlderCopy"/> set as this transfer requires.</summary>
     public Push Mark(Push chunk) => chunk with { KeepsOlderCopy = KeepsOlderCopy };
 
     /// <summary>Starts again with the first chunk of the entire object.</summary>

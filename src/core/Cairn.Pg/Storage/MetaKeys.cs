@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Text;
 using Cairn.Objects;
 
@@ -62,10 +61,11 @@ internal static class MetaKeys
             return key.ToString();
         }
 
-        // Escaping can triple the length of a name. The value identifies the object, so the key need only be unique.
-        byte[] digest = SHA256.HashData(Encoding.ASCII.GetBytes(key.ToString()));
-        return $"{prefix}{id.SortHash:x8}#{Convert.ToHexStringLower(digest)}";
+        // Escaping can triple the length of a name, whereas hexadecimal digits only double it, which always fits.
+        return $"{prefix}{id.SortHash:x8}#{ToHex(id.Namespace)}/{ToHex(id.Name)}@{id.Snapshot:x}";
     }
+
+    private static string ToHex(string name) => Convert.ToHexStringLower(OmapKeyEncoding.GetBytes(name));
 
     private static void AppendEscaped(StringBuilder key, string text)
     {

@@ -85,7 +85,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-            if (IsOmitted(id))
+            if (!IsListed(range, id))
             {
                 return true;
             }
@@ -146,8 +146,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
             skippedGroup = isSkipped(id) ? id : null;
             recordsPassed = 0;
 
-            // The PGs of a split share a keyspace, so the scan also finds objects that belong to other PGs.
-            if (range.Contains(id.SortHash) && !IsOmitted(id))
+            if (IsListed(range, id))
             {
                 found.Add(id);
             }
@@ -180,7 +179,16 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         }
     }
 
-    private bool IsOmitted(ObjectId id) => OmitsTemp && id.IsTemp;
+    private bool IsListed(KeyspaceRange range, ObjectId id)
+    {
+        if (OmitsTemp && id.IsTemp)
+        {
+            return false;
+        }
+
+        // The PGs of a split share a keyspace, so a scan may also find objects that belong to other PGs.
+        return range.Contains(id.SortHash);
+    }
 
     private static bool IsSameGroup(ObjectId a, ObjectId b) => a.Snapshot == b.Snapshot && a.Namespace == b.Namespace;
 
