@@ -61,9 +61,7 @@ public sealed record PgOptions
     /// </summary>
     public int RecoveryMaxActive { get; init; } = 3;
 
-    /// <summary>
-    /// <c>osd_recovery_max_chunk</c>: the number of bytes of a large object that are pushed at a time.
-    /// </summary>
+    /// <summary>The number of bytes of a large object that are pushed at a time.</summary>
     public int RecoveryChunkBytes { get; init; } = 4 << 20;
 
     /// <summary>
