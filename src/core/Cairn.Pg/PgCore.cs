@@ -226,7 +226,8 @@ internal sealed class PgCore : PgContext, IWriteObserver
     /// <summary>Merges the history that the active primary has sent.</summary>
     public void MergePrimaryHistory(PgHistory history)
     {
-        // Only a new clean epoch shows that no transfer is running. A later update may arrive during a repair.
+        // The primary also sends its history during a repair, whose transfer should continue. Temporary copies are
+        // therefore discarded only if the PG has become clean in a later epoch.
         if (history.LastEpochClean > History.LastEpochClean)
         {
             PushReceiver.OnClean();
@@ -262,6 +263,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
 
     public override void ShareHistory()
     {
+        // A clean PG has no running transfers, so any temporary copy was abandoned.
         if (IsClean)
         {
             PushReceiver.OnClean();

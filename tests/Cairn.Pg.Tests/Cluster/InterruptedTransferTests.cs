@@ -1,4 +1,5 @@
 using System.Text;
+using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Inputs;
@@ -157,8 +158,11 @@ public sealed class InterruptedTransferTests
         AssertNoTempCopies(cluster);
     }
 
-    [Fact]
-    public void A_history_update_does_not_discard_the_temporary_copy_of_a_running_transfer()
+    /// <summary>An update with a newer clean epoch is possible if the replica has missed the earlier ones.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_history_update_before_the_last_chunk_does_not_leave_a_repair_incomplete(uint missedCleanEpochs)
     {
         TestCluster cluster = new(2, 1, SmallChunks, [0, 1]);
         SetSizeToTwo(cluster);
@@ -176,7 +180,9 @@ public sealed class InterruptedTransferTests
         cluster.RunFor(1000);
         Assert.Contains(cluster.Osds[1].Store.Content[cluster.Pg].Objects.Keys, static id => id.IsTemp);
 
-        cluster.Osds[1].Receive(cluster.Primary.Id, update!);
+        var lastClean = new Epoch(update!.History.LastEpochClean.Value + missedCleanEpochs);
+        PgHistoryUpdate late = update with { History = update.History with { LastEpochClean = lastClean } };
+        cluster.Osds[1].Receive(cluster.Primary.Id, late);
         cluster.MessageFilter = static (_, _, _) => true;
         cluster.RunFor(30_000);
 
@@ -235,7 +241,7 @@ public sealed class InterruptedTransferTests
     }
 
     /// <summary>
-    /// Creates a PG with two replicas in which OSD 1 has the acknowledged version, and has received only the first
+    /// Creates a PG of size 3 with two acting OSDs. OSD 1 has the acknowledged version, and has received only the first
     /// chunk of the newer version on OSD 0.
     /// </summary>
     /// <param name="snapshots">How many snapshots precede the unacknowledged writes, one for each write.</param>

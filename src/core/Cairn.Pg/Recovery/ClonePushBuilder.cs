@@ -15,7 +15,8 @@ namespace Cairn.Pg.Recovery;
 internal static class ClonePushBuilder
 {
     /// <summary>
-    /// Up to this many clones are sent together with the head, while writes to the object are blocked.
+    /// Up to this many clones are sent together with the head, while writes to the object are blocked. If
+    /// <see cref="SoleCopyRisk"/> applies, all of them are.
     /// </summary>
     private const int MaxInlineClones = 2;
 

@@ -16,15 +16,23 @@ namespace Cairn.Pg.Recovery;
 /// Most transfers are applied in place. If they have several chunks, the first one invalidates the local copy: it is in
 /// the missing set or beyond last_backfill, and has no version. If the primary asks for the local copy to be kept (see
 /// <see cref="SoleCopyRisk"/>), the chunks go to a temporary object instead, which replaces it after the last one.
+/// The missing set does not change before then, so a scrub repair that a crash interrupts must be requested again.
 /// </remarks>
 internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 {
     /// <summary>The objects that are partly received, each with the chunk that must come next.</summary>
     private readonly Dictionary<ObjectId, ChunkId> _partial = [];
 
+    /// <summary>
+    /// The objects whose transfer was discarded. The local copy may have the version that was being sent, if it was
+    /// being repaired, so a last chunk that arrives afterward must not be taken for a repeated one.
+    /// </summary>
+    private readonly HashSet<ObjectId> _discarded = [];
+
     public void EndInterval()
     {
         _partial.Clear();
+        _discarded.Clear();
         tempCopies.DiscardAll();
     }
 
@@ -34,6 +42,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         foreach (ObjectId id in _partial.Keys.Where(tempCopies.Contains).ToArray())
         {
             _partial.Remove(id);
+            _discarded.Add(id);
         }
 
         tempCopies.DiscardAll();
@@ -108,7 +117,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 
         if (push.KeepsOlderCopy && push.IsIncompleteDelta)
         {
-            // The rest of the object would be missing from a temporary copy. No primary sends this.
+            // A temporary copy starts empty, so a delta cannot be applied to it. A correct primary never sends one.
             return false;
         }
 
@@ -147,6 +156,11 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     /// <summary>Whether this is the chunk of the object that was applied last.</summary>
     private bool IsApplied(Push push)
     {
+        if (_discarded.Contains(push.Object))
+        {
+            return false;
+        }
+
         if (push.Next is not null)
         {
             return IsExpectedNext(push.Object, new ChunkId(push.Version, push.Next));
@@ -167,6 +181,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     {
         // An earlier transfer of the object may have been abandoned.
         tempCopies.Discard(push.Object, transaction);
+        _discarded.Remove(push.Object);
 
         if (NeedsTempCopy(push))
         {

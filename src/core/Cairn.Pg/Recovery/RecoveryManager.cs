@@ -205,7 +205,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return false;
         }
 
-        // The clones overwrite the targets' copies in place.
+        // A push of only the clones overwrites the targets' copies in place, so it is ruled out if they must be kept.
         if (SoleCopyRisk.AppliesToPush(pg, id, targets))
         {
             return false;
@@ -459,7 +459,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
-        if (!pull.Allows(chunk))
+        if (pull.WouldOverwriteKeptCopy(chunk))
         {
             pull.RestartWithEntireObject();
             SendPull(pull);
@@ -471,7 +471,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         RecoveredBytes += chunk.DataBytes;
 
         bool isLast = chunk.Next is null;
-        bool isApplied = receiver.TryApply(pull.Mark(chunk), onDurable: () => OnPullChunkDurable(pull, isLast));
+        Push marked = pull.WithKeepsOlderCopy(chunk);
+        bool isApplied = receiver.TryApply(marked, onDurable: () => OnPullChunkDurable(pull, isLast));
         if (!isApplied)
         {
             // The chunk does not fit the local copy. The request will time out and be repeated.
@@ -634,7 +635,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        if (!push.Allows(chunk))
+        if (push.WouldOverwriteKeptCopy(chunk))
         {
             push.RestartWithEntireObject();
             SendChunk(push);
@@ -652,7 +653,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             if (!push.Finished.Contains(osd))
             {
                 push.AwaitingAck.Add(osd);
-                pg.Send(osd, push.Mark(chunk));
+                pg.Send(osd, push.WithKeepsOlderCopy(chunk));
             }
         }
     }

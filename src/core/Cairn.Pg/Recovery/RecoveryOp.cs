@@ -91,11 +91,11 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// </summary>
     public required Action<bool> OnComplete { get; init; }
 
-    /// <summary>Whether the transfer may use a chunk. See <see cref="KeepsOlderCopy"/>.</summary>
-    public bool Allows(Push chunk) => !KeepsOlderCopy || !chunk.IsIncompleteDelta;
+    /// <summary>Whether a chunk cannot be used, because the receivers must keep their copies.</summary>
+    public bool WouldOverwriteKeptCopy(Push chunk) => KeepsOlderCopy && chunk.IsIncompleteDelta;
 
     /// <summary>Returns the chunk with <see cref="Push.KeepsOlderCopy"/> set as this transfer requires.</summary>
-    public Push Mark(Push chunk) => chunk with { KeepsOlderCopy = KeepsOlderCopy };
+    public Push WithKeepsOlderCopy(Push chunk) => chunk with { KeepsOlderCopy = KeepsOlderCopy };
 
     /// <summary>Starts again with the first chunk of the entire object.</summary>
     public void RestartWithEntireObject()

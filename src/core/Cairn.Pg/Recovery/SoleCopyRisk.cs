@@ -11,7 +11,8 @@ namespace Cairn.Pg.Recovery;
 /// </summary>
 /// <remarks>
 /// Keeping them rules out deltas of several chunks, and needs space for a second copy. It is therefore not done for a
-/// version that two OSDs have, which is as safe as any write that a degraded PG acknowledges.
+/// version that two OSDs have, which is as safe as any write that a degraded PG acknowledges, nor in the cases
+/// that <see cref="IsExempt"/> lists.
 /// </remarks>
 internal static class SoleCopyRisk
 {
@@ -29,6 +30,7 @@ internal static class SoleCopyRisk
             return false;
         }
 
+        // The primary has the version itself, so one peer would be the second copy.
         return CountPeersWithCopy(pg, id, local.Version) == 0 && !IsExempt(pg, local.Version);
     }
 
@@ -57,8 +59,8 @@ internal static class SoleCopyRisk
             return true;
         }
 
-        // With two replicas and a min_size of 1, every outage leaves versions on a single OSD. They were not
-        // interrupted, so the older copy is not the last acknowledged one, and recovery may use deltas.
+        // With two replicas and a min_size of 1, a single OSD acknowledges every write during an outage. The copy on
+        // the returning replica is then not the last acknowledged version, so recovery may use deltas.
         bool allowsSingleCopies = pg.Pool.Size == 2 && pg.Pool.MinSize == 1;
         return allowsSingleCopies && WasWrittenByOneOsd(pg, version);
     }

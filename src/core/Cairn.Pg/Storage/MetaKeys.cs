@@ -31,7 +31,7 @@ internal static class MetaKeys
     /// </summary>
     public const string TrimmedAges = "forgotten";
 
-    /// <summary>The length of the longest key that the store accepts.</summary>
+    /// <summary>The length of the longest key that the store accepts (TransactionValidator.MaxNameLength).</summary>
     private const int MaxKeyLength = 5440;
 
     private const string MissingPrefix = "missing.";
@@ -62,6 +62,7 @@ internal static class MetaKeys
         }
 
         // Escaping can triple the length of a name, whereas hexadecimal digits only double it, which always fits.
+        // Shorter keys stay escaped, because release 0.1 has stored them that way.
         return $"{prefix}{id.SortHash:x8}#{ToHex(id.Namespace)}/{ToHex(id.Name)}@{id.Snapshot:x}";
     }
 
