@@ -38,8 +38,8 @@ public sealed class CommitOrderTests
     }
 
     /// <summary>
-    /// A notifier is a pool thread that resumes a submitter, and then writes what it has submitted. Here its writes are
-    /// slow, and another transaction arrives during each.
+    /// A notifier is a pool thread that resumes a submitter, and then writes the submitter's next transaction to the
+    /// WAL. This test slows those writes, and submits another transaction during each.
     /// </summary>
     [Fact]
     public async Task The_commit_thread_does_not_write_while_a_notifier_is_writing()

@@ -11,7 +11,7 @@ public static class ObjectLimits
     /// <summary>The default for <c>osd_max_object_name_len</c>, in UTF-8 bytes.</summary>
     public const int MaxNameBytes = 2048;
 
-    /// <summary>The default for <c>osd_max_object_namespace_len</c>, in UTF-8 bytes.</summary>
+    /// <summary>The maximum length of a namespace, in UTF-8 bytes.</summary>
     public const int MaxNamespaceBytes = 256;
 
     /// <summary>The default for <c>osd_max_attr_name_len</c>, in UTF-8 bytes.</summary>

@@ -18,7 +18,8 @@ public static class DirectorySync
     private const int InvalidArgument = 22;
 
     /// <summary>Makes the changes to the entries of a directory durable.</summary>
-    /// <exception cref="IOException">The directory cannot be opened or synced.</exception>
+    /// <remarks>Nothing is synced if the file system cannot sync directories, or if this one is not readable.</remarks>
+    /// <exception cref="IOException">Opening or syncing the directory failed for another reason.</exception>
     public static void Sync(string directory)
     {
         using SafeFileHandle handle = new(Libc.open(directory, ReadOnlyCloseOnExec, mode: 0), ownsHandle: true);
@@ -32,8 +33,8 @@ public static class DirectorySync
         }
 
         // Not every file system can sync a directory, and a directory that may only be written to cannot be opened.
-        bool isUnsupported = Marshal.GetLastPInvokeError() is InvalidArgument or AccessDenied;
-        if (!isUnsupported)
+        bool cannotBeSynced = Marshal.GetLastPInvokeError() is InvalidArgument or AccessDenied;
+        if (!cannotBeSynced)
         {
             throw new IOException($"cannot sync {directory}: {Marshal.GetLastPInvokeErrorMessage()}");
         }

@@ -10,7 +10,7 @@ internal static class NamespaceValidator
     // Namespaces are part of every full map, and each epoch iterates over them. The limit is per pool.
     private const int MaxNamespaces = 50_000;
 
-    // The same as osd_max_object_namespace_len.
+    // This is the same as ObjectLimits.MaxNamespaceBytes.
     public const int MaxNameLength = 256;
 
     /// <returns>The refusal, or null if the namespace can be changed.</returns>

@@ -47,7 +47,7 @@ public sealed record CloneObject(ObjectId Object, ObjectId Target) : PerObjectSt
 
 /// <summary>
 /// Replaces <paramref name="Target"/> and its clones with <c>Object</c> and its clones, without copying data.
-/// <c>Object</c> must be the target's <see cref="ObjectId.TempId"/>. Has no effect if it does not exist.
+/// <c>Object</c> must be the target's <see cref="ObjectId.TempId"/>. If there is no such copy, nothing changes.
 /// </summary>
 public sealed record RenameObject(ObjectId Object, ObjectId Target) : PerObjectStoreOp(Object);
 

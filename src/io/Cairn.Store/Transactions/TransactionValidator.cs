@@ -205,8 +205,8 @@ internal static class TransactionValidator
     /// <summary>Checks that the source is the target's temporary copy.</summary>
     private static void ValidateRename(RenameObject rename)
     {
-        bool isOwnName = rename.Target.Snapshot == ObjectId.Head && rename.Object.Equals(rename.Target.TempId);
-        Invariant.Require(isOwnName, $"{rename.Object} is not the temporary copy of {rename.Target}");
+        bool isTempCopy = rename.Target.Snapshot == ObjectId.Head && rename.Object.Equals(rename.Target.TempId);
+        Invariant.Require(isTempCopy, $"{rename.Object} is not the temporary copy of {rename.Target}");
     }
 
     private static void ValidateRange(ObjectId id, ulong offset, ulong length) =>
