@@ -30,13 +30,15 @@ public sealed class InProcessCluster : IAsyncDisposable
 
     public string ConfPath => Path.Combine(DataDirectory, "cairn.conf");
 
+    public string MonitorDataDirectory => Path.Combine(DataDirectory, "mon.a");
+
     /// <summary>
     /// The cluster's loopback address. No other cluster uses it, so a test can bind fixed ports on it.
     /// </summary>
     public string Address { get; } = LoopbackAddress.Reserve();
 
     /// <param name="osds">
-    /// The number of OSDs. OSD N is on the host "hostN". With more than one, a pool has two replicas.
+    /// The number of OSDs, or 0. OSD N is on the host "hostN". With more than one, a pool has two replicas.
     /// </param>
     public static async Task<InProcessCluster> StartAsync(int osds = 1)
     {
@@ -104,6 +106,10 @@ public sealed class InProcessCluster : IAsyncDisposable
         }
     }
 
+    /// <summary>Runs a <c>cairn-mon</c> command, such as <c>promote</c>, while the monitor is stopped.</summary>
+    /// <exception cref="InvalidOperationException">The command has failed.</exception>
+    public Task RunMonitorToolAsync(params string[] arguments) => RunMonitorCommand(arguments).WaitForExitAsync();
+
     public async ValueTask DisposeAsync()
     {
         await StopMonitorAsync();
@@ -135,8 +141,13 @@ public sealed class InProcessCluster : IAsyncDisposable
         await File.WriteAllTextAsync(ConfPath, FormatConfig(osds));
         CairnConfig config = KnownOptions.LoadConfig(ConfPath, Administrator);
         IssueCertificates(config, osds);
-        await RunMonitorCommand("mkfs", "--new-cluster").WaitForExitAsync();
+        await RunMonitorToolAsync("mkfs", "--new-cluster");
         await StartMonitorAsync();
+        if (osds == 0)
+        {
+            return;
+        }
+
         _osds = new SimulatedOsds(config, Address, osds);
         await _osds.StartAsync();
     }
@@ -153,7 +164,7 @@ public sealed class InProcessCluster : IAsyncDisposable
             ms_mode = crc
 
             # Each replica of a PG costs CPU time in every epoch.
-            osd_pool_default_size = {Math.Min(osds, 2)}
+            osd_pool_default_size = {Math.Clamp(osds, 1, 2)}
             osd_pool_default_pg_num = 1
 
             # A slow machine reaches none of these timeouts and intervals.

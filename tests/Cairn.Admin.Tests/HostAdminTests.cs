@@ -1,0 +1,94 @@
+using Cairn.Admin.Auth;
+using Cairn.Client;
+using Cairn.Volumes;
+
+namespace Cairn.Admin.Tests;
+
+/// <summary>Tests the addition and the maintenance of hosts, and the safety checks that precede an outage.</summary>
+[Collection(nameof(ClusterFixture))]
+public sealed class HostAdminTests(ClusterFixture fixture)
+{
+    private InProcessCluster Cluster => fixture.Cluster;
+
+    [Fact]
+    public async Task A_host_in_maintenance_is_reported_and_not_relied_on_although_its_OSD_still_runs()
+    {
+        await CreatePoolOnAllHostsAsync("maintained");
+
+        await Cluster.CairnAsync("host", "maintenance", "enter", "host1");
+        string error = await Cluster.AssertRefusedAsync(
+            ErrorCode.UnsafeToStop,
+            ["host", "maintenance", "enter", "host2"]
+        );
+        ErrorAssert.Mentions(error, "host1");
+        Assert.Matches(@"host1 .* maintenance +1\n", await Cluster.CairnAsync("host", "ls"));
+        string health = await Cluster.CairnAsync("health", "detail");
+        ErrorAssert.Mentions(health, "HOST_IN_MAINTENANCE", "maintenance exit host1");
+
+        await Cluster.CairnAsync("host", "maintenance", "exit", "host1");
+        await Cluster.CairnAsync("host", "maintenance", "enter", "host2");
+        await Cluster.CairnAsync("host", "maintenance", "exit", "host2");
+        Assert.DoesNotContain("HOST_IN_MAINTENANCE", await Cluster.CairnAsync("health", "detail"));
+    }
+
+    [Fact]
+    public async Task One_of_three_hosts_may_stop_but_none_may_be_destroyed_or_removed()
+    {
+        await CreatePoolOnAllHostsAsync("guarded");
+
+        Assert.Equal("safe to stop osd.0\n", await Cluster.CairnAsync("osd", "ok-to-stop", "0"));
+        await AssertUnsafeAsync(ErrorCode.UnsafeToStop, "osd", "ok-to-stop", "0", "host1");
+        await AssertUnsafeAsync(ErrorCode.OsdHasPgs, "osd", "safe-to-destroy", "0");
+        await AssertUnsafeAsync(ErrorCode.QuorumAtRisk, "mon", "ok-to-stop", "a");
+        await Cluster.AssertRefusedAsync(ErrorCode.InsufficientCapacity, "host", "rm", "host2");
+        await Cluster.AssertRefusedAsync(ErrorCode.InsufficientCapacity, "osd", "replace", "2");
+    }
+
+    [Fact]
+    public async Task Adding_a_host_again_needs_confirmation_while_it_has_volumes_open()
+    {
+        await Cluster.CreatePoolAsync("vms");
+        await Cluster.CairnAsync("volume", "create", "vms/db", "8M");
+        string conf = Path.Combine(Cluster.DataDirectory, "host", "cairn.conf");
+        await AddAndJoinAsync(conf, "other", "--pool", "vms");
+        await using CairnClient host = await CairnClient.ConnectAsync(
+            CairnClientOptions.FromFile(conf, "client.other")
+        );
+        VolumePool pool = await VolumePool.OpenAsync(host, "vms");
+        await using Volume volume = await pool.OpenAsync("db");
+
+        string error = await Cluster.AssertRefusedAsync(
+            ErrorCode.ConfirmationRequired,
+            ["host", "add", "third", "other", "--pool", "secret"]
+        );
+        ErrorAssert.Mentions(error, "vms/db");
+        Assert.DoesNotContain("secret", await Cluster.CairnAsync("auth", "get", "client.other"));
+        Assert.DoesNotContain("third", await Cluster.CairnAsync("auth", "ls", "--format", "json"));
+
+        await AddAndJoinAsync(conf, "other", "--pool", "secret", "--yes-i-really-mean-it");
+        Assert.Contains("secret", await Cluster.CairnAsync("auth", "get", "client.other"));
+    }
+
+    /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>
+    private async Task CreatePoolOnAllHostsAsync(string name)
+    {
+        await Cluster.CairnAsync("pool", "create", name, "--size", "3", "--pg-num", "1");
+        await Cluster.WaitForCleanAsync();
+    }
+
+    /// <summary>Runs a safety check, which prints its answer as output even if that is "no".</summary>
+    private async Task AssertUnsafeAsync(ErrorCode reason, params string[] question)
+    {
+        CliResult answer = await Cluster.TryCairnAsync([.. question, "--format", "json"]);
+        Assert.Equal(1, answer.ExitCode);
+        ErrorAssert.Mentions(answer.Output, reason.GetName());
+    }
+
+    private async Task AddAndJoinAsync(string conf, params string[] arguments)
+    {
+        // The output ends with a command line that passes the token as a here-string.
+        string output = await Cluster.CairnAsync(["host", "add", .. arguments]);
+        string token = output.Split("<<<")[1].Trim();
+        await AuthAdmin.JoinAsync(token, conf);
+    }
+}

@@ -1,0 +1,54 @@
+using Cairn.Client;
+
+namespace Cairn.Admin.Tests;
+
+/// <summary>
+/// Tests the recovery of a monitor, from the commands that prepare it to a monitor that serves again. The clusters have
+/// no OSDs, because the simulated ones do not renew their certificates.
+/// </summary>
+public sealed class MonitorRescueTests
+{
+    private const int CaRotationSteps = 3;
+
+    [Fact]
+    public async Task A_monitor_can_be_promoted_after_a_CA_rotation()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        await cluster.CairnAsync("auth", "add", "client.kept", "mon", "allow r");
+        for (int step = 0; step < CaRotationSteps; step++)
+        {
+            await cluster.CairnAsync("auth", "rotate-ca");
+        }
+
+        await cluster.StopMonitorAsync();
+        await cluster.RunMonitorToolAsync("promote", "--without-osds", "--yes-i-really-mean-it");
+        await cluster.StartMonitorAsync();
+
+        await cluster.CairnAsync("auth", "get", "client.kept");
+    }
+
+    [Fact]
+    public async Task A_backup_restores_the_secrets_only_with_the_recovery_key()
+    {
+        byte[] secret = "correct-horse-battery-staple"u8.ToArray();
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(cluster.ConfPath, "client.admin"));
+        string recoveryKey = Path.Combine(cluster.DataDirectory, "recovery.key");
+        string backup = Path.Combine(cluster.DataDirectory, "backup");
+        await cluster.CairnAsync("encryption", "recovery-key", "create", recoveryKey);
+        await admin.Secrets.PutAsync("app/key", secret);
+
+        await cluster.CairnAsync("mon", "backup", backup);
+        byte[] backupContents = await File.ReadAllBytesAsync(backup);
+        Assert.Equal(-1, backupContents.AsSpan().IndexOf(secret));
+
+        await cluster.StopMonitorAsync();
+        Directory.Delete(cluster.MonitorDataDirectory, recursive: true);
+        string[] restore = ["restore", backup, "--without-osds"];
+        await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RunMonitorToolAsync(restore));
+        await cluster.RunMonitorToolAsync([.. restore, "--recovery-key", recoveryKey]);
+        await cluster.StartMonitorAsync();
+
+        Assert.Equal(secret, await admin.Secrets.GetAsync("app/key"));
+    }
+}
