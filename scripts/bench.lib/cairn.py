@@ -23,9 +23,7 @@ class Cairn:
         """Creates a cluster with a pool of 64 PGs. Returns the seconds until all PGs are clean."""
         started = time.monotonic()
         sets = [part for setting in self.settings for part in ("--set", setting)]
-        if "--no-web" in run(self.executable, "dev", "up", "--help"):  # Older versions are measured too.
-            sets.append("--no-web")
-        run(self.executable, "dev", "up", "--dir", self.directory, "--mons", self.monitors, "--osds", self.osds, *sets)
+        run(self.executable, "dev", "up", "--no-web", "--dir", self.directory, "--mons", self.monitors, "--osds", self.osds, *sets)
         layout = ["--erasure", "4+2"] if self.erasure else ["--size", min(3, self.osds)]
         self.command("pool", "create", "bench", *layout, "--pg-num", "64")
         self.command("wait", "clean")
