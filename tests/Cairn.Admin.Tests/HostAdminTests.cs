@@ -49,7 +49,11 @@ public sealed class HostAdminTests(ClusterFixture fixture)
     {
         await Cluster.CreatePoolAsync("vms");
         await Cluster.CairnAsync("volume", "create", "vms/db", "8M");
-        string conf = Path.Combine(Cluster.DataDirectory, "host", "cairn.conf");
+
+        // A join keeps an existing configuration, so the host gets the cluster's long timeouts.
+        DirectoryInfo hostDirectory = Directory.CreateDirectory(Path.Combine(Cluster.DataDirectory, "host"));
+        string conf = Path.Combine(hostDirectory.FullName, "cairn.conf");
+        File.Copy(Cluster.ConfPath, conf);
         await AddAndJoinAsync(conf, "other", "--pool", "vms");
         await using CairnClient host = await CairnClient.ConnectAsync(
             CairnClientOptions.FromFile(conf, "client.other")

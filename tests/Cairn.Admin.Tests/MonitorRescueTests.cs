@@ -17,7 +17,8 @@ public sealed class MonitorRescueTests
         await cluster.CairnAsync("auth", "add", "client.kept", "mon", "allow r");
         for (int step = 0; step < CaRotationSteps; step++)
         {
-            await cluster.CairnAsync("auth", "rotate-ca");
+            // A step is refused until the monitor has adopted the previous one, and waits only briefly for that.
+            await Hang.UntilAsync(() => cluster.TryCairnAsync("auth", "rotate-ca"), static run => run.ExitCode == 0);
         }
 
         await cluster.StopMonitorAsync();
@@ -44,6 +45,8 @@ public sealed class MonitorRescueTests
 
         await cluster.StopMonitorAsync();
         Directory.Delete(cluster.MonitorDataDirectory, recursive: true);
+
+        // The two attempts differ only in the recovery key.
         string[] restore = ["restore", backup, "--without-osds"];
         await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.RunMonitorToolAsync(restore));
         await cluster.RunMonitorToolAsync([.. restore, "--recovery-key", recoveryKey]);
