@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Admin.Auth;
 using Cairn.Client;
+using Cairn.Control;
 
 namespace Cairn.Admin.Tests;
 
@@ -27,11 +27,13 @@ public sealed class AuthAdminTests(ClusterFixture fixture)
         );
         await Cluster.CairnAsync("auth", "issue", "client.kubernetes");
 
-        await using CairnAdmin admin = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.kubernetes"));
+        CairnClientOptions options = CairnClientOptions.FromFile(Cluster.ConfPath, "client.kubernetes");
+        await using ServiceClient controller = new(options);
+        await using CairnAdmin admin = new(options);
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        string certificates = await admin.Auth.IssueVolumeHostAsync("client.k8s-new", new PublicKey(key));
+        string certificates = await controller.VolumeHosts.IssueAsync("client.k8s-new", new PublicKey(key));
         string directory = Path.Combine(Cluster.DataDirectory, "new-node");
-        AuthAdmin.SaveIdentity(directory, "client.k8s-new", key, certificates);
+        VolumeHostIssuer.SaveIdentity(directory, "client.k8s-new", key, certificates);
         await using CairnClient node = await CairnClient.ConnectAsync(
             CairnClientOptions.FromFile(Cluster.ConfPath, "client.k8s-new") with
             {
@@ -40,7 +42,7 @@ public sealed class AuthAdminTests(ClusterFixture fixture)
         );
 
         await Cluster.CairnAsync("auth", "add", "client.k8s-backup", "mon", "allow r", "osd", "allow r");
-        await AssertDeniedAsync(admin.Auth.IssueVolumeHostAsync("client.other", new PublicKey(key)));
+        await AssertDeniedAsync(controller.VolumeHosts.IssueAsync("client.other", new PublicKey(key)));
         await AssertDeniedAsync(admin.Auth.AddClientAsync("client.k8s-root", new("allow *", "allow *")));
         await AssertDeniedAsync(
             admin.Auth.CreateTokenAsync(new(Common.EntityName.Client("k8s-backup"), []), TimeSpan.FromMinutes(1))

@@ -1,5 +1,6 @@
 using Cairn.Admin.Pools;
 using Cairn.Client;
+using Cairn.Control;
 
 namespace Cairn.Admin.Tests;
 

@@ -1,10 +1,7 @@
 using Cairn.Admin.Auth;
-using Cairn.Admin.Bench;
 using Cairn.Admin.Config;
-using Cairn.Admin.Connection;
 using Cairn.Admin.Crush;
 using Cairn.Admin.Encryption;
-using Cairn.Admin.Files;
 using Cairn.Admin.Hosts;
 using Cairn.Admin.Monitors;
 using Cairn.Admin.Operations;
@@ -18,6 +15,7 @@ using Cairn.Admin.Volumes;
 using Cairn.Admin.Web;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Transfer;
 
 namespace Cairn.Admin;
 
@@ -96,8 +94,8 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>Access to the web console.</summary>
     public WebAdmin Web => new(_connection);
 
-    /// <summary>Benchmarks.</summary>
-    public BenchAdmin Bench => new(_connection);
+    /// <summary>The connection, for the benchmark and the dev cluster, which extend this library.</summary>
+    internal MonitorConnection Connection => _connection;
 
     /// <summary>
     /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log
@@ -138,11 +136,13 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// </summary>
     /// <param name="path">The .tar.gz file to create. It must not exist.</param>
     /// <param name="reports">Further files by name, such as printed results. They are produced concurrently.</param>
+    /// <param name="logFiles">The log file of each daemon by its name, or null to read the journal.</param>
     public Task<SupportBundle> WriteSupportBundleAsync(
         string path,
         IReadOnlyDictionary<string, Func<Task<string>>> reports,
+        IReadOnlyDictionary<string, string>? logFiles = null,
         CancellationToken cancellationToken = default
-    ) => SupportBundleCollector.WriteAsync(_connection, path, reports, cancellationToken);
+    ) => SupportBundleCollector.WriteAsync(_connection, path, reports, logFiles, cancellationToken);
 
     /// <summary>Closes all connections.</summary>
     public ValueTask DisposeAsync() => _connection.DisposeAsync();

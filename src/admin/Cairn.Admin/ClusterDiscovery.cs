@@ -1,4 +1,3 @@
-using Cairn.Admin.Dev;
 using Cairn.Client;
 
 namespace Cairn.Admin;
@@ -12,16 +11,10 @@ public static class ClusterDiscovery
     /// <summary>The file that $CAIRN_CONF names, or null.</summary>
     public static string? EnvironmentConfigFile => ConfigFileLocator.EnvironmentPath;
 
-    /// <summary>Tries $CAIRN_CONF, the running dev cluster and this host's configuration file, in that order.</summary>
-    /// <exception cref="AdminException">There is none.</exception>
-    public static string FindConfigFile()
+    /// <summary>Returns <see cref="SystemConfigFile"/>, which is used if nothing else names a cluster.</summary>
+    /// <exception cref="AdminException">The file does not exist.</exception>
+    public static string FindSystemConfigFile()
     {
-        string? path = EnvironmentConfigFile ?? DevClusterPointerFile.FindRunning()?.ConfPath;
-        if (path is not null)
-        {
-            return path;
-        }
-
         if (!File.Exists(SystemConfigFile))
         {
             throw new AdminException(

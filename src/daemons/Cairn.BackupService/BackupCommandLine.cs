@@ -1,10 +1,10 @@
 using System.CommandLine;
-using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
+using Cairn.Maps.Auth;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
 
@@ -18,7 +18,7 @@ internal static class BackupCommandLine
     private const int MaxConcurrency = 32;
 
     private static readonly Option<string> Conf = ServiceCommand.CreateConfOption();
-    private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(BackupAdmin.Client);
+    private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(ClientCaps.BackupService);
 
     private static readonly Option<int> Concurrency = new("--concurrency")
     {
@@ -56,7 +56,10 @@ internal static class BackupCommandLine
 
         string? metricsText = parsed.GetValue(Metrics);
         HostPort? metricsAddress = metricsText is null ? null : HostPort.Parse(metricsText);
-        CairnClientOptions cluster = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), BackupAdmin.Client) with
+        CairnClientOptions cluster = CairnClientOptions.FromFile(
+            parsed.GetRequiredValue(Conf),
+            ClientCaps.BackupService
+        ) with
         {
             TlsDirectory = parsed.GetValue(Tls),
         };

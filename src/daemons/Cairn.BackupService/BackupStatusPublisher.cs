@@ -1,6 +1,6 @@
-using Cairn.Admin;
 using Cairn.Backups;
 using Cairn.Client;
+using Cairn.Control;
 using Cairn.Daemons.Metrics;
 using Cairn.Metrics;
 
@@ -35,8 +35,8 @@ internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
 
         // Only the service's CairnClient follows new keys, CAs and monitors, and records them. Each report therefore
         // uses a new connection, which starts from what was recorded.
-        await using CairnAdmin admin = new(cluster);
-        await admin.Cluster.ReportProblemsAsync(problems, stopping);
+        await using ServiceClient monitors = new(cluster);
+        await monitors.ReportProblemsAsync(problems, stopping);
     }
 
     /// <summary>

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
-using Cairn.Admin;
 using Cairn.Client;
+using Cairn.Control;
 using Cairn.Csi.Wire;
 using Cairn.Messaging;
 using Grpc.Core;

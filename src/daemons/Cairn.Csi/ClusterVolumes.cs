@@ -1,14 +1,14 @@
-using Cairn.Admin;
 using Cairn.Client;
+using Cairn.Control;
 using Cairn.Volumes;
 using Grpc.Core;
 
 namespace Cairn.Csi;
 
 /// <summary>Translates between the cluster's volumes and their CSI IDs.</summary>
-internal sealed class ClusterVolumes(CairnAdmin admin)
+internal sealed class ClusterVolumes(ServiceClient monitors)
 {
-    public CairnAdmin Admin => admin;
+    public Guid Fsid => monitors.Fsid;
 
     /// <summary>Parses the ID in a required field of a request. A malformed ID is reported as NOT_FOUND.</summary>
     public static CsiId Parse(string text, string field, bool isSnapshot = false)
@@ -24,20 +24,31 @@ internal sealed class ClusterVolumes(CairnAdmin admin)
         return id;
     }
 
-    public CsiId GetId(VolumeInfo volume) => new(admin.Fsid, volume.PoolId, volume.Id, volume.SnapshotId);
+    public CsiId GetId(VolumeInfo volume) => new(monitors.Fsid, volume.PoolId, volume.Id, volume.SnapshotId);
 
     /// <remarks>
     /// An ID of another cluster is an error, because "not found" would let the caller forget a volume that exists.
     /// </remarks>
-    public Task<VolumePool> OpenPoolAsync(CsiId id, CancellationToken token)
+    public async Task<VolumePool> OpenPoolAsync(CsiId id, CancellationToken token)
     {
-        if (id.Fsid != admin.Fsid)
+        if (id.Fsid != monitors.Fsid)
         {
-            throw Refused($"{id} belongs to another cluster; this driver uses cluster {admin.Fsid}");
+            throw Refused($"{id} belongs to another cluster; this driver uses cluster {monitors.Fsid}");
         }
 
-        return admin.Volumes.OpenPoolAsync(id.Pool, token);
+        string name = await monitors.GetPoolNameAsync(id.Pool, token);
+        return await OpenPoolAsync(name, token);
     }
+
+    public async Task<VolumePool> OpenPoolAsync(string name, CancellationToken token)
+    {
+        CairnClient client = await monitors.GetClientAsync(token);
+        return await VolumePool.OpenAsync(client, name, token);
+    }
+
+    /// <inheritdoc cref="ServiceClient.GetAvailableBytesAsync"/>
+    public Task<ulong> GetAvailableBytesAsync(string pool, CancellationToken token) =>
+        monitors.GetAvailableBytesAsync(pool, token);
 
     public async Task<(VolumePool Pool, VolumeInfo Volume)> GetAsync(CsiId id, CancellationToken token)
     {

@@ -1,12 +1,13 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using Cairn.Admin;
 using Cairn.Client;
 using Cairn.Configuration;
+using Cairn.Control;
 using Cairn.Csi.Controller;
 using Cairn.Csi.Enrollment;
 using Cairn.Csi.Node;
 using Cairn.Daemons;
+using Cairn.Hosting;
 using Cairn.Security;
 using Cairn.Volumes;
 using Microsoft.AspNetCore.Builder;
@@ -143,12 +144,12 @@ internal static class CsiCommandLine
     /// </summary>
     private static async Task RunControllerAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
-        await using CairnAdmin admin = CreateAdmin(parsed);
+        await using ServiceClient monitors = CreateServiceClient(parsed);
         string? nodeAccount = parsed.GetValue(Account);
         bool enrollsNodes = nodeAccount is not null;
         using KubernetesApi? api = enrollsNodes ? new() : null;
 
-        ClusterVolumes cluster = new(admin);
+        ClusterVolumes cluster = new(monitors);
         string[] pools = [.. parsed.GetRequiredValue(Pools).Distinct()];
         ControllerOptions options = new(pools, parsed.GetValue(Retention));
         CsiSnapshots snapshots = new(cluster, options);
@@ -169,7 +170,7 @@ internal static class CsiCommandLine
 
         if (enrollsNodes)
         {
-            await CreateEnrollment(parsed, api!).ServeAsync(admin, nodeAccount!, logger, stopping);
+            await CreateEnrollment(parsed, api!).ServeAsync(monitors, nodeAccount!, logger, stopping);
         }
         else
         {
@@ -180,11 +181,11 @@ internal static class CsiCommandLine
     /// <summary>Serves the node's CSI calls until it is stopped.</summary>
     private static async Task RunNodeAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
     {
-        await using CairnAdmin admin = CreateAdmin(parsed);
+        await using ServiceClient monitors = CreateServiceClient(parsed);
         string socket = Path.GetFullPath(parsed.GetRequiredValue(Socket));
 
         string client = GetClientName(parsed);
-        ClusterVolumes cluster = new(admin);
+        ClusterVolumes cluster = new(monitors);
         NodeDevices devices = new(client, cluster, new VolumeAttacher(), TimeProvider.System);
         FileSystems fileSystems = new(parsed.GetRequiredValue(FileSystem), logger);
         NodeService node = new(client, cluster, devices, fileSystems);
@@ -233,9 +234,9 @@ internal static class CsiCommandLine
     {
         string node = parsed.GetRequiredValue(NodeName);
         string client = NodeEnrollment.GetClientName(parsed.GetRequiredValue(Prefix), node);
-        await using CairnAdmin admin = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
+        await using ServiceClient monitors = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
 
-        string tlsDirectory = admin.Auth.TlsDirectory;
+        string tlsDirectory = monitors.TlsDirectory;
         bool isEnrolled = File.Exists(Path.Combine(tlsDirectory, $"{client}.crt"));
         if (!isEnrolled)
         {
@@ -256,14 +257,14 @@ internal static class CsiCommandLine
     /// Creates the connection to the cluster, which may be down. A missing configuration or key is reported
     /// immediately.
     /// </summary>
-    private static CairnAdmin CreateAdmin(ParseResult parsed)
+    private static ServiceClient CreateServiceClient(ParseResult parsed)
     {
         string client = GetClientName(parsed);
-        CairnAdmin admin = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
+        ServiceClient monitors = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
 
         // The identity is loaded only to verify that it can be.
-        EntityIdentity.Load(admin.Auth.TlsDirectory, Common.EntityName.Parse(client)).Dispose();
-        return admin;
+        EntityIdentity.Load(monitors.TlsDirectory, Common.EntityName.Parse(client)).Dispose();
+        return monitors;
     }
 
     /// <summary>Starts a server on a Unix socket, with the identity service and the given services.</summary>

@@ -1,4 +1,4 @@
-using Cairn.Admin.Bench;
+using Cairn.Bench;
 
 namespace Cairn.Cli.Tests.Bench;
 

@@ -1,10 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
-using Cairn.Admin;
-using Cairn.Admin.Connection;
-using Cairn.Cli.Shell;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Control;
 using Cairn.Hosting.Certificates;
 
 namespace Cairn.Cli.Tests.Cluster;

@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using Cairn.Admin;
-using Cairn.Admin.Dev;
 using Cairn.Cli.Shell;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Control;
+using Cairn.Dev;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 

@@ -1,6 +1,5 @@
-using Cairn.Admin;
-using Cairn.Admin.Files;
-using Cairn.Cli.Shell;
+using Cairn.Control;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Tests.Objects;
 

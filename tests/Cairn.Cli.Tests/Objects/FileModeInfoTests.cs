@@ -1,5 +1,5 @@
 using System.Text;
-using Cairn.Admin.Files;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Tests.Objects;
 

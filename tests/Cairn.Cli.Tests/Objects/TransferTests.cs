@@ -1,12 +1,12 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
-using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 using Cairn.Client;
 using Cairn.Client.Tests.Fakes;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Tests.Objects;
 

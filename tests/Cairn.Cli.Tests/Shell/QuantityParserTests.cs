@@ -1,5 +1,4 @@
-using Cairn.Admin;
-using Cairn.Cli.Shell;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Tests.Shell;
 

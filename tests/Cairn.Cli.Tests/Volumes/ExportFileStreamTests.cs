@@ -1,6 +1,5 @@
-using Cairn.Admin.Files;
-using Cairn.Cli.Volumes;
 using Cairn.Linux;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Tests.Volumes;
 

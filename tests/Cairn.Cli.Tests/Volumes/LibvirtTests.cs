@@ -1,5 +1,5 @@
-using Cairn.Admin;
 using Cairn.Admin.Volumes;
+using Cairn.Control;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Tests.Volumes;

@@ -1,4 +1,4 @@
-using Cairn.Admin;
+using Cairn.Control;
 using Cairn.Web.Api;
 using Cairn.Web.Queries;
 using Microsoft.Extensions.Time.Testing;

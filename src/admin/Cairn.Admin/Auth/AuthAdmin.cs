@@ -1,12 +1,9 @@
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin.Connection;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Token = Cairn.Messaging.Wire.Token;
 
@@ -18,8 +15,6 @@ namespace Cairn.Admin.Auth;
 /// </summary>
 public sealed class AuthAdmin
 {
-    private static readonly TimeSpan VolumeHostTokenLifetime = TimeSpan.FromMinutes(2);
-
     private readonly MonitorConnection _monitors;
 
     internal AuthAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -65,13 +60,13 @@ public sealed class AuthAdmin
     /// Creates a single-use token that <see cref="JoinAsync"/> exchanges for a certificate on another host.
     /// </summary>
     public async Task<JoinToken> CreateTokenAsync(
-        CertificateRequest request,
+        IssuanceRequest request,
         TimeSpan lifetime,
         CancellationToken cancellationToken = default
     )
     {
         await WarnIfUnknownAsync(request.Entity, cancellationToken);
-        Token token = await JoinTokens.CreateAsync(_monitors, request, lifetime, cancellationToken);
+        Token token = await JoinTokenFactory.CreateAsync(_monitors, request, lifetime, cancellationToken);
         string text = JoinTokens.Format(token);
         if (!request.KeepOld)
         {
@@ -89,7 +84,7 @@ public sealed class AuthAdmin
     /// Otherwise the monitors do.
     /// </summary>
     public Task<IssuedCertificate> IssueAsync(
-        CertificateRequest request,
+        IssuanceRequest request,
         IssueOptions options,
         CancellationToken cancellationToken = default
     ) => new CertificateIssuance(_monitors, request, options).RunAsync(cancellationToken);
@@ -114,62 +109,6 @@ public sealed class AuthAdmin
     }
 
     /// <summary>
-    /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key.
-    /// Its earlier certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
-    /// </summary>
-    /// <returns>
-    /// The certificate and the trusted CAs as PEM, for <see cref="SaveIdentity"/> on the host that has the private key.
-    /// </returns>
-    public async Task<string> IssueVolumeHostAsync(
-        string client,
-        PublicKey key,
-        CancellationToken cancellationToken = default
-    )
-    {
-        ClientCapabilities caps = new(ClientCaps.VolumeHost.Mon, ClientCaps.VolumeHost.Osd);
-        await AddClientAsync(client, caps, cancellationToken);
-
-        // The monitors sign a key in exchange for a join token, so a short-lived token is created and redeemed at once.
-        CertificateRequest request = new(EntityName.Parse(client), Hosts: [], Confirm: true);
-        Token token = await JoinTokens.CreateAsync(
-            _monitors,
-            request,
-            VolumeHostTokenLifetime,
-            cancellationToken,
-            isIssue: true
-        );
-
-        try
-        {
-            (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemJoinTokenAsync(
-                token,
-                key,
-                _monitors.Time,
-                cancellationToken
-            );
-            return $"{certificate.ExportCertificatePem()}\n{trusted.ToPem()}";
-        }
-        catch (MonitorException e)
-        {
-            throw AdminException.From(e);
-        }
-    }
-
-    /// <summary>Writes a private key and the result of <see cref="IssueVolumeHostAsync"/> to a directory.</summary>
-    public static void SaveIdentity(string tlsDirectory, string client, ECDsa key, string certificates)
-    {
-        Directory.CreateDirectory(tlsDirectory);
-
-        // The first PEM block is the client's certificate. The trusted CAs follow it.
-        Index endOfCertificate = PemEncoding.Find(certificates).Location.End;
-        string trustedCas = certificates[endOfCertificate..].TrimStart();
-        PemFile.Replace(Path.Combine(tlsDirectory, TrustedCas.FileName), trustedCas, isSecret: false);
-
-        using X509Certificate2 certificate = X509Certificate2.CreateFromPem(certificates);
-        PemFile.WriteIdentity(tlsDirectory, EntityName.Parse(client), key, certificate);
-    }
-
-    /// <summary>
     /// Renews this client's certificate and updates its trusted CAs. Running daemons and clients do this automatically.
     /// </summary>
     public async Task<CertificateFiles> RenewAsync(CancellationToken cancellationToken = default)
@@ -185,7 +124,7 @@ public sealed class AuthAdmin
     }
 
     /// <summary>Revokes all certificates and join tokens of an entity. Capabilities are not removed.</summary>
-    /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
+    /// <param name="confirm">See <see cref="IssuanceRequest.Confirm"/>.</param>
     public async Task<CommandOutcome> RevokeAsync(
         EntityName entity,
         bool confirm = false,
@@ -224,7 +163,7 @@ public sealed class AuthAdmin
 
     /// <summary>Revokes one certificate with its renewals, and the unused tokens that its entity has created.</summary>
     /// <param name="id">See <see cref="CertificateInfo.Id"/>.</param>
-    /// <param name="confirm">See <see cref="CertificateRequest.Confirm"/>.</param>
+    /// <param name="confirm">See <see cref="IssuanceRequest.Confirm"/>.</param>
     public async Task<CommandOutcome> RevokeCertificateAsync(
         EntityName entity,
         string id,
@@ -446,7 +385,7 @@ public sealed class AuthAdmin
         IReadOnlyList<string>? hosts = null
     )
     {
-        CertificateRequest request = new(EntityName.Parse(client), hosts ?? [], KeepOld: true);
+        IssuanceRequest request = new(EntityName.Parse(client), hosts ?? [], KeepOld: true);
         IssueOptions options = new(TlsDirectory, OutputDirectory: tlsDirectory, IfNeeded: ifNeeded);
         IssuedCertificate issued = await IssueAsync(request, options, token);
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));

@@ -1,7 +1,6 @@
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Admin.Connection;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
@@ -18,7 +17,7 @@ namespace Cairn.Admin.Auth;
 /// the certificate itself and needs no certificate of its own. On other hosts it creates a join token and redeems it
 /// immediately, so that the monitors sign.
 /// </summary>
-internal sealed class CertificateIssuance(MonitorConnection monitors, CertificateRequest request, IssueOptions options)
+internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRequest request, IssueOptions options)
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan TokenLifetime = TimeSpan.FromMinutes(2);
@@ -65,7 +64,13 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, Certificat
         }
 
         // The CA key cannot be used here, so the monitors sign in exchange for a join token.
-        Token token = await JoinTokens.CreateAsync(monitors, request, TokenLifetime, cancellationToken, isIssue: true);
+        Token token = await JoinTokenFactory.CreateAsync(
+            monitors,
+            request,
+            TokenLifetime,
+            cancellationToken,
+            isIssue: true
+        );
         await JoinTokens.RedeemAsync(token, outputDirectory, monitors.Time, cancellationToken);
         return new IssuedCertificate(
             $"{request.Entity}",

@@ -1,4 +1,3 @@
-using Cairn.Admin.Connection;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Messaging.Wire;

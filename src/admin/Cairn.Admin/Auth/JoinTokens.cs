@@ -1,12 +1,10 @@
 using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Cairn.Admin.Connection;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
-using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
@@ -17,81 +15,15 @@ using Google.Protobuf;
 namespace Cairn.Admin.Auth;
 
 /// <summary>
-/// A new host obtains its certificate with a one-line join token, so no key has to be copied. The token contains a
-/// claim, which consists of a random secret and the names to be certified. The monitors store the hash of the claim
-/// instead of the secret, and sign a key for the host that presents the claim itself.
+/// Formats, withdraws and redeems the tokens that <see cref="JoinTokenFactory"/> creates. A new host obtains its
+/// certificate with such a one-line token, so no key has to be copied.
 /// </summary>
 internal static class JoinTokens
 {
     private const string Prefix = "cairn1.";
     private const int FsidBytes = 16;
-    private const int SecretBytes = 32;
 
     public static string Format(Token token) => Prefix + Base64Url.EncodeToString(token.ToByteArray());
-
-    /// <summary>Generates a random join token and registers it with the monitors.</summary>
-    /// <param name="isIssue">Whether the cluster log shows the command as "auth issue" instead of "auth token".</param>
-    /// <param name="parent">A token without which the new one is invalid.</param>
-    public static async Task<Token> CreateAsync(
-        MonitorConnection monitors,
-        CertificateRequest request,
-        TimeSpan lifetime,
-        CancellationToken cancellationToken,
-        bool isIssue = false,
-        Token? parent = null
-    )
-    {
-        CairnConfig config = monitors.Config;
-        OsdMap map = await monitors.GetMapAsync(cancellationToken);
-
-        // The monitors store only the hash of the claim. The claim itself, with its secret, goes into the token.
-        ByteString claim = CreateClaim(request);
-        AuthCreateToken create = new()
-        {
-            Token = new()
-            {
-                TokenHash = HashClaim(claim),
-                Entity = $"{request.Entity}",
-                Hosts = { request.Hosts },
-                KeepExisting = request.KeepOld,
-                ParentHash = parent is null ? ByteString.Empty : HashClaim(parent.Claim),
-            },
-            DurationMs = (ulong)lifetime.TotalMilliseconds,
-            Confirm = request.Confirm,
-            IsIssue = isIssue,
-        };
-        CommandResult result = await monitors.ExecuteCommandAsync(
-            new() { AuthCreateToken = create },
-            cancellationToken
-        );
-
-        // The token also carries what a new host needs to find the monitors and to trust them.
-        bool hasMonitorMap = map.Monitors.Version > 0;
-        IEnumerable<string> monitorAddresses = hasMonitorMap
-            ? map.Monitors.Members.Select(m => m.Address)
-            : config.MonitorHosts.Select(h => $"{h}");
-        return new Token
-        {
-            Claim = claim,
-            Epoch = result.Epoch,
-            Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
-            Monitors = { monitorAddresses },
-            TrustedCas = { monitors.Identity.TrustedCas.Encode() },
-            MsMode = Encryption.EncryptionAdmin.GetMode(monitors, map),
-        };
-    }
-
-    /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>
-    private static ByteString CreateClaim(CertificateRequest request)
-    {
-        Claim claim = new()
-        {
-            Secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes)),
-            Entity = $"{request.Entity}",
-            Hosts = { request.Hosts },
-        };
-        return claim.ToByteString();
-    }
 
     /// <summary>Withdraws a token, with those that depend on it. It is not an error if the token has expired.</summary>
     public static Task WithdrawAsync(MonitorConnection monitors, Token token, CancellationToken cancellationToken)
@@ -261,8 +193,6 @@ internal static class JoinTokens
             throw new FormatException();
         }
     }
-
-    private static ByteString HashClaim(ByteString claim) => ByteString.CopyFrom(SHA256.HashData(claim.Span));
 
     private static string GetPendingKeyPath(string directory, EntityName entity) =>
         Path.Combine(directory, $"{entity}.pending");

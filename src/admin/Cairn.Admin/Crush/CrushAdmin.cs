@@ -1,4 +1,3 @@
-using Cairn.Admin.Connection;
 using Cairn.Crush;
 using Cairn.Crush.Text;
 using Cairn.Maps.Commands;

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using Cairn.Admin.Connection;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;

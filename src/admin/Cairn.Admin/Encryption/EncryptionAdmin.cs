@@ -1,9 +1,9 @@
 using Cairn.Admin.Connection;
-using Cairn.Admin.Files;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Security;
+using Cairn.Transfer;
 using Google.Protobuf;
 
 namespace Cairn.Admin.Encryption;
@@ -122,15 +122,6 @@ public sealed class EncryptionAdmin
         return await SetAsync(new() { ConfirmedRecoveryKey = key.PublicKey }, cancellationToken);
     }
 
-    /// <summary>Returns the value of <c>ms_mode</c> that is in effect.</summary>
-    internal static string GetMode(MonitorConnection monitors, OsdMap map) =>
-        map.Encryption.Mode switch
-        {
-            ConnectionMode.Unspecified => monitors.Config.GetText("ms_mode"),
-            ConnectionMode.Crc => "crc",
-            _ => "secure",
-        };
-
     private static string GetRecoveryKeyState(OsdMap map)
     {
         if (map.Encryption.RecoveryKey.IsEmpty)
@@ -163,7 +154,7 @@ public sealed class EncryptionAdmin
 
     private EncryptionStatus ToStatus(OsdMap map)
     {
-        string mode = GetMode(_monitors, map);
+        string mode = _monitors.GetConnectionMode(map);
         ByteString recoveryKey = map.Encryption.RecoveryKey;
         string? fingerprint = recoveryKey.IsEmpty ? null : RecoveryKey.GetFingerprint(recoveryKey);
         IEnumerable<int> osds = map.GetOsdIds().Where(o => !map.GetOsd(o)!.Destroyed).Select(static o => o.Value);

@@ -44,8 +44,13 @@ internal static class HostEnrollment
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
                 List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
-                CertificateRequest request = new(client, Hosts: [], Confirm: options.Confirm);
-                Token token = await JoinTokens.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
+                IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm);
+                Token token = await JoinTokenFactory.CreateAsync(
+                    monitors,
+                    request,
+                    options.Lifetime,
+                    cancellationToken
+                );
 
                 // The enrollment is listed before the next step, so that its token is withdrawn if that step fails.
                 Enrollment enrollment = new(host, token, daemons);
@@ -141,8 +146,8 @@ internal static class HostEnrollment
         {
             // Confirming allows a key to be replaced while its daemon runs. That is not done for an OSD: if it is up
             // again when the token is redeemed, it has not lost its key.
-            CertificateRequest request = new(daemon, Hosts: [], Confirm: !daemon.IsOsd);
-            Token daemonToken = await JoinTokens.CreateAsync(
+            IssuanceRequest request = new(daemon, Hosts: [], Confirm: !daemon.IsOsd);
+            Token daemonToken = await JoinTokenFactory.CreateAsync(
                 monitors,
                 request,
                 lifetime,

@@ -1,5 +1,4 @@
 using System.Net;
-using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
 using Cairn.Common;
 using Cairn.Configuration;

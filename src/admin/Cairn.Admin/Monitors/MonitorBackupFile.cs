@@ -1,5 +1,5 @@
-using Cairn.Admin.Files;
 using Cairn.Linux;
+using Cairn.Transfer;
 
 namespace Cairn.Admin.Monitors;
 

@@ -1,4 +1,3 @@
-using Cairn.Admin.Connection;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Osds;

@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using Cairn.Admin.Connection;
 using Cairn.Client;
+using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;

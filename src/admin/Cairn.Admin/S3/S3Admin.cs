@@ -1,7 +1,6 @@
 using System.Net;
 using System.Security.Cryptography;
 using Cairn.Admin.Auth;
-using Cairn.Admin.Connection;
 using Cairn.Admin.Pools;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
@@ -9,9 +8,7 @@ using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Maps;
-using Cairn.Messaging;
-using Cairn.Messaging.Wire;
-using Grpc.Core;
+using Cairn.Maps.Auth;
 
 namespace Cairn.Admin.S3;
 
@@ -24,7 +21,7 @@ public sealed class S3Admin
     /// <summary>
     /// The client that all gateways authenticate as. They share its secrets, which are the keys for SSE-S3.
     /// </summary>
-    public const string Client = "client.s3";
+    public const string Client = ClientCaps.S3Gateway;
 
     private const string DefaultDataPool = "s3-data";
     private const int DefaultMaxBuckets = 1000;
@@ -34,8 +31,6 @@ public sealed class S3Admin
     private const int AccessKeyLength = 20;
     private const string SecretKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     private const int SecretKeyLength = 40;
-
-    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     private readonly MonitorConnection _monitors;
 
@@ -281,36 +276,6 @@ public sealed class S3Admin
         string bucket,
         CancellationToken cancellationToken = default
     ) => RunAsync(store => DescribeUploadsAsync(store, bucket, cancellationToken), cancellationToken);
-
-    /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>
-    /// <returns>Nothing unless a majority has answered.</returns>
-    public async Task<IReadOnlyList<DateTimeOffset>> GetMonitorTimesAsync(CancellationToken cancellationToken = default)
-    {
-        TimeProvider time = _monitors.Time;
-        CallOptions call = new(deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
-        Task<ClockReading>[] probes = [.. _monitors.Clients.Select(ReadClockAsync)];
-
-        // SuppressThrowing is allowed only for a Task without a result.
-        Task allProbes = Task.WhenAll(probes);
-        await allProbes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        cancellationToken.ThrowIfCancellationRequested();
-
-        // All probes have finished, so this only collects the results of those that succeeded.
-        ClockReading[] readings = await Task.WhenAll(probes.Where(static probe => probe.IsCompletedSuccessfully));
-        bool hasMajority = 2 * readings.Length > probes.Length;
-        if (!hasMajority)
-        {
-            return [];
-        }
-
-        return [.. readings.Select(reading => reading.GetPresentTime(time))];
-
-        async Task<ClockReading> ReadClockAsync(MonitorService.MonitorServiceClient monitor)
-        {
-            ProbeReply reply = await monitor.ProbeAsync(new ProbeRequest(), call);
-            return new ClockReading(reply.UnixMs, ReceivedAt: time.GetTimestamp());
-        }
-    }
 
     private async Task ThrowIfIndexPoolIsMissingAsync(CancellationToken token)
     {
@@ -563,12 +528,5 @@ public sealed class S3Admin
             HttpStatusCode.Conflict => ErrorCode.NotEmpty,
             _ => ErrorCode.InvalidArgument,
         };
-    }
-
-    /// <summary>The time that a monitor has reported, and the local timestamp at which its reply arrived.</summary>
-    private readonly record struct ClockReading(long UnixMs, long ReceivedAt)
-    {
-        public DateTimeOffset GetPresentTime(TimeProvider time) =>
-            DateTimeOffset.FromUnixTimeMilliseconds(UnixMs) + time.GetElapsedTime(ReceivedAt);
     }
 }

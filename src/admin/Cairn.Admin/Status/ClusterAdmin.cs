@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Cairn.Admin.Connection;
 using Cairn.Admin.Pgs;
 using Cairn.Common;
 using Cairn.Maps;
@@ -40,15 +39,6 @@ public sealed class ClusterAdmin
         HealthRequest request = new() { Detail = detail, CertificateExpiryUnixMs = _monitors.Identity.ExpiresUnixMs };
         HealthReport report = await _monitors.CallAsync((m, call) => m.HealthAsync(request, call), cancellationToken);
         return ClusterHealth.From(report);
-    }
-
-    /// <summary>Shows a service's problems in the cluster's health for a minute, or until its next report.</summary>
-    /// <param name="problems">Up to eight sentences.</param>
-    public Task ReportProblemsAsync(IEnumerable<string> problems, CancellationToken cancellationToken = default)
-    {
-        string instance = $"{System.Net.Dns.GetHostName()} (process {Environment.ProcessId})";
-        ReportProblemsRequest report = new() { Instance = instance, Problems = { problems } };
-        return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
     }
 
     /// <summary>

@@ -1,7 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using Cairn.Admin.Dev;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
@@ -21,6 +20,7 @@ internal static class HostFileCollector
     public static async Task CollectAsync(
         SupportBundleWriter bundle,
         CairnConfig config,
+        IReadOnlyDictionary<string, string>? logFiles,
         TimeProvider time,
         CancellationToken cancellationToken
     )
@@ -32,17 +32,15 @@ internal static class HostFileCollector
         }
 
         // The daemons of a dev cluster log to files, and all others to the journal.
-        string? directory = Path.GetDirectoryName(config.Path);
-        DevCluster? dev = directory is null ? null : DevCluster.TryLoad(directory);
-        if (dev is null)
+        if (logFiles is null)
         {
             await AddJournalAsync(bundle, cancellationToken);
             return;
         }
 
-        foreach (DevDaemon daemon in dev.Daemons)
+        foreach ((string daemon, string path) in logFiles)
         {
-            AddFileTail(bundle, $"host/{daemon.Name}.log", dev.GetLogPath(daemon));
+            AddFileTail(bundle, $"host/{daemon}.log", path);
         }
     }
 

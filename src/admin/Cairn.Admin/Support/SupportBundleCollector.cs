@@ -26,6 +26,7 @@ internal static class SupportBundleCollector
         MonitorConnection monitors,
         string path,
         IReadOnlyDictionary<string, Func<Task<string>>> reports,
+        IReadOnlyDictionary<string, string>? logFiles,
         CancellationToken cancellationToken
     )
     {
@@ -43,7 +44,7 @@ internal static class SupportBundleCollector
             collectors.Add(
                 CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken))
             );
-            collectors.Add(HostFileCollector.CollectAsync(bundle, config, monitors.Time, cancellationToken));
+            collectors.Add(HostFileCollector.CollectAsync(bundle, config, logFiles, monitors.Time, cancellationToken));
             await Task.WhenAll(collectors);
             cancellationToken.ThrowIfCancellationRequested();
 

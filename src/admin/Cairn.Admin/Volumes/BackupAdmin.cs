@@ -1,11 +1,10 @@
 using Cairn.Admin.Auth;
-using Cairn.Admin.Connection;
-using Cairn.Admin.Files;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Transfer;
 using Cairn.Volumes;
 
 namespace Cairn.Admin.Volumes;

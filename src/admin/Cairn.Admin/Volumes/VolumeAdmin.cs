@@ -1,10 +1,9 @@
-using Cairn.Admin.Connection;
-using Cairn.Admin.Files;
 using Cairn.Admin.Status;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Messaging;
+using Cairn.Transfer;
 using Cairn.Volumes;
 
 namespace Cairn.Admin.Volumes;
@@ -39,14 +38,8 @@ public sealed class VolumeAdmin
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
     public async Task<VolumePool> OpenPoolAsync(long pool, CancellationToken cancellationToken = default)
     {
-        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
-        if (!client.Map.Pools.ContainsKey(pool))
-        {
-            await client.RefreshMapAsync(cancellationToken);
-        }
-
-        string name = client.OpenPool(pool).PoolName;
-        return await VolumePool.OpenAsync(client, name, cancellationToken);
+        string name = await _monitors.GetPoolNameAsync(pool, cancellationToken);
+        return await OpenPoolAsync(name, cancellationToken);
     }
 
     /// <summary>

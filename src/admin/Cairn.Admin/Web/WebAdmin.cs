@@ -89,7 +89,7 @@ public sealed class WebAdmin
     /// <summary>
     /// Creates a link that logs in once, within ten minutes. It is signed with this client's key, and is a secret.
     /// </summary>
-    /// <param name="url">The console's address, or null for that of the dev cluster or this host.</param>
+    /// <param name="url">The console's address, or null for the default port of this host.</param>
     /// <param name="user">
     /// The client to log in as, or null for this one. Naming another requires the mon capability <c>allow *</c>.
     /// </param>
@@ -101,7 +101,7 @@ public sealed class WebAdmin
     )
     {
         _monitors.ThrowIfActingForUser("create a login link");
-        url ??= Dev.DevServices.FindWebUrl(_monitors.Config) ?? $"https://{Dns.GetHostName()}:{DefaultPort}";
+        url ??= $"https://{Dns.GetHostName()}:{DefaultPort}";
         Uri address = ParseConsoleUrl(url);
 
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);

@@ -35,7 +35,7 @@ internal static class AuthCommands
                 + "a client that has volumes open, or this client."
         );
 
-    private static Parameter<CertificateRequest> Request
+    private static Parameter<IssuanceRequest> Request
     {
         get
         {
@@ -46,7 +46,7 @@ internal static class AuthCommands
                 "Host name or address to include in the certificate, for an NBD server that uses TLS. Can be repeated."
             );
             var keepOld = Flag("--keep-old", "Do not revoke the entity's existing certificates.");
-            return Combine([entity, hosts, keepOld, confirm], cli => new CertificateRequest(
+            return Combine([entity, hosts, keepOld, confirm], cli => new IssuanceRequest(
                 entity.Get(cli),
                 hosts.Get(cli),
                 keepOld.Get(cli),
@@ -157,7 +157,7 @@ internal static class AuthCommands
 
     private static async Task IssueAsync(
         Invocation cli,
-        CertificateRequest request,
+        IssuanceRequest request,
         string tlsDirectory,
         string? outputDirectory,
         bool offline,
@@ -183,7 +183,7 @@ internal static class AuthCommands
             CreateTokenAsync
         );
 
-    private static async Task CreateTokenAsync(Invocation cli, CertificateRequest request, TimeSpan ttl)
+    private static async Task CreateTokenAsync(Invocation cli, IssuanceRequest request, TimeSpan ttl)
     {
         JoinToken token = await cli.Admin.Auth.CreateTokenAsync(request, ttl, cli.Token);
         await cli.Show(token, _ => [token.Token]);

@@ -1,8 +1,8 @@
-using Cairn.Admin;
-using Cairn.Admin.Bench;
 using Cairn.Admin.Volumes;
+using Cairn.Bench;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Commands;
 
@@ -90,7 +90,7 @@ internal static class BenchCommands
     )
     {
         options = WithName(options, isKept: keep);
-        BenchReport report = await cli.Admin.Bench.WriteAsync(pool, options, verify, keep, cli.Token);
+        BenchReport report = await CreateBench(cli).WriteAsync(pool, options, verify, keep, cli.Token);
         await ShowReport(cli, report, histogram);
     }
 
@@ -108,7 +108,7 @@ internal static class BenchCommands
     private static async Task ReadAsync(Invocation cli, string pool, BenchOptions options, bool verify, bool histogram)
     {
         options = WithName(options, isKept: true);
-        BenchReport report = await cli.Admin.Bench.ReadAsync(pool, options, verify, cli.Token);
+        BenchReport report = await CreateBench(cli).ReadAsync(pool, options, verify, cli.Token);
         await ShowReport(cli, report, histogram);
     }
 
@@ -134,7 +134,7 @@ internal static class BenchCommands
     )
     {
         options = WithName(options, isKept: false);
-        BenchReport report = await cli.Admin.Bench.MixAsync(pool, options, readPercent, verify, cli.Token);
+        BenchReport report = await CreateBench(cli).MixAsync(pool, options, readPercent, verify, cli.Token);
         await ShowReport(cli, report, histogram);
     }
 
@@ -149,14 +149,14 @@ internal static class BenchCommands
         );
 
     private static Task CleanUpAsync(Invocation cli, string pool, int inFlight, string? name) =>
-        cli.Admin.Bench.CleanUpAsync(pool, name ?? DefaultName, isPrefix: name is null, inFlight, cli.Token);
+        CreateBench(cli).CleanUpAsync(pool, name ?? DefaultName, isPrefix: name is null, inFlight, cli.Token);
 
     private static Command DefineVolumeRead() =>
         Define("read", "Run a read benchmark on a volume.", VolumeCommands.Volume, VolumeOptions, ReadVolumeAsync);
 
     private static async Task ReadVolumeAsync(Invocation cli, VolumePath path, BenchOptions options)
     {
-        BenchReport report = await cli.Admin.Bench.RunOnVolumeAsync(path, options, isWrite: false, cli.Token);
+        BenchReport report = await CreateBench(cli).RunOnVolumeAsync(path, options, isWrite: false, cli.Token);
         await ShowReport(cli, report, histogram: false);
     }
 
@@ -177,7 +177,7 @@ internal static class BenchCommands
             throw Usage("this benchmark overwrites the volume; pass --yes-i-really-mean-it to proceed");
         }
 
-        BenchReport report = await cli.Admin.Bench.RunOnVolumeAsync(path, options, isWrite: true, cli.Token);
+        BenchReport report = await CreateBench(cli).RunOnVolumeAsync(path, options, isWrite: true, cli.Token);
         await ShowReport(cli, report, histogram: false);
     }
 
@@ -306,4 +306,6 @@ internal static class BenchCommands
         cli.HasFailed = report.Errors > 0 || report.Mismatches > 0;
         return cli.Show(report, histogram ? BenchReportFormatter.FormatWithHistogram : BenchReportFormatter.Format);
     }
+
+    private static BenchAdmin CreateBench(Invocation cli) => new(cli.Admin);
 }

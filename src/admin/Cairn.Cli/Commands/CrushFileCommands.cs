@@ -1,5 +1,4 @@
 using System.Text;
-using Cairn.Admin;
 using Cairn.Admin.Crush;
 using Cairn.Cli.Shell;
 using Cairn.Crush;

@@ -1,6 +1,6 @@
 using Cairn.Admin;
-using Cairn.Admin.Dev;
 using Cairn.Cli.Shell;
+using Cairn.Dev;
 
 namespace Cairn.Cli.Commands;
 

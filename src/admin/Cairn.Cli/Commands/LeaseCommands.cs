@@ -1,11 +1,11 @@
 using System.Globalization;
 using System.Text;
-using Cairn.Admin;
-using Cairn.Admin.Files;
+using Cairn.Admin.Locks;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Commands;
 

@@ -1,4 +1,3 @@
-using Cairn.Admin;
 using Cairn.Admin.Status;
 using Cairn.Cli.Shell;
 using Cairn.Common;

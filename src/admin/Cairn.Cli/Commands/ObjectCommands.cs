@@ -1,7 +1,6 @@
-using Cairn.Admin;
-using Cairn.Admin.Files;
 using Cairn.Cli.Shell;
 using Cairn.Common;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Commands;
 

@@ -1,4 +1,3 @@
-using Cairn.Admin;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pgs;
 using Cairn.Cli.Shell;

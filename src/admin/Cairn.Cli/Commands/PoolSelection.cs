@@ -1,4 +1,4 @@
-using Cairn.Admin.Files;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Commands;
 

@@ -2,6 +2,7 @@ using Cairn.Admin;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Cli.Shell;
+using Cairn.Dev;
 
 namespace Cairn.Cli.Commands;
 
@@ -233,7 +234,8 @@ internal static class StatusCommands
         }
 
         file ??= $"cairn-support-{cli.Time.GetUtcNow():yyyyMMdd-HHmmss}.tar.gz";
-        await cli.ShowAsync(cli.Admin.WriteSupportBundleAsync(file, reports, cli.Token), FormatSupportBundle);
+        IReadOnlyDictionary<string, string>? logFiles = DevClusterDiscovery.FindLogFiles(cli.Admin);
+        await cli.ShowAsync(cli.Admin.WriteSupportBundleAsync(file, reports, logFiles, cli.Token), FormatSupportBundle);
     }
 
     /// <summary>Names a file after a command without its options, such as pool-ls.txt for "pool ls --long".</summary>

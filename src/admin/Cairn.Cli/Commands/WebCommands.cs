@@ -1,5 +1,6 @@
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes;
+using Cairn.Dev;
 
 namespace Cairn.Cli.Commands;
 
@@ -47,9 +48,14 @@ internal static class WebCommands
                 "--user CLIENT",
                 "Log in as another client, which needs no certificate. Requires the mon capability 'allow *'."
             ),
-            (cli, url, user) =>
-                cli.ShowAsync(cli.Admin.Web.CreateLoginLinkAsync(url, user, cli.Token), static link => [link.Url])
+            CreateLoginLinkAsync
         );
+
+    private static Task CreateLoginLinkAsync(Invocation cli, string? url, string? user)
+    {
+        url ??= DevClusterDiscovery.FindWebUrl(cli.Admin);
+        return cli.ShowAsync(cli.Admin.Web.CreateLoginLinkAsync(url, user, cli.Token), static link => [link.Url]);
+    }
 
     private static Command DefineAccess(string name, string description, bool isAllowed) =>
         Define(name, description, Text("client", "Client name, for example client.admin."), (cli, client) =>

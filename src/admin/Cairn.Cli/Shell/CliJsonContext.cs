@@ -1,13 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Cairn.Admin;
 using Cairn.Admin.Auth;
-using Cairn.Admin.Bench;
 using Cairn.Admin.Config;
 using Cairn.Admin.Crush;
-using Cairn.Admin.Dev;
 using Cairn.Admin.Encryption;
-using Cairn.Admin.Files;
 using Cairn.Admin.Hosts;
 using Cairn.Admin.Monitors;
 using Cairn.Admin.Operations;
@@ -18,8 +14,11 @@ using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Backups;
+using Cairn.Bench;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
+using Cairn.Dev;
+using Cairn.Transfer;
 
 namespace Cairn.Cli.Shell;
 

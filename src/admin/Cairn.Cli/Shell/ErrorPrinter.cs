@@ -1,4 +1,3 @@
-using Cairn.Admin;
 using Cairn.Common;
 
 namespace Cairn.Cli.Shell;

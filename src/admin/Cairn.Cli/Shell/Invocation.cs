@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Admin;
 using Cairn.Client;
+using Cairn.Dev;
 using Cairn.Linux;
 
 namespace Cairn.Cli.Shell;
@@ -54,7 +55,11 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
         }
     }
 
-    public string ConfigFile => ConfOption ?? ClusterDiscovery.FindConfigFile();
+    public string ConfigFile =>
+        ConfOption
+        ?? ClusterDiscovery.EnvironmentConfigFile
+        ?? DevClusterDiscovery.FindRunningConfigFile()
+        ?? ClusterDiscovery.FindSystemConfigFile();
 
     /// <summary>The name to authenticate with, without the prefix "client.".</summary>
     public string ClientId

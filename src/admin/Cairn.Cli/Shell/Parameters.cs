@@ -1,7 +1,7 @@
 using System.CommandLine.Parsing;
 using System.Globalization;
-using Cairn.Admin;
 using Cairn.Admin.Osds;
+using Cairn.Hosting;
 using Cairn.Linux;
 
 namespace Cairn.Cli.Shell;

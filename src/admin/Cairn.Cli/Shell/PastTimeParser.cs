@@ -1,5 +1,5 @@
 using System.Globalization;
-using Cairn.Admin;
+using Cairn.Hosting;
 
 namespace Cairn.Cli.Shell;
 

@@ -1,7 +1,7 @@
 using System.Text;
-using Cairn.Admin.Files;
 using Cairn.Common;
 using Cairn.Hosting;
+using Cairn.Transfer;
 using Spectre.Console;
 
 namespace Cairn.Cli.Shell;

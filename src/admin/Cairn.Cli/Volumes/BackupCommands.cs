@@ -1,8 +1,8 @@
-using Cairn.Admin.Files;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Cli.Commands;
 using Cairn.Common;
+using Cairn.Transfer;
 using Cairn.Volumes;
 using static Cairn.Cli.Volumes.VolumeCommands;
 

@@ -1,7 +1,7 @@
-using Cairn.Admin;
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
+using Cairn.Hosting;
 using Cairn.Volumes;
 
 namespace Cairn.Cli.Volumes;

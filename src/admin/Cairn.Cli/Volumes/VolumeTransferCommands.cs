@@ -1,7 +1,7 @@
-using Cairn.Admin.Files;
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Shell;
 using Cairn.Common;
+using Cairn.Transfer;
 using Cairn.Volumes;
 using static Cairn.Cli.Volumes.VolumeCommands;
 

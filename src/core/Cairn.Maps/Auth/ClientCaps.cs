@@ -20,6 +20,9 @@ public sealed record ClientCaps(string Mon, string Osd)
     /// <summary>The client of the backup service. While it exists, the monitors expect its reports.</summary>
     public const string BackupService = "client.cairn-backup";
 
+    /// <summary>The client that all S3 gateways authenticate as.</summary>
+    public const string S3Gateway = "client.s3";
+
     private const string AllowAll = "allow *";
 
     public static ClientCaps None { get; } = new("", "");

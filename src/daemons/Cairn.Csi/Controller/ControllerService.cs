@@ -1,5 +1,3 @@
-using Cairn.Admin.Pools;
-using Cairn.Admin.Status;
 using Cairn.Csi.Wire;
 using Cairn.Volumes;
 using Grpc.Core;
@@ -65,7 +63,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         long minBytes = GetMinBytes(request.VolumeCapabilities);
         VolumeSettings limits = VolumeParameters.GetLimits(request.Parameters, request.MutableParameters);
         string poolName = VolumeParameters.GetPool(request.Parameters, options.Pools);
-        VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
+        VolumePool pool = await cluster.OpenPoolAsync(poolName, token);
         Dictionary<string, string> labels = CreateLabels(request);
 
         // The volume is looked up before its source, because a retry must succeed even if the source has been deleted
@@ -230,22 +228,11 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CancellationToken token = GetToken(context);
         string poolName = VolumeParameters.GetPool(request.Parameters, options.Pools);
 
-        SpaceUsage clusterUsage = await cluster.Admin.Cluster.GetSpaceUsageAsync(token);
-        PoolUsage? usage = clusterUsage.Pools.FirstOrDefault(p => p.Name == poolName);
+        ulong availableBytes = await cluster.GetAvailableBytesAsync(poolName, token);
         bool isSupported = request.VolumeCapabilities.All(static c => VolumeAccessMode.GetProblem(c) is null);
-        if (usage is null || !isSupported)
+        if (!isSupported)
         {
             return new();
-        }
-
-        IReadOnlyList<PoolInfo> pools = await cluster.Admin.Pools.ListAsync(token);
-        ulong quotaBytes = pools.FirstOrDefault(p => p.Id == usage.Id)?.QuotaMaxBytes ?? 0;
-        ulong availableBytes = usage.AvailableBytes;
-        bool hasQuota = quotaBytes > 0;
-        if (hasQuota)
-        {
-            ulong leftInQuota = quotaBytes - Math.Min(quotaBytes, usage.Bytes);
-            availableBytes = Math.Min(availableBytes, leftInQuota);
         }
 
         return new() { AvailableCapacity = (long)availableBytes };
@@ -529,7 +516,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         List<VolumeInfo> volumes = [];
         foreach (string poolName in options.Pools)
         {
-            VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
+            VolumePool pool = await cluster.OpenPoolAsync(poolName, token);
             await foreach (VolumeInfo volume in pool.ListAsync(token))
             {
                 if (volume.Labels.ContainsKey(RequestLabel) || volume.Publications.Count > 0)

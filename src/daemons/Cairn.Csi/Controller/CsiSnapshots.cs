@@ -57,7 +57,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         List<VolumeSnapshot> found = [];
         foreach (string poolName in options.Pools)
         {
-            VolumePool pool = await cluster.Admin.Volumes.OpenPoolAsync(poolName, token);
+            VolumePool pool = await cluster.OpenPoolAsync(poolName, token);
             List<VolumeSnapshot> inPool = await pool.Snapshots.ListNamedAsync(name, token).ToListAsync(token);
             found.AddRange(inPool);
         }
@@ -103,7 +103,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
 
     /// <summary>Returns the ID of the snapshot's group, or an empty string if it is not part of one.</summary>
     public string GetGroupId(VolumeSnapshot snapshot) =>
-        snapshot.Name.StartsWith(GroupPrefix, StringComparison.Ordinal) ? $"{cluster.Admin.Fsid}/{snapshot.Name}" : "";
+        snapshot.Name.StartsWith(GroupPrefix, StringComparison.Ordinal) ? $"{cluster.Fsid}/{snapshot.Name}" : "";
 
     public Wire.Snapshot ToWire(VolumeSnapshot snapshot) =>
         new()

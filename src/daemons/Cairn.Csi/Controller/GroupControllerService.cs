@@ -94,7 +94,7 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
             return [];
         }
 
-        if (fsid != cluster.Admin.Fsid)
+        if (fsid != cluster.Fsid)
         {
             throw Refused($"{id} belongs to another cluster");
         }

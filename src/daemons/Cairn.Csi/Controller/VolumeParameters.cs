@@ -1,6 +1,6 @@
 using System.Globalization;
-using Cairn.Admin;
 using Cairn.Csi.Wire;
+using Cairn.Hosting;
 using Cairn.Volumes;
 using Grpc.Core;
 

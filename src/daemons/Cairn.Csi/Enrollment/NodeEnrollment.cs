@@ -2,10 +2,8 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
-using Cairn.Admin;
-using Cairn.Admin.Auth;
+using Cairn.Control;
 using Microsoft.Extensions.Logging;
-using CertificateRequest = System.Security.Cryptography.X509Certificates.CertificateRequest;
 
 namespace Cairn.Csi.Enrollment;
 
@@ -55,12 +53,12 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         JsonNode submitted = await api.SendAsync(HttpMethod.Post, path: "", CreateSigningRequest(key), token);
 
         string certificates = await WaitForCertificatesAsync(GetName(submitted), token);
-        AuthAdmin.SaveIdentity(tlsDirectory, GetClientName(prefix, node), key, certificates);
+        VolumeHostIssuer.SaveIdentity(tlsDirectory, GetClientName(prefix, node), key, certificates);
     }
 
     /// <summary>Polls for the nodes' certificate signing requests and answers them, until it is stopped.</summary>
     /// <param name="account">The user name of the node plugin's service account.</param>
-    public async Task ServeAsync(CairnAdmin admin, string account, ILogger logger, CancellationToken stopping)
+    public async Task ServeAsync(ServiceClient monitors, string account, ILogger logger, CancellationToken stopping)
     {
         // The first poll starts immediately. Later ones wait, and they wait longer after a failure.
         TimeSpan delay = TimeSpan.Zero;
@@ -74,7 +72,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 JsonNode[] requests = await ListPendingRequestsAsync(stopping);
                 foreach (JsonNode request in requests)
                 {
-                    await AnswerAsync(admin, request, account, logger, stopping);
+                    await AnswerAsync(monitors, request, account, logger, stopping);
                 }
             }
             catch (Exception e) when (CsiCommandLine.IsExpected(e))
@@ -187,7 +185,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
 
     /// <summary>Approves or denies a request, and issues the certificate for an approved one.</summary>
     private async Task AnswerAsync(
-        CairnAdmin admin,
+        ServiceClient monitors,
         JsonNode request,
         string account,
         ILogger logger,
@@ -213,7 +211,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         AddCondition(request, "Approved", $"for node {node}");
         JsonNode approved = await api.SendAsync(HttpMethod.Put, $"/{name}/approval", request, token);
 
-        await IssueCertificateAsync(admin, approved, node, logger, token);
+        await IssueCertificateAsync(monitors, approved, node, logger, token);
         await api.SendAsync(HttpMethod.Put, $"/{name}/status", approved, token);
     }
 
@@ -221,7 +219,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
     /// Issues the certificate for an approved request, and stores either it or the failure in the request's status.
     /// </summary>
     private async Task IssueCertificateAsync(
-        CairnAdmin admin,
+        ServiceClient monitors,
         JsonNode approved,
         string node,
         ILogger logger,
@@ -234,7 +232,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
             PublicKey key = CertificateRequest.LoadSigningRequestPem(pem, HashAlgorithmName.SHA256).PublicKey;
             string client = GetClientName(prefix, node);
 
-            string certificates = await admin.Auth.IssueVolumeHostAsync(client, key, token);
+            string certificates = await monitors.VolumeHosts.IssueAsync(client, key, token);
             approved["status"]!["certificate"] = Encode(certificates);
             logger.NodeEnrolled(client);
         }

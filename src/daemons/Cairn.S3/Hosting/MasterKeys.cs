@@ -1,9 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
-using Cairn.Admin;
-using Cairn.Admin.Encryption;
 using Cairn.Buckets.Catalog;
-using Cairn.Common;
+using Cairn.Control;
 
 namespace Cairn.S3.Hosting;
 
@@ -12,7 +10,7 @@ namespace Cairn.S3.Hosting;
 /// The catalog names the key for new objects. A gateway stores a new key in the monitors before it names it in the
 /// catalog, so a crash in between leaves only a key that nothing uses.
 /// </remarks>
-internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : IDisposable
+internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog) : IDisposable
 {
     private const int KeyBytes = 32;
 
@@ -158,8 +156,8 @@ internal sealed class MasterKeys(Func<CairnAdmin> connect, S3Catalog catalog) : 
         await _connection.WaitAsync(token);
         try
         {
-            await using CairnAdmin admin = connect();
-            return await work(admin.Secrets);
+            await using ServiceClient monitors = connect();
+            return await work(monitors.Secrets);
         }
         finally
         {

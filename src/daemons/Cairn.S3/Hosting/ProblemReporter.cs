@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
-using Cairn.Admin;
 using Cairn.Client;
+using Cairn.Control;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 
@@ -8,7 +8,7 @@ namespace Cairn.S3.Hosting;
 
 /// <summary>Shows the failures that need an administrator in the cluster's health, for as long as they recur.</summary>
 /// <param name="interval">The time after which maintenance would fail again.</param>
-internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interval, TimeProvider time, ILogger logger)
+internal sealed class ProblemReporter(Func<ServiceClient> connect, TimeSpan interval, TimeProvider time, ILogger logger)
 {
     private const int MaxProblems = 6;
     private const int MaxReportIntervalSeconds = 20;
@@ -38,7 +38,7 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
     /// <param name="check">
     /// Refreshes the gateway's view of the monitors, and returns a problem or null for each thing that it checks.
     /// </param>
-    public async Task RunAsync(Func<CairnAdmin, Task<string?[]>> check, CancellationToken stopping)
+    public async Task RunAsync(Func<ServiceClient, Task<string?[]>> check, CancellationToken stopping)
     {
         TimeSpan period = TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, MaxReportIntervalSeconds));
         using PeriodicTimer timer = new(period, time);
@@ -48,15 +48,15 @@ internal sealed class ProblemReporter(Func<CairnAdmin> connect, TimeSpan interva
             RemoveExpired();
             try
             {
-                await using CairnAdmin admin = connect();
-                string?[] checkResults = await check(admin);
+                await using ServiceClient monitors = connect();
+                string?[] checkResults = await check(monitors);
                 string[] problems = ListProblems(checkResults);
 
                 // An empty list is sent once, to withdraw the previous report.
                 bool isHealthy = problems.Length == 0;
                 if (!isHealthy || !wasHealthy)
                 {
-                    await admin.Cluster.ReportProblemsAsync(problems, stopping);
+                    await monitors.ReportProblemsAsync(problems, stopping);
                 }
 
                 wasHealthy = isHealthy;

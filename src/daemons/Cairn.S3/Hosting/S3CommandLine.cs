@@ -2,12 +2,13 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Net;
 using System.Text;
-using Cairn.Admin;
-using Cairn.Admin.S3;
 using Cairn.Client;
 using Cairn.Configuration;
+using Cairn.Control;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
+using Cairn.Hosting;
+using Cairn.Maps.Auth;
 using Cairn.Metrics;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -29,7 +30,7 @@ internal static class S3CommandLine
     private const int MaxRequestLineBytes = 16 << 10;
 
     private static readonly Option<string> Conf = CreateConfOption();
-    private static readonly Option<string> Tls = CreateTlsOption(S3Admin.Client);
+    private static readonly Option<string> Tls = CreateTlsOption(ClientCaps.S3Gateway);
     private static readonly Option<IPEndPoint[]> Http = CreateAddressOption(
         "--http",
         "Serve HTTP there. Default without --https: 127.0.0.1:7480."
@@ -123,7 +124,7 @@ internal static class S3CommandLine
 
         // Calls to the monitors are rare, so each gets a new connection. It starts from the keys, CAs and monitors
         // that the long-lived client below follows and records.
-        CairnAdmin Connect() => new(cluster);
+        ServiceClient Connect() => new(cluster);
 
         TimeSpan garbageDelay = parsed.GetValue(GarbageDelay);
         TimeSpan day = parsed.GetValue(Day);
@@ -172,11 +173,11 @@ internal static class S3CommandLine
             logger.Deferred(what, failure.Message);
         }
 
-        async Task<string?[]> RefreshAndFindProblemsAsync(CairnAdmin admin)
+        async Task<string?[]> RefreshAndFindProblemsAsync(ServiceClient monitors)
         {
-            IReadOnlyList<DateTimeOffset> monitorTimes = await admin.S3.GetMonitorTimesAsync(stopping);
+            IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
             clock.Update(monitorTimes);
-            await keys.RefreshAsync(admin.Secrets, stopping);
+            await keys.RefreshAsync(monitors.Secrets, stopping);
             return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
         }
     }
@@ -184,7 +185,7 @@ internal static class S3CommandLine
     private static CairnClientOptions LoadClientOptions(ParseResult parsed)
     {
         // Without a timeout, requests would pile up during an outage. Clients retry a 503.
-        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), S3Admin.Client) with
+        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), ClientCaps.S3Gateway) with
         {
             OperationTimeout = TimeSpan.FromSeconds(30),
             TlsDirectory = parsed.GetValue(Tls),
@@ -209,7 +210,7 @@ internal static class S3CommandLine
     /// <summary>Asks the monitors for the time until enough of them answer.</summary>
     private static async Task SetClockAsync(
         MajorityClock clock,
-        Func<CairnAdmin> connect,
+        Func<ServiceClient> connect,
         TimeProvider time,
         ILogger logger,
         CancellationToken stopping
@@ -217,8 +218,8 @@ internal static class S3CommandLine
     {
         while (!clock.IsSet)
         {
-            await using CairnAdmin admin = connect();
-            IReadOnlyList<DateTimeOffset> monitorTimes = await admin.S3.GetMonitorTimesAsync(stopping);
+            await using ServiceClient monitors = connect();
+            IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
             clock.Update(monitorTimes);
             if (!clock.IsSet)
             {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using Cairn.Hosting;
 
 namespace Cairn.Web.Actions;
 

@@ -5,6 +5,7 @@ using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
 using Cairn.Admin.Status;
 using Cairn.Admin.Volumes;
+using Cairn.Hosting;
 using static Cairn.Web.Actions.ActionField;
 
 namespace Cairn.Web.Actions;

@@ -1,4 +1,4 @@
-using Cairn.Admin.Files;
+using Cairn.Transfer;
 using Cairn.Web.Api;
 
 namespace Cairn.Web.Actions;

@@ -1,0 +1,119 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using Cairn.Client;
+using Cairn.Linux;
+using Cairn.Messaging;
+
+namespace Cairn.Admin.Locks;
+
+/// <summary>Runs a program only for as long as a lock is held.</summary>
+public static class LockedCommandRunner
+{
+    private const string LockLostMessage = "the lock has expired or was broken";
+
+    /// <summary>
+    /// How long the program has to exit after SIGTERM. The command line exits five seconds after an interrupt.
+    /// </summary>
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(3);
+
+    /// <summary>Runs a program, and kills it with its descendants if the lock is lost.</summary>
+    /// <param name="held">The lock, whose fencing token the program gets in <c>$CAIRN_FENCING_TOKEN</c>.</param>
+    /// <param name="command">The program and its arguments. Without any, the call waits until it is canceled.</param>
+    /// <param name="cancellationToken">Sends SIGTERM to the program, and kills it three seconds later.</param>
+    /// <returns>The program's exit status.</returns>
+    /// <exception cref="LockLostException">The lock was lost.</exception>
+    /// <exception cref="AdminException">The program could not be started.</exception>
+    public static async Task<int> RunAsync(
+        IObjectLock held,
+        IReadOnlyList<string> command,
+        CancellationToken cancellationToken = default
+    )
+    {
+        using CancellationTokenSource lostOrCanceled = CancellationTokenSource.CreateLinkedTokenSource(
+            held.Lost,
+            cancellationToken
+        );
+        if (command.Count == 0)
+        {
+            // Without a program, the lock is only held until it is lost or the caller cancels.
+            Task forever = new TaskCompletionSource().Task;
+            await forever.WaitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!cancellationToken.IsCancellationRequested)
+            {
+                throw new LockLostException(LockLostMessage);
+            }
+
+            return 0;
+        }
+
+        // The program dies with the thread that starts it, so that thread waits until this task reports the exit.
+        TaskCompletionSource exited = new();
+        using Process process = await StartAsync(command, held.FencingToken, exited.Task).ConfigureAwait(false);
+        _ = process
+            .WaitForExitAsync(CancellationToken.None)
+            .ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
+
+        await process.WaitForExitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!lostOrCanceled.IsCancellationRequested)
+        {
+            return process.ExitCode;
+        }
+
+        // The lock was lost or the caller canceled, so the program must not continue.
+        await StopAsync(process, held.Lost).ConfigureAwait(false);
+        if (!cancellationToken.IsCancellationRequested)
+        {
+            throw new LockLostException($"{LockLostMessage}, so {command[0]} was killed");
+        }
+
+        throw new OperationCanceledException(cancellationToken);
+    }
+
+    /// <summary>
+    /// Kills the program with its descendants. It first gets SIGTERM and time to exit, but only while the lock is held.
+    /// </summary>
+    private static async Task StopAsync(Process process, CancellationToken lockLost)
+    {
+        if (!process.HasExited && !lockLost.IsCancellationRequested)
+        {
+            bool wasSignaled = Libc.kill(process.Id, Signal.Terminate) == 0;
+            if (wasSignaled)
+            {
+                using TimeoutSource grace = new(StopTimeout, TimeProvider.System, lockLost);
+                await process.WaitForExitAsync(grace.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        process.Kill(entireProcessTree: true);
+        await process.WaitForExitAsync(CancellationToken.None).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Starts the program so that it dies with this process. The kernel kills the program when the thread that has
+    /// started it ends, so a dedicated thread starts it and then waits for <paramref name="exited"/>.
+    /// </summary>
+    private static Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion fencingToken, Task exited)
+    {
+        TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Thread parent = new(StartAndWait) { IsBackground = true };
+        parent.Start();
+        return started.Task;
+
+        void StartAndWait()
+        {
+            try
+            {
+                ProcessStartInfo start = new("setpriv", ["--pdeathsig", "KILL", "--", .. command]);
+                start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
+                Process process = Process.Start(start)!;
+                started.SetResult(process);
+                exited.WaitForResult();
+            }
+            catch (Win32Exception e)
+            {
+                string message = $"cannot run setpriv, which is in util-linux: {e.Message}";
+                started.SetException(new AdminException(ErrorCode.ProgramFailed, message));
+            }
+        }
+    }
+}

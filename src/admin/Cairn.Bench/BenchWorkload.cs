@@ -1,0 +1,351 @@
+using System.Globalization;
+using System.Text;
+using Cairn.Client;
+
+namespace Cairn.Bench;
+
+/// <summary>The workload of `cairn bench`: writes, reads, verifies and removes numbered objects.</summary>
+/// <param name="pools">One pool context for each client.</param>
+internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptions options, ulong seed)
+{
+    /// <summary>The memory limit for prefilling or completing objects before or after a run.</summary>
+    private const long FillBytesInFlight = 64 << 20;
+
+    private const string MetadataSuffix = ".meta";
+
+    private readonly BenchPayload _payload = new(seed, options.Size);
+    private readonly BenchPlan _plan = new(options, (ulong)Random.Shared.NextInt64());
+
+    /// <summary>The pool contexts, indexed by client and then by namespace.</summary>
+    private readonly PoolContext[][] _contexts = [.. pools.Select(pool => OpenNamespaces(pool, options))];
+
+    private BenchRun? _writeRun;
+
+    /// <summary>An exclusive upper bound on the numbers of the objects that may have been written so far.</summary>
+    public long Objects
+    {
+        get
+        {
+            bool isLimited = options.Objects > 0;
+            if (isLimited && options.Pattern != BenchPattern.Sequential)
+            {
+                return options.Objects;
+            }
+
+            long startedChunks = _writeRun?.StartedCount ?? 0;
+            long startedObjects = (startedChunks + options.ChunksPerObject - 1) / options.ChunksPerObject;
+            return isLimited ? Math.Min(options.Objects, startedObjects) : startedObjects;
+        }
+    }
+
+    /// <summary>The number of operations of the measured run, or long.MaxValue if its duration limits it.</summary>
+    private long Operations => options.Duration == TimeSpan.Zero ? _plan.ChunkCount : long.MaxValue;
+
+    private BenchOptions SinglePassOptions => options with { Duration = TimeSpan.Zero, WarmUp = TimeSpan.Zero };
+
+    /// <summary>Runs the write workload.</summary>
+    /// <returns>
+    /// The report, the chunks that are known to be written, and the number of objects that may exist.
+    /// </returns>
+    public async Task<(BenchReport Report, IReadOnlyList<long> Written, long Objects)> RunWritesAsync(
+        ResourceUsageMeter meter,
+        CancellationToken cancellationToken
+    )
+    {
+        if (options.Pattern == BenchPattern.Overwrite)
+        {
+            // Prefill with different data, so that a reader can detect whether a chunk was overwritten.
+            BenchPayload otherPayload = new(~seed, options.Size);
+            await PrefillObjectsAsync(
+                otherPayload,
+                options.Objects,
+                numberOf: static index => index,
+                cancellationToken
+            );
+        }
+
+        BenchRun run = new(options, pools[0].Time);
+
+        // The run is kept in a field, because the Objects property counts its operations even if it is interrupted.
+        _writeRun = run;
+        byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
+        BenchReport report = await run.RunAsync("write", Operations, WriteAsync, meter, cancellationToken);
+
+        IReadOnlyList<long> written = _plan.GetAcknowledgedChunks(run.StartedCount, run.FailedOperations);
+        return (report, written, Objects);
+
+        Task WriteAsync(int worker, long operation) =>
+            WriteChunkAsync(worker, _plan.GetChunkNumber(operation), buffers[worker], cancellationToken);
+    }
+
+    /// <summary>Reads chunks of the objects repeatedly until the time is up.</summary>
+    public Task<BenchReport> RunReadsAsync(bool verify, ResourceUsageMeter meter, CancellationToken cancellationToken)
+    {
+        BenchRun run = new(options, pools[0].Time);
+        return run.RunAsync("read", Operations, ReadAsync, meter, cancellationToken);
+
+        Task ReadAsync(int worker, long operation) =>
+            ReadChunkAsync(worker, _plan.GetChunkNumber(operation), verify, cancellationToken);
+    }
+
+    /// <summary>Prefills the objects, then reads and overwrites chunks of them.</summary>
+    public async Task<BenchReport> RunMixedAsync(
+        int readPercent,
+        bool verify,
+        ResourceUsageMeter meter,
+        CancellationToken cancellationToken
+    )
+    {
+        await PrefillObjectsAsync(_payload, options.Objects, numberOf: static index => index, cancellationToken);
+        byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
+        BenchRun run = new(options, pools[0].Time);
+        return await run.RunAsync("mixed", Operations, ReadOrWriteAsync, meter, cancellationToken);
+
+        Task ReadOrWriteAsync(int worker, long operation)
+        {
+            long chunk = _plan.GetChunkNumber(operation);
+            if (_plan.IsRead(operation, readPercent))
+            {
+                return ReadChunkAsync(worker, chunk, verify, cancellationToken);
+            }
+
+            return WriteChunkAsync(worker, chunk, buffers[worker], cancellationToken, isFilled: false);
+        }
+    }
+
+    /// <summary>Reads and verifies each of the given chunks once.</summary>
+    public Task<BenchReport> VerifyAsync(IReadOnlyList<long> chunks, CancellationToken cancellationToken)
+    {
+        BenchRun run = new(SinglePassOptions, pools[0].Time);
+        return run.RunAsync("verify", chunks.Count, VerifyChunkAsync, meter: null, cancellationToken);
+
+        Task VerifyChunkAsync(int worker, long operation) =>
+            ReadChunkAsync(worker, chunks[(int)operation], verify: true, cancellationToken);
+    }
+
+    /// <summary>
+    /// Completes the objects that a run wrote only partially, so that readers find them at full size.
+    /// </summary>
+    /// <param name="written">The chunks that are known to be written.</param>
+    public Task FillPartialObjectsAsync(IReadOnlyList<long> written, long objects, CancellationToken cancellationToken)
+    {
+        int[] missingChunks = new int[objects];
+        Array.Fill(missingChunks, options.ChunksPerObject);
+        foreach (long chunk in written)
+        {
+            missingChunks[_plan.GetObjectNumber(chunk)]--;
+        }
+
+        List<long> partial = [];
+        for (int number = 0; number < missingChunks.Length; number++)
+        {
+            if (missingChunks[number] > 0)
+            {
+                partial.Add(number);
+            }
+        }
+
+        return PrefillObjectsAsync(_payload, partial.Count, operation => partial[(int)operation], cancellationToken);
+    }
+
+    /// <summary>Removes a range of objects. Those that do not exist are skipped.</summary>
+    /// <param name="end">The number of the first object to keep.</param>
+    public Task RemoveObjectsAsync(long from, long end, CancellationToken cancellationToken)
+    {
+        BenchRun run = new(SinglePassOptions, pools[0].Time);
+        long count = Math.Max(0, end - from);
+        return run.RunAsync("remove", count, RemoveAsync, meter: null, cancellationToken);
+
+        async Task RemoveAsync(int worker, long operation)
+        {
+            long number = from + operation;
+            try
+            {
+                await GetPoolContext(worker, number).RemoveAsync(GetObjectName(number), cancellationToken);
+            }
+            catch (ObjectNotFoundException)
+            {
+                // The object's write failed or was never issued.
+            }
+        }
+    }
+
+    /// <summary>Saves a description of the run's objects for `cairn bench read`.</summary>
+    public Task SaveMetadataAsync(long objects, CancellationToken cancellationToken)
+    {
+        string text = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{objects} {options.Size} {seed} {options.Namespaces}"
+        );
+        return pools[0].WriteFullAsync(GetMetadataName(options.Name), Encoding.UTF8.GetBytes(text), cancellationToken);
+    }
+
+    /// <summary>Reads the description that <see cref="SaveMetadataAsync"/> has saved.</summary>
+    /// <returns>Null if no run with this name left any objects.</returns>
+    public static async Task<RunMetadata?> LoadMetadataAsync(
+        PoolContext pool,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            byte[] data = await pool.ReadAsync(GetMetadataName(name), cancellationToken: cancellationToken);
+            string[] fields = Encoding.UTF8.GetString(data).Split(' ');
+            return new RunMetadata(
+                Objects: long.Parse(fields[0], CultureInfo.InvariantCulture),
+                Size: int.Parse(fields[1], CultureInfo.InvariantCulture),
+                Seed: ulong.Parse(fields[2], CultureInfo.InvariantCulture),
+                Namespaces: int.Parse(fields[3], CultureInfo.InvariantCulture)
+            );
+        }
+        catch (ObjectNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Finds the runs that left objects and whose name is the given name, or starts with it and a dot.
+    /// </summary>
+    public static async Task<IReadOnlyList<string>> FindRunsAsync(
+        PoolContext pool,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        string prefix = $"{name}.";
+        List<string> names = [];
+        await foreach (ListedObject listed in pool.ListObjectsAsync(cancellationToken))
+        {
+            bool isMetadata = listed.Name.EndsWith(MetadataSuffix, StringComparison.Ordinal);
+            if (isMetadata && listed.Name.StartsWith(prefix, StringComparison.Ordinal))
+            {
+                names.Add(listed.Name[..^MetadataSuffix.Length]);
+            }
+        }
+
+        return names;
+    }
+
+    public static Task RemoveMetadataAsync(PoolContext pool, string name, CancellationToken cancellationToken) =>
+        pool.RemoveAsync(GetMetadataName(name), cancellationToken);
+
+    /// <summary>Writes entire objects without measuring.</summary>
+    /// <param name="numberOf">Maps an index below <paramref name="count"/> to the number of an object.</param>
+    private async Task PrefillObjectsAsync(
+        BenchPayload payload,
+        long count,
+        Func<long, long> numberOf,
+        CancellationToken cancellationToken
+    )
+    {
+        int inFlight = (int)Math.Clamp(FillBytesInFlight / options.Size, 1, options.InFlight);
+        byte[][] buffers = CreateBuffers(inFlight, options.Size, payload);
+        BenchRun run = new(SinglePassOptions with { InFlight = inFlight }, pools[0].Time);
+        BenchReport report = await run.RunAsync("fill", count, WriteObjectAsync, meter: null, cancellationToken);
+        if (report.Errors > 0)
+        {
+            throw new AdminException(ErrorCode.IoError, $"cannot prefill the benchmark objects: {report.FirstError}");
+        }
+
+        Task WriteObjectAsync(int worker, long operation)
+        {
+            long number = numberOf(operation);
+            payload.WriteBlockHeaders(buffers[worker], number, offset: 0);
+            PoolContext pool = GetPoolContext(worker, number);
+            return pool.WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
+        }
+    }
+
+    /// <summary>Fills the worker's buffer with the contents of a chunk, and writes it to the chunk's object.</summary>
+    /// <param name="isFilled">Whether the buffer still holds what was last written from it.</param>
+    private Task WriteChunkAsync(
+        int worker,
+        long chunk,
+        byte[] buffer,
+        CancellationToken cancellationToken,
+        bool isFilled = true
+    )
+    {
+        long number = _plan.GetObjectNumber(chunk);
+        int offset = _plan.GetOffset(chunk);
+        PoolContext pool = GetPoolContext(worker, number);
+        bool isWholeObject = options.ChunksPerObject == 1;
+        if (isWholeObject)
+        {
+            // Objects differ only in their block headers, so a filled buffer needs nothing else rewritten.
+            if (isFilled)
+            {
+                _payload.WriteBlockHeaders(buffer, number, offset: 0);
+            }
+            else
+            {
+                _payload.Fill(buffer, number, offset: 0);
+            }
+
+            return pool.WriteFullAsync(GetObjectName(number), buffer, cancellationToken);
+        }
+
+        _payload.Fill(buffer, number, offset);
+        return pool.WriteAsync(GetObjectName(number), offset, buffer, cancellationToken);
+    }
+
+    /// <summary>
+    /// Reads a chunk, and throws an IOException if it is short or, with <paramref name="verify"/>, if its data is
+    /// wrong.
+    /// </summary>
+    private async Task ReadChunkAsync(int worker, long chunk, bool verify, CancellationToken cancellationToken)
+    {
+        long number = _plan.GetObjectNumber(chunk);
+        int offset = _plan.GetOffset(chunk);
+        PoolContext pool = GetPoolContext(worker, number);
+        using ReadBuffer read = await pool.ReadBufferAsync(
+            GetObjectName(number),
+            offset,
+            options.OpSize,
+            cancellationToken
+        );
+
+        string? mismatch = null;
+        if (verify)
+        {
+            mismatch = _payload.FindMismatch(read.Memory.Span, number, offset, options.OpSize);
+        }
+        else if (read.Memory.Length != options.OpSize)
+        {
+            mismatch = $"returned only {read.Memory.Length} bytes";
+        }
+
+        if (mismatch is not null)
+        {
+            throw new IOException($"object '{GetObjectName(number)}' {mismatch}");
+        }
+    }
+
+    private static byte[][] CreateBuffers(int count, int size, BenchPayload payload)
+    {
+        byte[][] buffers = new byte[count][];
+        for (int i = 0; i < count; i++)
+        {
+            buffers[i] = new byte[size];
+            payload.Fill(buffers[i], objectNumber: 0, offset: 0);
+        }
+
+        return buffers;
+    }
+
+    private PoolContext GetPoolContext(int worker, long number) =>
+        _contexts[worker % _contexts.Length][(int)(number % options.Namespaces)];
+
+    private string GetObjectName(long number) =>
+        string.Create(CultureInfo.InvariantCulture, $"{options.Name}.{number}");
+
+    private static string GetMetadataName(string name) => name + MetadataSuffix;
+
+    private static PoolContext[] OpenNamespaces(PoolContext pool, BenchOptions options) =>
+        [.. Enumerable.Range(0, options.Namespaces).Select(index => OpenNamespace(pool, options.Name, index))];
+
+    private static PoolContext OpenNamespace(PoolContext pool, string name, int index) =>
+        index == 0 ? pool : pool.WithNamespace(string.Create(CultureInfo.InvariantCulture, $"{name}-{index}"));
+}

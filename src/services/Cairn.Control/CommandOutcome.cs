@@ -1,0 +1,18 @@
+using Cairn.Maps.Commands;
+
+namespace Cairn.Control;
+
+/// <summary>The result of a change.</summary>
+/// <param name="Message">A sentence that describes the change. May be empty.</param>
+/// <param name="Epoch">The map epoch that contains the change.</param>
+/// <param name="Osd">The ID of the OSD that was created, if any.</param>
+/// <param name="Pool">The ID of the pool that was created, if any.</param>
+public sealed record CommandOutcome(string Message, uint Epoch, int? Osd, long? Pool)
+{
+    internal static CommandOutcome From(CommandResult result)
+    {
+        int? osd = result.Osd < 0 ? null : result.Osd;
+        long? pool = result.Pool < 0 ? null : result.Pool;
+        return new CommandOutcome(result.Message, result.Epoch, osd, pool);
+    }
+}

@@ -1,0 +1,84 @@
+using System.Security.Cryptography;
+using Cairn.Configuration;
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Wire;
+using Google.Protobuf;
+
+namespace Cairn.Control;
+
+/// <summary>
+/// Creates join tokens. A token contains a claim, which consists of a random secret and the names to be certified. The
+/// monitors store the hash of the claim instead of the secret, and sign a key for the host that presents the claim
+/// itself.
+/// </summary>
+internal static class JoinTokenFactory
+{
+    private const int SecretBytes = 32;
+
+    /// <summary>Generates a random join token and registers it with the monitors.</summary>
+    /// <param name="isIssue">Whether the cluster log shows the command as "auth issue" instead of "auth token".</param>
+    /// <param name="parent">A token without which the new one is invalid.</param>
+    public static async Task<Token> CreateAsync(
+        MonitorConnection monitors,
+        IssuanceRequest request,
+        TimeSpan lifetime,
+        CancellationToken cancellationToken,
+        bool isIssue = false,
+        Token? parent = null
+    )
+    {
+        CairnConfig config = monitors.Config;
+        OsdMap map = await monitors.GetMapAsync(cancellationToken);
+
+        // The monitors store only the hash of the claim. The claim itself, with its secret, goes into the token.
+        ByteString claim = CreateClaim(request);
+        AuthCreateToken create = new()
+        {
+            Token = new()
+            {
+                TokenHash = HashClaim(claim),
+                Entity = $"{request.Entity}",
+                Hosts = { request.Hosts },
+                KeepExisting = request.KeepOld,
+                ParentHash = parent is null ? ByteString.Empty : HashClaim(parent.Claim),
+            },
+            DurationMs = (ulong)lifetime.TotalMilliseconds,
+            Confirm = request.Confirm,
+            IsIssue = isIssue,
+        };
+        CommandResult result = await monitors.ExecuteCommandAsync(
+            new() { AuthCreateToken = create },
+            cancellationToken
+        );
+
+        // The token also carries what a new host needs to find the monitors and to trust them.
+        bool hasMonitorMap = map.Monitors.Version > 0;
+        IEnumerable<string> monitorAddresses = hasMonitorMap
+            ? map.Monitors.Members.Select(m => m.Address)
+            : config.MonitorHosts.Select(h => $"{h}");
+        return new Token
+        {
+            Claim = claim,
+            Epoch = result.Epoch,
+            Fsid = ByteString.CopyFrom(config.Fsid.ToByteArray(bigEndian: true)),
+            Monitors = { monitorAddresses },
+            TrustedCas = { monitors.Identity.TrustedCas.Encode() },
+            MsMode = monitors.GetConnectionMode(map),
+        };
+    }
+
+    /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>
+    private static ByteString CreateClaim(IssuanceRequest request)
+    {
+        Claim claim = new()
+        {
+            Secret = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(SecretBytes)),
+            Entity = $"{request.Entity}",
+            Hosts = { request.Hosts },
+        };
+        return claim.ToByteString();
+    }
+
+    private static ByteString HashClaim(ByteString claim) => ByteString.CopyFrom(SHA256.HashData(claim.Span));
+}

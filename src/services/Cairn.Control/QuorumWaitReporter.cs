@@ -1,0 +1,140 @@
+using Cairn.Client;
+using Cairn.Hosting;
+using Cairn.Messaging.ControlPlane;
+using Grpc.Core;
+
+namespace Cairn.Control;
+
+/// <summary>
+/// Reports which monitors are missing when a command has to wait for them, and keeps waiting. A user who starts them in
+/// time does not have to repeat the command.
+/// </summary>
+internal sealed class QuorumWaitReporter(MonitorConnection monitors)
+{
+    private const int MaxProbeAttempts = 10;
+
+    // Including the probe timeout, the notice appears within three seconds.
+    private static readonly TimeSpan NoticeDelay = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>The CPU time during one probe above which this process counts as busy.</summary>
+    private static readonly TimeSpan BusyCpuTime = ProbeTimeout / 8;
+
+    /// <summary>The reason in the latest notice, or null if the monitors have responded since then.</summary>
+    private string? _reportedReason;
+
+    /// <summary>Probes each monitor directly, for when no leader can report on all of them.</summary>
+    public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
+        QuorumProbe.ProbeAsync(
+            MonitorAddressCache.For(monitors.Config).GetAddresses(),
+            monitors.Identity,
+            ProbeTimeout,
+            cancellationToken
+        );
+
+    /// <summary>
+    /// Awaits the monitors' response, while a concurrent task notifies the user if they have no quorum. If the call
+    /// then fails because they are unreachable, the reason from that notice becomes the error message.
+    /// </summary>
+    public async Task<T> AwaitWithQuorumWarningAsync<T>(Task<T> response)
+    {
+        using CancellationTokenSource responded = new();
+        Task notice = WarnIfNoQuorumAsync(responded.Token);
+        try
+        {
+            T result = await response;
+
+            // The notice is printed again if the quorum is lost again.
+            _reportedReason = null;
+            return result;
+        }
+        catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _reportedReason is not null)
+        {
+            throw new MonitorException(e.Status, _reportedReason, e);
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.Unreachable && _reportedReason is not null)
+        {
+            throw new CairnException(e.Status, _reportedReason, e);
+        }
+        finally
+        {
+            await responded.CancelAsync();
+            await notice;
+        }
+    }
+
+    /// <summary>
+    /// Repeats the probe if this process was busy. While starting on a loaded host, the process can miss its own
+    /// deadline even though the monitors are healthy.
+    /// </summary>
+    private async Task<QuorumProbeResult> ProbeWithRetryAsync(CancellationToken responded)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            TimeSpan cpuTimeBefore = Environment.CpuUsage.TotalTime;
+            QuorumProbeResult probeResult = await ProbeAsync(responded);
+            responded.ThrowIfCancellationRequested();
+
+            bool wasBusy = Environment.CpuUsage.TotalTime - cpuTimeBefore > BusyCpuTime;
+            bool isConclusive = probeResult.Monitors.All(static m => m.IsReachable || m.Problem.Length > 0);
+            if (!wasBusy || isConclusive || attempt == MaxProbeAttempts)
+            {
+                return probeResult;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Probes the monitors until the response arrives, and notifies the user if they have no quorum. It stops early
+    /// once a notice has given the names of the missing monitors.
+    /// </summary>
+    /// <param name="responded">Canceled when the response has arrived.</param>
+    private async Task WarnIfNoQuorumAsync(CancellationToken responded)
+    {
+        try
+        {
+            if (_reportedReason is not null)
+            {
+                // The user has already been notified during an earlier call.
+                return;
+            }
+
+            // One probe is not enough: a leader reports a quorum until it notices that the others have failed.
+            int unansweredProbes = 0;
+            while (true)
+            {
+                // Each probe costs a handshake, which a monitor that is too busy to respond cannot afford every second.
+                await Task.Delay(NoticeDelay * (1 + unansweredProbes), monitors.Time, responded);
+                QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
+
+                // The names are known once any monitor has responded.
+                bool areNamesKnown = probeResult.Monitors.All(static m => m.Name.Length > 0);
+                unansweredProbes = areNamesKnown ? 0 : unansweredProbes + 1;
+
+                string? reason = probeResult.GetNoQuorumReason();
+                if (reason is null)
+                {
+                    // This probe found nothing to report, but the next one may.
+                    continue;
+                }
+
+                // If the first notice lacked the names because the monitors were too slow, a second one corrects it.
+                bool isFirstNotice = _reportedReason is null;
+                if (isFirstNotice || areNamesKnown)
+                {
+                    _reportedReason = reason;
+                    monitors.Notify($"{reason}; waiting for the monitors");
+                }
+
+                if (areNamesKnown)
+                {
+                    return;
+                }
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The response arrived.
+        }
+    }
+}
