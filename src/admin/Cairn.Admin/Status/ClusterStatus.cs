@@ -145,6 +145,6 @@ public sealed record ClusterVersions(
 );
 
 /// <summary>The release of one daemon.</summary>
-/// <param name="Version">Empty if the release is too old to report it.</param>
+/// <param name="Version">Empty if the daemon has not reported it.</param>
 /// <param name="FeatureLevel">0 if the daemon is unreachable.</param>
 public sealed record DaemonVersion(string Name, string Version, uint FeatureLevel);

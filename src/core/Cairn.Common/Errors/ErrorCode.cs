@@ -10,7 +10,7 @@ namespace Cairn;
 public enum ErrorCode
 {
     /// <summary>
-    /// The operation failed, and either no more specific code applies or the daemon is too old to report one.
+    /// The operation failed, and no more specific code applies.
     /// </summary>
     Failed = 1,
 
