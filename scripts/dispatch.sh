@@ -1,14 +1,35 @@
-# Shared by bench and soak. Runs scripts/$kind.d/NAME; without a name, lists the scripts, each described by its second line.
+# shellcheck shell=bash
+# scripts/bench and scripts/soak source this file after lib.sh.
 
-if [ $# -gt 0 ] && [[ $1 != -* ]]; then
-    [ -x "$ROOT/scripts/$kind.d/$1" ] || fail "unknown name '$1'; available: $(ls "$ROOT/scripts/$kind.d" 2>/dev/null | tr '\n' ' ')"
-    name=$1
+# dispatch KIND [NAME [ARGUMENT]...]: replaces this process with scripts/KIND.d/NAME.
+# With an option such as --help in place of the name, it lists the scripts. Without arguments, it lists them and fails.
+dispatch() {
+    local kind=$1
+    local directory=$ROOT/scripts/$kind.d
     shift
-    exec "$ROOT/scripts/$kind.d/$name" "$@"
-fi
 
-echo "usage: scripts/$kind NAME [ARGUMENTS]"
-for script in "$ROOT/scripts/$kind.d"/*; do
-    [ -x "$script" ] && printf '  %-13s %s\n' "$(basename "$script")" "$(sed -n '2s/^# *//p' "$script")"
-done
-[ $# -gt 0 ]
+    if [ $# = 0 ]; then
+        print_usage "$kind"
+        return 1
+    fi
+    if [[ $1 == -* ]]; then
+        print_usage "$kind"
+        return 0
+    fi
+
+    local name=$1
+    shift
+    [ -x "$directory/$name" ] || fail "unknown name '$name'; available: $(cd "$directory" && printf '%s ' *)"
+    exec "$directory/$name" "$@"
+}
+
+# print_usage KIND: lists the scripts in scripts/KIND.d, each of which is described by its second line.
+print_usage() {
+    local kind=$1 script
+    echo "usage: scripts/$kind NAME [ARGUMENTS]"
+    for script in "$ROOT/scripts/$kind.d"/*; do
+        if [ -x "$script" ]; then
+            printf '  %-13s %s\n' "$(basename "$script")" "$(sed -n '2s/^# *//p' "$script")"
+        fi
+    done
+}
