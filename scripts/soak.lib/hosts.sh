@@ -1,5 +1,7 @@
-# Minimal Debian 12 hosts with a real systemd. Source this file. Each host is a container over a shared base image, with a network
-# namespace on a common bridge (host 1 is 10.77.0.11), a file system at /srv/disk1 that is mounted late, and a blank device /dev/sdb.
+# shellcheck shell=bash
+# These functions run minimal Debian 12 hosts with a real systemd. Source this file after lib.sh.
+# Each host is a container over a shared base image. It has a network namespace on a common bridge (host 1 is
+# 10.77.0.11), a file system at /srv/disk1 that is mounted late, and a blank device /dev/sdb.
 #   hosts_setup DIR; host_create 1; host_boot 1; on 1 COMMAND; host_power_off 1; host_shut_down 1; hosts_teardown
 
 need debootstrap debootstrap
@@ -8,21 +10,28 @@ need ip iproute2
 need losetup mount
 need mkfs.ext4 e2fsprogs
 
+HOSTS_BASE=$ROOT/artifacts/hosts/debian12
+
+# hosts_create_base: creates the base image, unless an earlier run has done so.
 hosts_create_base() {
-    HOSTS_BASE=$ROOT/artifacts/hosts/debian12
+    local staging=$HOSTS_BASE.new
     [ "$(id -u)" = 0 ] || fail "must be run as root to create containers"
-    if [ ! -e "$HOSTS_BASE/etc/hostname" ]; then
-        rm -rf "$HOSTS_BASE.new"
-        mkdir -p "$HOSTS_BASE.new"
-        debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,procps,udev bookworm "$HOSTS_BASE.new" >/dev/null ||
-            fail "debootstrap failed: see $HOSTS_BASE.new/debootstrap/debootstrap.log"
-        rm -rf "$HOSTS_BASE"
-        mv "$HOSTS_BASE.new" "$HOSTS_BASE"
+    if [ -e "$HOSTS_BASE/etc/hostname" ]; then
+        return 0
     fi
+
+    rm -rf "$staging"
+    mkdir -p "$staging"
+    debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,procps,udev bookworm "$staging" \
+        >/dev/null || fail "debootstrap failed: see $staging/debootstrap/debootstrap.log"
+    rm -rf "$HOSTS_BASE"
+    mv "$staging" "$HOSTS_BASE"
 }
 
+# hosts_setup DIR: creates the hosts' network. Their files will be in DIR, and they see DIR/packages as /packages.
 hosts_setup() {
-    HOSTS=$1 HOSTS_NET=${HOSTS_NET:-cairn$$}
+    HOSTS=$1
+    HOSTS_NET=${HOSTS_NET:-cairn$$}
     hosts_create_base
     ip netns add "$HOSTS_NET"
     ip -n "$HOSTS_NET" link set lo up
@@ -30,85 +39,151 @@ hosts_setup() {
     ip -n "$HOSTS_NET" link set br0 up
 }
 
-# host_create NUMBER [SIZE_OF_EACH_DISK]
+# host_create HOST [SIZE_OF_EACH_DISK]: creates the network and the disks of the host with this number.
 host_create() {
-    local n=$1 size=${2:-4G} dir=$HOSTS/$1 net=$HOSTS_NET-$1 file
-    mkdir -p "$dir/root"
-    ip netns add "$net"
-    ip -n "$net" link set lo up
-    ip -n "$net" link add eth0 type veth peer name "p$n" netns "$HOSTS_NET"
-    ip -n "$HOSTS_NET" link set "p$n" master br0 up
-    host_set_network "$n" 10.77.0
-    ip -n "$net" link set eth0 up
-    for file in a b; do
-        truncate -s "$size" "$dir/$file.img"
-        [ $file = b ] || mkfs.ext4 -q -m 0 "$dir/$file.img"
-        losetup -f --show "$dir/$file.img" >"$dir/loop.$file"
-        # Set the permissions that udev gives disks.
-        chgrp disk "$(cat "$dir/loop.$file")"
-        chmod 0660 "$(cat "$dir/loop.$file")"
+    local host=$1 size=${2:-4G}
+    local directory=$HOSTS/$host
+    local namespace=$HOSTS_NET-$host
+    local disk device
+    mkdir -p "$directory/root"
+    ip netns add "$namespace"
+    ip -n "$namespace" link set lo up
+    ip -n "$namespace" link add eth0 type veth peer name "p$host" netns "$HOSTS_NET"
+    ip -n "$HOSTS_NET" link set "p$host" master br0 up
+    host_set_network "$host" 10.77.0
+    ip -n "$namespace" link set eth0 up
+
+    for disk in a b; do
+        truncate -s "$size" "$directory/$disk.img"
+        if [ $disk = a ]; then
+            mkfs.ext4 -q -m 0 "$directory/$disk.img"
+        fi
+        losetup -f --show "$directory/$disk.img" >"$directory/loop.$disk"
+        # The device gets the permissions that udev gives disks.
+        device=$(cat "$directory/loop.$disk")
+        chgrp disk "$device"
+        chmod 0660 "$device"
     done
-    host_erase_system "$n"
+    host_erase_system "$host"
 }
 
-# Gives a stopped host a new system disk. Its other disks are kept.
+# host_erase_system HOST: gives a stopped host a new system disk. Its other disks are kept.
 host_erase_system() {
-    local n=$1 dir=$HOSTS/$1 units=$HOSTS/$1/up/etc/systemd/system
-    ! mountpoint -q "$dir/root" || umount "$dir/root"
-    rm -rf "$dir"/{up,work}
-    mkdir -p "$dir/work" "$units/local-fs.target.wants" "$dir/up/srv/disk1" "$dir/up/etc/apt/apt.conf.d"
-    echo 'APT::Get::Assume-Yes "true"; APT::Install-Recommends "false";' >"$dir/up/etc/apt/apt.conf.d/unattended"
-    echo "host$n" >"$dir/up/etc/hostname"
-    printf '[Unit]\nDescription=Disk 1\n[Mount]\nWhat=/dev/sda1\nWhere=/srv/disk1\nType=ext4\n' >"$units/srv-disk1.mount"
+    local host=$1
+    local directory=$HOSTS/$host
+    local upper=$directory/up
+    local units=$upper/etc/systemd/system
+    if mountpoint -q "$directory/root"; then
+        umount "$directory/root"
+    fi
+    rm -rf "$upper" "$directory/work"
+
+    mkdir -p "$directory/work" "$units/local-fs.target.wants" "$upper/srv/disk1" "$upper/etc/apt/apt.conf.d"
+    echo 'APT::Get::Assume-Yes "true"; APT::Install-Recommends "false";' >"$upper/etc/apt/apt.conf.d/unattended"
+    echo "host$host" >"$upper/etc/hostname"
+    cat >"$units/srv-disk1.mount" <<'END'
+[Unit]
+Description=Disk 1
+[Mount]
+What=/dev/sda1
+Where=/srv/disk1
+Type=ext4
+END
     ln -s ../srv-disk1.mount "$units/local-fs.target.wants/srv-disk1.mount"
 }
 
+# host_boot HOST: boots a host. It waits only for basic.target, because the OSDs may have to wait for other hosts.
 host_boot() {
-    local n=$1 dir=$HOSTS/$1
-    mountpoint -q "$dir/root" || mount -t overlay overlay -o "lowerdir=$HOSTS_BASE,upperdir=$dir/up,workdir=$dir/work" "$dir/root"
-    setsid systemd-nspawn --quiet --boot --register=no --keep-unit --machine="host$n" --hostname="host$n" --resolv-conf=off \
-        --network-namespace-path="/run/netns/$HOSTS_NET-$n" -D "$dir/root" --bind-ro="$HOSTS/packages:/packages" \
-        --bind="$(cat "$dir/loop.a"):/dev/sda1" --bind="$(cat "$dir/loop.b"):/dev/sdb" </dev/null >"$dir/console" 2>&1 &
-    echo $! >"$dir/nspawn.pid"
+    local host=$1
+    local directory=$HOSTS/$host
+    if ! mountpoint -q "$directory/root"; then
+        mount -t overlay overlay -o "lowerdir=$HOSTS_BASE,upperdir=$directory/up,workdir=$directory/work" \
+            "$directory/root"
+    fi
+    setsid systemd-nspawn --quiet --boot --register=no --keep-unit --machine="host$host" --hostname="host$host" \
+        --resolv-conf=off --network-namespace-path="/run/netns/$HOSTS_NET-$host" -D "$directory/root" \
+        --bind-ro="$HOSTS/packages:/packages" \
+        --bind="$(cat "$directory/loop.a"):/dev/sda1" --bind="$(cat "$directory/loop.b"):/dev/sdb" \
+        </dev/null >"$directory/console" 2>&1 &
+    echo $! >"$directory/nspawn.pid"
+
     for _ in $(seq 150); do
-        ! on "$n" systemctl is-active --quiet basic.target 2>/dev/null || return 0 # OSDs may have to wait for other hosts.
+        if on "$host" systemctl is-active --quiet basic.target 2>/dev/null; then
+            return 0
+        fi
         sleep 0.2
     done
-    fail "host$n did not boot; see $dir/console"
+    fail "host$host did not boot; see $directory/console"
 }
 
-host_init() { pgrep -P "$(cat "$HOSTS/$1/nspawn.pid")" | head -1; }
+# host_init HOST: prints the process ID of the host's systemd.
+host_init() {
+    pgrep -P "$(cat "$HOSTS/$1/nspawn.pid")" | head -1
+}
 
+# on HOST COMMAND...: runs a command on a host, with a clean environment.
 on() {
     local init
-    init=$(host_init "$1") && [ -n "$init" ] || return 1
+    init=$(host_init "$1") || return 1
+    [ -n "$init" ] || return 1
     shift
     nsenter -t "$init" -m -u -i -n -p -- \
         env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb LANG=C.UTF-8 "$@"
 }
 
-# host_set_network NUMBER PREFIX: moves a host to the network PREFIX.0/24.
-host_set_network() { ip -n "$HOSTS_NET-$1" addr flush dev eth0 && ip -n "$HOSTS_NET-$1" addr add "$2.1$1/24" dev eth0; }
+# host_set_network HOST PREFIX: moves a host to the network PREFIX.0/24.
+host_set_network() {
+    local host=$1 prefix=$2
+    ip -n "$HOSTS_NET-$host" addr flush dev eth0
+    ip -n "$HOSTS_NET-$host" addr add "$prefix.1$host/24" dev eth0
+}
 
-host_wait_stopped() {
+# host_is_running HOST: succeeds if the host's container exists.
+host_is_running() {
+    kill -0 "$(cat "$HOSTS/$1/nspawn.pid" 2>/dev/null)" 2>/dev/null
+}
+
+# host_stop HOST SIGNAL: sends a signal to the host's systemd, and waits until the host has stopped.
+host_stop() {
+    local host=$1 signal=$2
+    kill "-$signal" "$(host_init "$host")" || return 1
     for _ in $(seq 150); do
-        kill -0 "$(cat "$HOSTS/$1/nspawn.pid")" 2>/dev/null || return 0
+        if ! host_is_running "$host"; then
+            return 0
+        fi
         sleep 0.2
     done
-    fail "host$1 did not stop"
+    fail "host$host did not stop"
 }
-host_power_off() { kill -9 "$(host_init "$1")" && host_wait_stopped "$1"; }
-host_shut_down() { kill -RTMIN+4 "$(host_init "$1")" && host_wait_stopped "$1"; }
 
+# host_power_off HOST: kills all processes of a host.
+host_power_off() {
+    host_stop "$1" KILL
+}
+
+# host_shut_down HOST: asks the host's systemd for a clean shutdown.
+host_shut_down() {
+    host_stop "$1" RTMIN+4
+}
+
+# hosts_teardown: stops all hosts, and removes their mounts, loop devices and networks.
 hosts_teardown() {
-    local dir n
-    for dir in "$HOSTS"/[0-9]*; do
-        [ -d "$dir" ] || continue
-        n=$(basename "$dir")
-        ! kill -0 "$(cat "$dir/nspawn.pid" 2>/dev/null)" 2>/dev/null || host_power_off "$n" || true
-        ! mountpoint -q "$dir/root" || umount -l "$dir/root"
-        for loop in "$dir"/loop.*; do losetup -d "$(cat "$loop")" || true; done
-        ip netns del "$HOSTS_NET-$n" || true
+    local directory host loop_file
+    for directory in "$HOSTS"/[0-9]*; do
+        if [ ! -d "$directory" ]; then
+            continue
+        fi
+        host=$(basename "$directory")
+        if host_is_running "$host"; then
+            host_power_off "$host" || true
+        fi
+        if mountpoint -q "$directory/root"; then
+            umount -l "$directory/root"
+        fi
+        for loop_file in "$directory"/loop.*; do
+            losetup -d "$(cat "$loop_file")" || true
+        done
+        ip netns del "$HOSTS_NET-$host" || true
     done
     ip netns del "$HOSTS_NET" || true
 }

@@ -1,127 +1,170 @@
-"""Controls the cluster of scripts/soak.lib/kube, and plays the CSI sidecars, whose images are not available to the soak test."""
+"""Controls the Kubernetes cluster of scripts/soak.lib/kube.
+
+A function whose name begins with try_ returns a Result. The others fail if their command does, and return its output.
+"""
+
 import json
 import os
 import subprocess
-import threading
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
-import grpc
+from csi import ROOT
 
-from csi import ROOT, Controller, capability
-
-D = Path(os.environ["D"])
-DRIVER = "csi.cairn.storage"
+STATE = Path(os.environ["D"])
+CHART = ROOT / "scripts/kubernetes"
 STARTED = time.monotonic()
 
-
-def ok(what):
-    print(f"{time.monotonic() - STARTED:5.0f} s  {what}", flush=True)
-
-
-def kube(*arguments, text=None, check=True):
-    done = subprocess.run([ROOT / "scripts/soak.lib/kube", *map(str, arguments)], input=text or "", capture_output=True, text=True)
-    assert done.returncode == 0 or not check, f"{arguments} failed: {done.stdout}{done.stderr}"
-    return done.stdout.strip() if done.returncode == 0 else f"failed: {done.stderr}"
+# These values of the chart are common to all scenarios. Only the virtual machine n4 can run the real cairn-nbd.
+BASE_VALUES = {
+    "image": "localhost/cairn:1",
+    "sidecars": {"enabled": False},
+    "nbd": {"nodeSelector": {"kubernetes.io/hostname": "n4"}},
+}
+WAIT_FOR_JOBS = ["--wait", "--wait-for-jobs", "--timeout=15m"]
 
 
-def kubectl(*arguments, **options):
-    return kube("in", "kubectl", *arguments, **options)
+@dataclass(frozen=True)
+class Result:
+    """The outcome of a command. If the command has failed, the output includes its standard error."""
+
+    succeeded: bool
+    output: str
+
+    def require(self, command):
+        """Returns the output of a command that must have succeeded."""
+        assert self.succeeded, f"{command} failed: {self.output}"
+        return self.output
 
 
-def helm(*arguments, **options):
-    return kube("in", "env", f"HOME={D}", "helm", *arguments, **options)
-
-
-def get(kinds, *arguments):
-    return json.loads(kubectl("get", kinds, *arguments, "-ojson"))["items"]
-
-
-def apply(*items):
-    kubectl("apply", "-f-", text=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-
-
-def patch(item, changes, *arguments):
-    kubectl("patch", item["kind"], item["metadata"]["name"], "--type=merge", "-p", json.dumps(changes), *arguments, check=False)
+def report(message):
+    """Prints a message with the time since the start."""
+    print(f"{time.monotonic() - STARTED:5.0f} s  {message}", flush=True)
 
 
 def wait(what, condition, seconds=600):
+    """Calls a function every second until its result is true, and returns that result."""
     deadline = time.monotonic() + seconds
-    while not (result := condition()):
+    while True:
+        result = condition()
+        if result:
+            return result
         assert time.monotonic() < deadline, f"timed out waiting until {what}"
         time.sleep(1)
-    return result
+
+
+def try_kube(*arguments, stdin=""):
+    """Runs scripts/soak.lib/kube."""
+    command = [ROOT / "scripts/soak.lib/kube", *map(str, arguments)]
+    process = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+    if process.returncode != 0:
+        return Result(succeeded=False, output=process.stdout + process.stderr)
+    return Result(succeeded=True, output=process.stdout.strip())
+
+
+def kube(*arguments, stdin=""):
+    return try_kube(*arguments, stdin=stdin).require(arguments)
+
+
+def node_number(node):
+    """Returns the number by which scripts/soak.lib/kube knows a node, such as 1 for n1."""
+    return node.removeprefix("n")
+
+
+def start_node(node):
+    kube("node", node_number(node))
+
+
+def kill_node(node):
+    kube("kill", node_number(node))
+
+
+def on_node(node, *command):
+    """Runs a command on a node."""
+    return kube("on", node_number(node), *command)
+
+
+def try_kubectl(*arguments, stdin=""):
+    return try_kube("in", "kubectl", *arguments, stdin=stdin)
+
+
+def kubectl(*arguments, stdin=""):
+    return try_kubectl(*arguments, stdin=stdin).require(["kubectl", *arguments])
+
+
+def try_helm(*arguments, stdin=""):
+    return try_kube("in", "env", f"HOME={STATE}", "helm", *arguments, stdin=stdin)
+
+
+def helm(*arguments):
+    return try_helm(*arguments).require(["helm", *arguments])
+
+
+def try_install(values, *options):
+    """Installs or upgrades the chart."""
+    return try_helm("upgrade", "--install", "cairn", CHART, "-f-", *options, stdin=json.dumps(values))
+
+
+def install(values, *options):
+    try_install(values, *options).require("helm upgrade")
+
+
+def try_cairn(*arguments):
+    """Runs the command-line tool in the chart's pod for administrators."""
+    return try_kubectl("exec", "deploy/cairn-tools", "--", "cairn", *arguments)
+
+
+def cairn(*arguments):
+    return try_cairn(*arguments).require(["cairn", *arguments])
+
+
+def query_cairn(*arguments):
+    """Runs the command-line tool, and returns its parsed JSON output."""
+    return json.loads(cairn(*arguments, "-fjson"))
+
+
+def get(kinds, *options):
+    """Returns the API objects of these kinds."""
+    return json.loads(kubectl("get", kinds, *options, "-ojson"))["items"]
+
+
+def apply(*items):
+    """Creates or updates API objects."""
+    kubectl("apply", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+
+
+def read_logs(*selection):
+    """Returns the logs of the selected pods, or nothing while one of them cannot be read."""
+    result = try_kubectl("logs", *selection)
+    return result.output if result.succeeded else ""
 
 
 def is_ready(pod):
+    """Returns whether a pod is ready and is not being deleted."""
+    if "deletionTimestamp" in pod["metadata"]:
+        return False
     conditions = pod["status"].get("conditions", [])
-    return "deletionTimestamp" not in pod["metadata"] and any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
-def find_controller():
-    """Connects to a controller on a node that is not frozen. The link shortens the socket's path."""
-    for number, socket in enumerate(D.glob("n*/lib/kubelet/pods/*/volumes/kubernetes.io~empty-dir/csi/csi.sock")):
-        link = D / f"controller-{threading.get_ident()}-{number}"
-        link.unlink(missing_ok=True)
-        link.symlink_to(socket)
-        try:
-            Controller(link).call("ControllerGetCapabilities", timeout=1)
-            return Controller(link)
-        except grpc.RpcError:
-            continue
-    return None
+def get_ready_pods(*selection):
+    return [pod for pod in get("pods", *selection) if is_ready(pod)]
 
 
-class Sidecars(threading.Thread):
-    """Provisions, attaches and resizes. A claim's annotation 'snapshot' names the snapshot to restore."""
+def are_all_ready(*selection):
+    return all(is_ready(pod) for pod in get("pods", *selection))
 
-    def __init__(self):
-        super().__init__(daemon=True)
-        self.stopping = threading.Event()
 
-    def run(self):
-        while not self.stopping.wait(1):
-            try:
-                items = get("pvc,pv,volumeattachments,csinodes")
-            except AssertionError:  # The API server is busy, or the soak has ended.
-                continue
-            self.named = {(item["kind"], item["metadata"]["name"]): item for item in items}
-            for item in items:
-                try:
-                    {"PersistentVolumeClaim": self.serve_claim, "VolumeAttachment": self.serve_attachment}.get(item["kind"], id)(item)
-                except grpc.RpcError as error:
-                    ok(f"  ({item['kind']}: {error.details()})")
+def select_pod(app, node):
+    """Returns the options of kubectl that select an application's pod on a node."""
+    return [f"-lapp={app}", f"--field-selector=spec.nodeName={node}"]
 
-    def call(self, method, **fields):
-        return wait("a controller runs", find_controller).call(method, timeout=20, **fields)
 
-    def serve_claim(self, claim):
-        name, size = f"pvc-{claim['metadata']['uid']}", claim["spec"]["resources"]["requests"]["storage"]
-        annotations, required = claim["metadata"].get("annotations", {}), {"required_bytes": int(size.removesuffix("Gi")) << 30}
-        volume = self.named.get(("PersistentVolume", name))
-        if not volume:
-            source = {"snapshot": {"snapshot_id": annotations["snapshot"]}} if "snapshot" in annotations else None
-            created = self.call("CreateVolume", name=name, capacity_range=required, volume_content_source=source,
-                                volume_capabilities=[capability(annotations["type"])])
-            apply({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": {
-                "capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], "storageClassName": "cairn",
-                "claimRef": {key: claim["metadata"][key] for key in ("name", "namespace", "uid")},
-                "csi": {"driver": DRIVER, "volumeHandle": created.volume.volume_id, "fsType": annotations["type"]}}})
-        elif volume["spec"]["capacity"]["storage"] != size:
-            self.call("ControllerExpandVolume", volume_id=volume["spec"]["csi"]["volumeHandle"], capacity_range=required)
-            patch(volume, {"spec": {"capacity": {"storage": size}}})
-            status = {"allocatedResources": {"storage": size}, "allocatedResourceStatuses": {"storage": "NodeResizePending"}}
-            patch(claim, {"status": status}, "--subresource=status")
+def find_pod(app, node):
+    """Returns the name of an application's pod on a node."""
+    return get("pods", *select_pod(app, node))[0]["metadata"]["name"]
 
-    def serve_attachment(self, attachment):
-        volume = self.named["PersistentVolume", attachment["spec"]["source"]["persistentVolumeName"]]["spec"]["csi"]
-        annotations = attachment["metadata"].get("annotations", {})
-        if "deletionTimestamp" in attachment["metadata"]:
-            self.call("ControllerUnpublishVolume", volume_id=volume["volumeHandle"], node_id=annotations["node"])
-            patch(attachment, {"metadata": {"finalizers": None}})
-        elif not attachment["status"]["attached"]:
-            for driver in self.named["CSINode", attachment["spec"]["nodeName"]]["spec"]["drivers"] or []:
-                patch(attachment, {"metadata": {"finalizers": [f"{DRIVER}/attacher"], "annotations": {"node": driver["nodeID"]}}})
-                self.call("ControllerPublishVolume", volume_id=volume["volumeHandle"], node_id=driver["nodeID"],
-                          volume_capability=capability(volume["fsType"]))
-                patch(attachment, {"status": {"attached": True}}, "--subresource=status")
+
+def wait_until_no_pods():
+    wait("all pods have stopped", lambda: not get("pods"))
