@@ -1,6 +1,7 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
+using Cairn.Common;
 
 namespace Cairn.Buckets;
 
@@ -155,10 +156,20 @@ public sealed class Bucket
 
         ObjectRecord ModifyVersion(KeyTransaction entries)
         {
-            ObjectRecord? version = entries.Find(versionId)?.Clone();
+            ObjectRecord? stored = entries.Find(versionId);
+            ObjectRecord? version = stored?.Clone();
             change(version);
-            entries.Replace(version!);
-            return version!;
+            Invariant.Require(
+                stored is not null && version is { IsDeleteMarker: false },
+                $"a change to key '{key}' was accepted, although the version is not an object"
+            );
+            Invariant.Require(
+                version.Id == stored.Id && version.Size == stored.Size && Equals(version.Content, stored.Content),
+                $"a change to the attributes of key '{key}' has altered the version {stored.Id} itself"
+            );
+
+            entries.Replace(version);
+            return version;
         }
     }
 
@@ -407,6 +418,11 @@ public sealed class Bucket
             // Setting this field makes the write collect the data in the blob itself.
             blob.Inline = ByteString.Empty;
             await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
+            Invariant.Require(
+                blob.Inline.Length == SegmentCipher.GetStoredSize(blob),
+                $"the inline data of key '{key}' does not match its size of {blob.Size} bytes"
+            );
+
             return await CommitAsync(key, entryNames, blob.Size, entries => decide(entries, blob), token);
         }
 
@@ -480,6 +496,11 @@ public sealed class Bucket
         {
             await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
 
+            Invariant.Require(
+                blob.Size <= payload.MaxLength,
+                $"blob {blob.Id} of key '{key}' has pieces that its garbage entry does not cover"
+            );
+
             // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
             isCommitting = true;
             string[] allNames = [.. entryNames, .. garbageNames];
@@ -504,7 +525,13 @@ public sealed class Bucket
             }
 
             entries.Set(Space.Garbage, blob.Id, entry: null);
-            return decide(entries, blob);
+            T result = decide(entries, blob);
+            Invariant.Require(
+                !entries.Discards(blob.Id),
+                $"blob {blob.Id} of key '{key}' would belong to both the index and the garbage collector"
+            );
+
+            return result;
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Index;
+using Cairn.Common;
 
 namespace Cairn.Buckets;
 
@@ -231,7 +232,8 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             // The bucket has just been removed.
         }
-        catch (Exception e) when (e is CairnException or S3Exception or InvalidProtocolBufferException)
+        catch (Exception e)
+            when (e is CairnException or S3Exception or InvalidProtocolBufferException or InvariantException)
         {
             store.Options.OnDeferred($"maintain the bucket '{record.Name}'", e);
         }

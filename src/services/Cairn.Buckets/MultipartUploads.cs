@@ -1,4 +1,5 @@
 using Cairn.Buckets.Index;
+using Cairn.Common;
 
 namespace Cairn.Buckets;
 
@@ -65,6 +66,8 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         BucketStore store = bucket.Store;
         string suffix = GetSuffix(id, number);
+        Invariant.Require(number is >= 1 and <= MaxParts, $"an upload of key '{key}' cannot have a part {number}");
+
         string partName = IndexNames.Format(Space.Part, key, suffix);
         string[] entryNames = [.. GetUploadNames(key, id), .. VersionRules.GetNames(key), partName];
         return bucket.StoreAsync(key, payload, isInline: false, entryNames, AddPart, token);
@@ -156,6 +159,7 @@ public readonly struct MultipartUploads(Bucket bucket)
             }
 
             (ObjectRecord result, List<Blob> kept) = assemble(upload, parts);
+            RequireOwnParts(id, parts, kept);
             result.UploadId = id;
             result.Parts = kept.Count;
             result.Size = kept.Sum(static blob => blob.Size);
@@ -213,6 +217,17 @@ public readonly struct MultipartUploads(Bucket bucket)
         }
     }
 
+    /// <summary>Checks that an object uses only the blobs of its upload's parts, and each at most once.</summary>
+    private static void RequireOwnParts(string id, List<PartRecord> parts, List<Blob> kept)
+    {
+        HashSet<Blob> unused = new(parts.Select(static part => part.Blob), ReferenceEqualityComparer.Instance);
+        foreach (Blob blob in kept)
+        {
+            bool wasUnused = unused.Remove(blob);
+            Invariant.Require(wasUnused, $"blob {blob.Id} is not a part of upload {id}, or is used twice");
+        }
+    }
+
     /// <summary>Returns the suffix of a part's entry. The entries of an upload sort by part number.</summary>
     private static string GetSuffix(string id, int number) => $"{id}{number:d5}";
 
@@ -256,6 +271,11 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// <summary>Replaces the entry of an upload with one that records only which parts the object has kept.</summary>
     private static void MarkFinished(KeyTransaction entries, UploadRecord upload, IEnumerable<Blob> kept)
     {
+        Invariant.Require(
+            !upload.IsFinished,
+            "an upload is finished twice, which would discard the parts of its object"
+        );
+
         UploadRecord finished = new() { IsFinished = true, KeptParts = CreatePartBitmap(kept) };
         entries.Set(Space.Upload, upload.Template.Id, new IndexEntry { Upload = finished });
     }

@@ -1,4 +1,5 @@
 using Cairn.Buckets.Index;
+using Cairn.Common;
 
 namespace Cairn.Buckets;
 
@@ -26,6 +27,10 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
         {
             _reserved.Remove(account, out BucketUsage before);
             BucketUsage after = before + change;
+            Invariant.Require(
+                after.Objects >= 0,
+                $"more commits were released than reserved under the quota {account}"
+            );
             if (after != default)
             {
                 _reserved.Add(account, after);

@@ -2,6 +2,7 @@ using Cairn.Buckets;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
@@ -64,6 +65,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             LargeBuffers = 0,
             GarbageDelay = TimeSpan.FromSeconds(1),
             PendingTimeout = TimeSpan.FromSeconds(2),
+            OnDeferred = ReportIfBug,
         };
 
         ClientProcess administrator = simCluster.AddClient();
@@ -155,6 +157,10 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
 
         await bucket.DeleteAsync(key, versionId, Owner, bypassGovernance: false, null, default);
     }
+
+    /// <summary>Reports a violated invariant in deferred work, whose failures do not reach any request.</summary>
+    private void ReportIfBug(string what, Exception failure) =>
+        Keys.Expect(failure is not InvariantException, "no invariant is violated", $"cannot {what}: {failure}");
 
     private async Task<BucketStore> OpenAsync(ClientProcess process)
     {

@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Net;
 using System.Text;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Control;
 using Cairn.Daemons;
@@ -170,7 +171,14 @@ internal static class S3CommandLine
         {
             metrics.CountDeferred();
             problems.Add(what, failure);
-            logger.Deferred(what, failure.Message);
+            if (failure is InvariantException bug)
+            {
+                logger.InvariantViolated(what, bug);
+            }
+            else
+            {
+                logger.Deferred(what, failure.Message);
+            }
         }
 
         async Task<string?[]> RefreshAndFindProblemsAsync(ServiceClient monitors)

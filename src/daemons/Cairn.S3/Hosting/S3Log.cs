@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.S3.Hosting;
@@ -32,6 +33,9 @@ internal static partial class S3Log
 
     [LoggerMessage(7004, LogLevel.Warning, "cannot {What}: {Reason}; it will be retried")]
     public static partial void Deferred(this ILogger logger, string what, string reason);
+
+    [LoggerMessage(7008, LogLevel.Error, "cannot {What} because of a bug in Cairn")]
+    public static partial void InvariantViolated(this ILogger logger, string what, InvariantException bug);
 
     [LoggerMessage(
         7006,

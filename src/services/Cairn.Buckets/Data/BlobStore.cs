@@ -32,6 +32,11 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <param name="key">The encryption key, or null to store the data unencrypted.</param>
     public async Task WriteAsync(Blob blob, Stream source, byte[]? key, CancellationToken token)
     {
+        Invariant.Require(
+            blob.IsEncrypted == (key is not null),
+            $"blob {blob.Id} must be written with a key if and only if it is marked as encrypted"
+        );
+
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
         long maxSize = blob.Size;
         blob.Size = 0;
@@ -346,6 +351,11 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         }
 
         long offsetInPiece = offset % bucket.PieceBytes;
+        Invariant.Require(
+            offsetInPiece + data.Length <= bucket.PieceBytes,
+            $"a write at offset {offset} of blob {blob.Id} crosses the end of its piece"
+        );
+
         await pool.Value.WriteAsync(GetName(blob, offset), offsetInPiece, data, CancellationToken.None);
     }
 

@@ -13,6 +13,7 @@ internal sealed class BufferBudget(int buffers)
     public const int LargeBytes = 1 << 20;
 
     private readonly ConcurrentStack<byte[]> _free = new();
+    private readonly int _capacity = buffers;
     private int _available = buffers;
 
     /// <summary>Reserves the memory of a large buffer, for a read that allocates its own buffer.</summary>
@@ -28,7 +29,11 @@ internal sealed class BufferBudget(int buffers)
     }
 
     /// <summary>Undoes <see cref="TryReserve"/>.</summary>
-    public void Release() => Interlocked.Increment(ref _available);
+    public void Release()
+    {
+        int available = Interlocked.Increment(ref _available);
+        Invariant.Require(available <= _capacity, "a large buffer was released twice");
+    }
 
     /// <summary>Returns a large buffer, or null if the budget is exhausted.</summary>
     public byte[]? TryRent()
@@ -48,6 +53,11 @@ internal sealed class BufferBudget(int buffers)
 
     public void Return(byte[] buffer)
     {
+        Invariant.Require(
+            buffer.Length == LargeBytes,
+            $"a buffer of {buffer.Length} bytes was not rented from the budget"
+        );
+
         BufferRelease.OnReleased(buffer);
         _free.Push(buffer);
         Release();

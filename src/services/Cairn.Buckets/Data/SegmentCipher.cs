@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Data;
 
@@ -23,6 +24,9 @@ internal sealed class SegmentCipher(byte[] key, string blobId) : IDisposable
 
     private readonly AesGcm _aes = new(DeriveBlobKey(key, blobId), TagBytes);
 
+    /// <summary>The number of the last segment that has been encrypted.</summary>
+    private long _lastEncrypted = -1;
+
     /// <summary>Returns the size of a blob including the tags of its segments, if it is encrypted.</summary>
     public static long GetStoredSize(Blob blob)
     {
@@ -39,6 +43,12 @@ internal sealed class SegmentCipher(byte[] key, string blobId) : IDisposable
     /// <param name="segment">The data, followed by room for the tag.</param>
     public void Encrypt(long number, Span<byte> segment)
     {
+        Invariant.Require(
+            number > _lastEncrypted,
+            $"segment {number} is encrypted after segment {_lastEncrypted}, which could reuse a nonce"
+        );
+        _lastEncrypted = number;
+
         Span<byte> data = segment[..^TagBytes];
         Span<byte> tag = segment[^TagBytes..];
         _aes.Encrypt(GetNonce(number), plaintext: data, ciphertext: data, tag);

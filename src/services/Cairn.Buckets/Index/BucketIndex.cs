@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Index;
 
@@ -133,7 +134,7 @@ internal sealed class BucketIndex(
         {
             await work(CancellationToken.None);
         }
-        catch (Exception e) when (e is CairnException or S3Exception)
+        catch (Exception e) when (e is CairnException or S3Exception or InvariantException)
         {
             map.Options.OnDeferred(what, e);
         }
@@ -165,6 +166,11 @@ internal sealed class BucketIndex(
         string newestAlias = IndexNames.Format(Space.Noncurrent, key);
         bool needsNewest = entryNames.Contains(newestAlias);
         IndexShard shard = await map.ReadAsync(key, AddSteps, token);
+
+        Invariant.Require(
+            shard.EndsAfter(key) && !shard.IsRetired,
+            $"key '{key}' was read from the index shard '{shard.Id}', which does not own it"
+        );
 
         // The read omits the entries that do not exist, but the snapshot must record their absence.
         KeyTransaction transaction = new(key);

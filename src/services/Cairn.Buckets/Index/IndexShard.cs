@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Buckets.Index;
 
 /// <summary>One object of a bucket's index, as of one read.</summary>
@@ -40,6 +42,38 @@ internal sealed record IndexShard(
         ShardHeader next = Header.Clone();
         next.Generation++;
         change(next);
+        RequireValidChange(next);
         return Guard().SetXattr(HeaderName, next.ToByteArray());
+    }
+
+    /// <summary>Returns whether a change of state is a step of a split or a merge.</summary>
+    private static bool IsStep(ShardState from, ShardState to) =>
+        from switch
+        {
+            ShardState.Active => to is ShardState.Splitting or ShardState.Retired or ShardState.Merging,
+            ShardState.Splitting => to == ShardState.Trimming,
+            ShardState.Trimming or ShardState.Merging => to == ShardState.Active,
+            _ => false,
+        };
+
+    /// <summary>Checks that a new header follows the protocol of <see cref="ShardEditor"/>.</summary>
+    private void RequireValidChange(ShardHeader next)
+    {
+        bool changesState = next.State != Header.State;
+        Invariant.Require(
+            !changesState || IsStep(Header.State, next.State),
+            $"the index shard '{Id}' cannot change from the state {Header.State} to {next.State}"
+        );
+        Invariant.Require(next.Low == Header.Low, $"the first key of the index shard '{Id}' cannot change");
+
+        bool keepsRange = next.High == Header.High && next.Next == Header.Next;
+        bool transfersRange = changesState && next.State is ShardState.Trimming or ShardState.Merging;
+        Invariant.Require(
+            keepsRange || transfersRange,
+            $"only a split or a merge can change the range of the index shard '{Id}'"
+        );
+
+        bool isRetiring = changesState && next.State == ShardState.Retired;
+        Invariant.Require(!isRetiring || Id != ShardMap.RootId, "the root of an index cannot be retired");
     }
 }

@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Buckets.Index;
 
 /// <summary>
@@ -36,6 +38,9 @@ internal sealed class KeyTransaction(string key)
         }
     }
 
+    /// <summary>Returns whether the changes hand a blob over to the garbage collector.</summary>
+    public bool Discards(string blobId) => Discarded.Exists(data => data.Id == blobId);
+
     /// <summary>Adds an entry to the snapshot. An empty value means that it does not exist.</summary>
     public void Load(string name, ReadOnlyMemory<byte> raw)
     {
@@ -62,6 +67,11 @@ internal sealed class KeyTransaction(string key)
     public void Set(Space space, string suffix, IndexEntry? entry)
     {
         string name = IndexNames.Format(space, key, suffix);
+        Invariant.Require(
+            entry is null || BelongsIn(space, entry),
+            $"an entry of key '{key}' is not of the kind that the space {space} stores"
+        );
+
         _changes[name] = new StoredEntry(entry?.ToByteArray(), entry);
     }
 
@@ -70,9 +80,57 @@ internal sealed class KeyTransaction(string key)
     /// </summary>
     public ObjectOperation AddTo(ObjectOperation operation)
     {
+        RequireCommittable();
         AddComparisons(operation);
         AddChanges(operation);
         return Delta.AddTo(operation);
+    }
+
+    private static bool BelongsIn(Space space, IndexEntry entry) =>
+        space switch
+        {
+            Space.Current => entry.Object is { IsDeleteMarker: false },
+            Space.Marker => entry.Object is { IsDeleteMarker: true },
+            Space.Noncurrent => entry.Object is not null,
+            Space.Upload => entry.Upload is not null,
+            Space.Part => entry.Part is not null,
+            Space.Garbage => entry.Garbage is not null,
+            _ => false,
+        };
+
+    /// <summary>
+    /// Returns whether a change is valid only if its entry has been read. The other changes can take their names from
+    /// the IDs in stored records, so a damaged record could make them refer to any entry.
+    /// </summary>
+    private static bool NeedsRead(Space space, StoredEntry changed) =>
+        space switch
+        {
+            Space.Noncurrent => false,
+            Space.Garbage or Space.Upload => changed.Entry is null,
+            _ => true,
+        };
+
+    /// <summary>Checks that the comparisons protect the changes, and that the key keeps one latest version.</summary>
+    private void RequireCommittable()
+    {
+        Invariant.Require(Missing.Count == 0, $"a change to key '{key}' is based on an incomplete snapshot");
+
+        int latestVersions = 0;
+        foreach ((string name, StoredEntry changed) in _changes)
+        {
+            Space space = (Space)name[0];
+            Invariant.Require(
+                !NeedsRead(space, changed) || _snapshot.ContainsKey(name),
+                $"an entry of key '{key}' in the space {space} is changed without having been read"
+            );
+
+            if (space is Space.Current or Space.Marker && changed.Entry is not null)
+            {
+                latestVersions++;
+            }
+        }
+
+        Invariant.Require(latestVersions <= 1, $"key '{key}' would have both a current version and a delete marker");
     }
 
     /// <summary>Adds the steps that fail the operation if an entry of the snapshot has changed.</summary>

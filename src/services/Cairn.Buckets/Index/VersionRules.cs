@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Index;
 
@@ -111,6 +112,8 @@ public static class VersionRules
     {
         ObjectRecord? latest = entries.GetLatest();
 
+        Invariant.Require(added.IsDeleteMarker || added.Content is not null, "a new version has no content");
+
         // A new null version replaces the old one, whether or not that is the latest.
         ObjectRecord? oldNullVersion = isVersioned ? null : entries.Find(NullId);
         if (oldNullVersion is not null)
@@ -133,6 +136,7 @@ public static class VersionRules
         next.IsNull = !isVersioned;
         next.NullId = next.IsNull ? next.Id : previousNullId;
         next.ModifiedMs = nowMs;
+        Invariant.Require(IsValidId(next.Id), $"clients could not refer to the new version '{next.Id}'");
 
         entries.SetLatest(next);
         return next;
