@@ -111,7 +111,7 @@ internal static class BackupCommandLine
                     result.IsResumed
                 );
             },
-            OnFailed = (what, e) => logger.Deferred(what, e.Message),
+            OnFailed = logger.JobFailed,
         };
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.BackupService;
@@ -25,4 +26,19 @@ internal static partial class BackupLog
 
     [LoggerMessage(8003, LogLevel.Warning, "cannot {What}: {Reason}; it will be retried")]
     public static partial void Deferred(this ILogger logger, string what, string reason);
+
+    [LoggerMessage(8004, LogLevel.Error, "cannot {What} because of a bug in Cairn")]
+    public static partial void InvariantViolated(this ILogger logger, string what, InvariantException bug);
+
+    /// <summary>Logs a failed job. A bug is logged as an error, with its stack trace.</summary>
+    public static void JobFailed(this ILogger logger, string what, Exception failure)
+    {
+        if (failure is InvariantException bug)
+        {
+            logger.InvariantViolated(what, bug);
+            return;
+        }
+
+        logger.Deferred(what, failure.Message);
+    }
 }

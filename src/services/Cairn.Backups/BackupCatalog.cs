@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Backups;
 
 /// <summary>The targets and policies of a cluster, and the backups to its targets. Thread-safe.</summary>
@@ -314,9 +316,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         }
         catch (BackupException)
         {
-            // The target may be full of backups that have expired, so they are removed even after a failure. An error
-            // of that removal is ignored, so that the backup's own error is reported.
-            await PruneAsync(backup, target, policy, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // The target may be full of backups that have expired, so they are removed even after a failure.
+            await PruneAfterFailureAsync(backup, target, policy, token);
             throw;
         }
 
@@ -593,6 +594,23 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
         BackupSchedule? schedule = current?.Target == target ? new BackupSchedule(current.Rules) : null;
         await backup.PruneAsync(policy, schedule, token);
+    }
+
+    private async Task PruneAfterFailureAsync(
+        VolumeBackup backup,
+        string target,
+        string policy,
+        CancellationToken token
+    )
+    {
+        try
+        {
+            await PruneAsync(backup, target, policy, token);
+        }
+        catch (Exception e) when (e is not InvariantException)
+        {
+            // The error is ignored, so that the backup's own error is reported.
+        }
     }
 
     /// <summary>Changes the configuration with one conditional write.</summary>

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Backups.Format;
+using Cairn.Common;
 
 namespace Cairn.Backups;
 
@@ -43,6 +44,8 @@ internal sealed class BackupWriter(
         CancellationToken token
     )
     {
+        RequireConsistentSources(name, record, interrupted);
+
         // The start record names the attempts whose segments this one adopts, which keeps their data from being
         // deleted.
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
@@ -116,6 +119,38 @@ internal sealed class BackupWriter(
             yield return (segment, new VolumeExtent(offset, length, extent.IsData));
             position += length;
         }
+    }
+
+    /// <summary>Checks that the start record protects what the backup builds on, and that this cannot change.</summary>
+    private void RequireConsistentSources(string name, StartRecord record, BackupInfo? interrupted)
+    {
+        string parentName = parent?.Name ?? "";
+        Invariant.Require(source.Info.SnapshotId != 0, $"backup {name} would read the live volume {source.Info}");
+        Invariant.Require(
+            record.Parent == parentName,
+            $"backup {name} builds on '{parentName}', but its start record names '{record.Parent}'"
+        );
+        Invariant.Require(
+            (parent is null) == (ParentSnapshot is null),
+            $"backup {name} needs both its parent and the parent's snapshot, or neither"
+        );
+        Invariant.Require(
+            string.CompareOrdinal(parentName, name) < 0,
+            $"backup {name} does not sort after its parent {parentName}"
+        );
+        if (interrupted is null)
+        {
+            return;
+        }
+
+        Invariant.Require(
+            interrupted.IsUnfinished,
+            $"backup {name} would replace the finished backup {interrupted.Id}"
+        );
+        Invariant.Require(
+            interrupted.Record!.Parent == record.Parent && interrupted.Record.Snapshot == record.Snapshot,
+            $"backup {name} would adopt segments of {interrupted.Id}, which has another snapshot or parent"
+        );
     }
 
     /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
@@ -309,6 +344,11 @@ internal sealed class BackupWriter(
         {
             foreach ((long segmentNumber, VolumeExtent change) in SplitBySegment(extents.Current))
             {
+                Invariant.Require(
+                    current is null || current.Number <= segmentNumber,
+                    $"the changes of {source.Info} return to segment {segmentNumber}, which would be written twice"
+                );
+
                 // The extents ascend, so a segment is complete as soon as a change belongs to another one.
                 if (current is not null && current.Number != segmentNumber)
                 {

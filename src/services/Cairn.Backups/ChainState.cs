@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Backups;
 
 /// <summary>
@@ -106,6 +108,7 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
             next.Unfinished[name] = Inventory.Unfinished[name];
         }
 
+        RequireSafeSuccessor(next);
         return next;
     }
 
@@ -145,5 +148,21 @@ internal sealed record ChainState(string Id, HashSet<string> Listed, string[] Ow
                 yield return name;
             }
         }
+    }
+
+    /// <summary>Checks that a new inventory cannot make the data of any backup look unused.</summary>
+    private void RequireSafeSuccessor(Inventory next)
+    {
+        string? newlyCovered = next.Covered.Except(Inventory.Covered).FirstOrDefault();
+        Invariant.Require(
+            newlyCovered is null,
+            $"the inventory would cover the data of {Id}-{newlyCovered} without an adoption"
+        );
+
+        string? dropped = Inventory.Backups.Except(next.Backups).Except(GetRemoved()).FirstOrDefault();
+        Invariant.Require(
+            dropped is null,
+            $"backup {Id}-{dropped} would leave the inventory without having been removed"
+        );
     }
 }

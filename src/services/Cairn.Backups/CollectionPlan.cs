@@ -1,4 +1,5 @@
 using Cairn.Backups.Format;
+using Cairn.Common;
 
 namespace Cairn.Backups;
 
@@ -39,7 +40,9 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 
         DataFile? missing = references.Needed.Except(stored).FirstOrDefault();
         string? missingPath = missing is null ? null : $"data/{state.Id}/{missing.Owner}/{missing.Name}";
-        return new CollectionPlan(garbage, FindObsoleteTombstones(state), missingPath);
+        CollectionPlan plan = new(garbage, FindObsoleteTombstones(state), missingPath);
+        plan.RequireHarmless(state, references);
+        return plan;
     }
 
     /// <summary>
@@ -106,6 +109,25 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 
     private static BackupException CreateRefusal(ErrorCode code, string problem, string advice) =>
         new(code, $"cannot free space: {problem}; no data was deleted. {advice}");
+
+    /// <summary>Checks that the plan neither damages a backup, nor makes a removed one look lost.</summary>
+    private void RequireHarmless(ChainState state, ChainReferences references)
+    {
+        HashSet<string> backups = [.. state.GetBackups()];
+        foreach (DataFile file in Garbage)
+        {
+            Invariant.Require(
+                !backups.Contains(file.Owner) && !references.Needed.Contains(file),
+                $"data/{state.Id}/{file.Owner}/{file.Name} would be deleted, although a backup needs it"
+            );
+        }
+
+        string? stillNamed = Tombstones.Intersect(state.Inventory.Backups).FirstOrDefault();
+        Invariant.Require(
+            stillNamed is null,
+            $"the tombstone of {state.Id}-{stillNamed} would be deleted while the inventory names that backup"
+        );
+    }
 }
 
 /// <summary>An index, a pack or a marker, in the data directory of the backup that wrote it.</summary>

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Cairn.Common;
 
 namespace Cairn.Backups;
 
@@ -192,6 +193,12 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
                 expired.Add(incomplete);
             }
         }
+
+        BackupInfo? newest = complete.LastOrDefault();
+        Invariant.Require(
+            newest is null || !expired.Contains(newest),
+            $"backup {newest?.Id} would expire, although it is the newest of policy '{policy}'"
+        );
 
         return [.. expired];
     }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Extent = Cairn.Backups.Records.SegmentIndex.Types.Extent;
 using Pack = Cairn.Backups.Records.SegmentIndex.Types.Pack;
 
@@ -107,6 +108,11 @@ internal sealed class SegmentMap
         int changedBlocks = 0;
         foreach (VolumeExtent change in changes)
         {
+            Invariant.Require(
+                change.Offset % BlockBytes == 0 && change.Length % BlockBytes == 0,
+                $"the change of {change.Length} bytes at offset {change.Offset} covers only part of a block"
+            );
+
             int first = (int)(change.Offset / BlockBytes);
             int count = (int)(change.Length / BlockBytes);
             Array.Fill(_places, Zero, first, count);
@@ -133,8 +139,17 @@ internal sealed class SegmentMap
     /// <param name="blocks">The blocks that it stores, in order.</param>
     public void Add(Pack pack, IReadOnlyList<int> blocks)
     {
+        Invariant.Require(
+            pack.Blocks == blocks.Count && blocks.Count <= PackBlocks,
+            $"pack {pack.Number} of backup {pack.Owner} cannot store {blocks.Count} blocks"
+        );
+
         for (int i = 0; i < blocks.Count; i++)
         {
+            Invariant.Require(
+                _places[blocks[i]] == Zero,
+                $"backup {pack.Owner} stores block {blocks[i]} of a segment, which is already in a pack"
+            );
             _places[blocks[i]] = (_packs.Count * PackBlocks) + i;
         }
 
@@ -171,6 +186,7 @@ internal sealed class SegmentMap
             block = FindStored(block + extent.Count);
         }
 
+        Invariant.Require(IsValid(index, Blocks), "a restore would reject the new index of a segment");
         return index;
     }
 

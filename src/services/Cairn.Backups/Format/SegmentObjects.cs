@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Backups.Format;
 
 /// <summary>The objects that store one segment of a backup: an entry of the manifest.</summary>
@@ -22,10 +24,20 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
         IEnumerable<SegmentObjects> withData = segments.Where(static segment => segment.Packs.Length > 0);
         foreach (SegmentObjects segment in withData.OrderBy(static segment => segment.Number))
         {
+            Invariant.Require(
+                manifest.Segments.Count == 0 || manifest.Segments[^1].Number != segment.Number,
+                $"a manifest would list segment {segment.Number} twice"
+            );
+
             uint indexOwner = GetOrAddOwner(segment.Owner);
             Manifest.Types.Segment encoded = new() { Number = segment.Number, Owner = indexOwner };
             foreach (PackId pack in segment.Packs)
             {
+                Invariant.Require(
+                    pack.Number is >= 0 and < SegmentMap.PacksPerBackup,
+                    $"a manifest cannot encode pack {pack.Number} of segment {segment.Number}"
+                );
+
                 // A pack is stored as one number, which combines the position of its owner with its own number.
                 uint packOwner = GetOrAddOwner(pack.Owner);
                 encoded.Packs.Add((packOwner * SegmentMap.PacksPerBackup) + (uint)pack.Number);
