@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects.Operations;
 
 namespace Cairn.Client.Objecter;
@@ -83,6 +84,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     /// <summary>Removes the operation from the table. From here on, only the caller may complete it.</summary>
     public void Remove(PendingOp op)
     {
+        Invariant.Require(op.State != OpState.Finished, $"operation {op.Sequence} is finished twice");
+
         op.State = OpState.Finished;
         op.Cancellation.Unregister();
 
@@ -105,6 +108,11 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         {
             SmallWrites--;
         }
+
+        Invariant.Require(
+            _count >= 0 && _bytes >= 0 && SmallWrites >= 0,
+            $"operation {op.Sequence} has released more of the budget than was charged"
+        );
     }
 
     /// <summary>
@@ -141,6 +149,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
 
     private void Admit(PendingOp op)
     {
+        Invariant.Require(op.State == OpState.Queued, $"operation {op.Sequence} is admitted in the state {op.State}");
+
         op.State = OpState.WaitingForMap;
         op.ReservedBytes = GetReservationBytes(op);
         if (!op.KeepsAlive)

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Threading.Tasks.Sources;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Messaging.DataPlane;
@@ -173,6 +174,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// </summary>
     public void Complete(OsdOpReply reply, PooledBuffer payload)
     {
+        Invariant.Require(State == OpState.Finished, $"operation {Sequence} is completed while it can still be resent");
+
         _response = new OpResponse(reply, payload);
         if (_isResent)
         {

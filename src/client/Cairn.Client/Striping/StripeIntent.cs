@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Client.Leases;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Messaging;
 using Cairn.Objects;
@@ -219,6 +220,11 @@ internal sealed class StripeIntent
     /// </summary>
     public Task WriteNewUnitAsync(int index, ReadOnlyMemory<byte> data, CancellationToken cancellationToken)
     {
+        Invariant.Require(
+            index >= 1 && index <= LastUnit,
+            $"stripe unit {index} of '{_name}' is written before its intent covers it"
+        );
+
         if (_recordLock is not null && _recordLock.Lost.IsCancellationRequested)
         {
             throw CreateLostError();
@@ -330,6 +336,11 @@ internal sealed class StripeIntent
         CancellationToken cancellationToken
     )
     {
+        Invariant.Require(
+            !_isCommitOutcomeUnknown,
+            $"stripe units of '{_name}' are removed while a commit that refers to them may still be applied"
+        );
+
         int missingInARow = 0;
         while (last > kept)
         {

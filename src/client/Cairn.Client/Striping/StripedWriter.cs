@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Cairn.Common;
 using Cairn.Messaging;
 using Cairn.Objects;
 
@@ -257,6 +258,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         StripeLayout? expectedLayout
     )
     {
+        Invariant.Require(
+            !IsStriped || _intents.Exists(IsForNewGeneration),
+            $"the stripe units of '{name}' are committed without their intent"
+        );
+
         ObjectOperation operation = new ObjectOperation().WriteFull(content[0].Data);
         StripeLayout.AddLayoutAssertion(operation, expectedLayout);
 
@@ -298,6 +304,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
         if (found is not null)
         {
+            Invariant.Require(
+                _intents.TrueForAll(IsForNewGeneration),
+                $"a writer of '{name}' would hold the intents of two other generations, and could deadlock"
+            );
+
             _replacedIntent = await StripeIntent
                 .BeginAsync(pool, name, found.Generation, cancellationToken)
                 .NoContext();
@@ -305,6 +316,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             _replacedIntent.LastUnit = found.ExtraUnitCount;
         }
     }
+
+    private bool IsForNewGeneration(StripeIntent intent) => intent.Generation == _newLayout.Generation;
 
     private async Task<IEnumerable<string>> ListXattrNamesAsync(CancellationToken cancellationToken)
     {
