@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Clones;
@@ -398,12 +399,21 @@ public sealed class Volume : IAsyncDisposable
     internal void OnLockAcquired()
     {
         ParentLayer? parent = View.Parent;
+        Invariant.Require(
+            parent is null || !IsShared,
+            $"the clone {Info} is shared, so its writers could overwrite each other's copy-ups"
+        );
         CloneLayer = parent is null ? null : new CloneLayer(this, parent, _exclusiveLock);
     }
 
     /// <summary>Reports to the monitors that this process has completed a job.</summary>
     internal Task<VolumeReply> FinishJobAsync(VolumeJobKind kind, CancellationToken cancellationToken)
     {
+        Invariant.Require(
+            _exclusiveLock.Writes is not null,
+            $"the job {kind} on volume {Info} is reported as complete, but never had the exclusive lock"
+        );
+
         VolumeCommand finish = Handle!.CreateCommand();
         finish.FinishJob = new VolumeFinishJob
         {

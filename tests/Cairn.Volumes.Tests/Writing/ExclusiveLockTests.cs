@@ -1,3 +1,5 @@
+using Cairn.Client;
+using Cairn.Common;
 using Cairn.Simulation.Network;
 using Cairn.Volumes.Writing;
 
@@ -5,6 +7,16 @@ namespace Cairn.Volumes.Tests.Writing;
 
 public sealed class ExclusiveLockTests
 {
+    [Fact]
+    public void An_object_cannot_be_changed_without_the_lock() =>
+        Simulate(async world =>
+        {
+            await using Volume volume = await world.CreateAsync(ObjectSize);
+            ObjectOperation remove = new ObjectOperation().Remove();
+
+            await Assert.ThrowsAsync<InvariantException>(async () => await volume.ModifyObjectAsync(0, remove));
+        });
+
     /// <summary>
     /// The objects of a large volume are queried in chunks, and the lock may be lost between two chunks.
     /// </summary>

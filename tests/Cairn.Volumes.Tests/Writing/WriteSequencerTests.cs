@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Tests.Writing;
@@ -14,5 +15,15 @@ public sealed class WriteSequencerTests
         Assert.False(waiting.IsCompleted);
         sequencer.Exit(earlier);
         await waiting.WaitAsync(Hang.Limit);
+    }
+
+    [Fact]
+    public void A_write_cannot_complete_before_an_earlier_one_that_overlaps_it()
+    {
+        WriteSequencer sequencer = new();
+        sequencer.Enter(0, 2);
+        WriteSequencer.Ticket later = sequencer.Enter(1, 2);
+
+        Assert.Throws<InvariantException>(() => sequencer.Exit(later));
     }
 }

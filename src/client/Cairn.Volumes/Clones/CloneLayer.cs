@@ -2,6 +2,7 @@ using System.Collections;
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
@@ -221,6 +222,11 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <returns>False if the clone already had the object.</returns>
     private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
+        Invariant.Require(
+            _pendingCopyUps.ContainsKey(number),
+            $"object {number} of volume {volume.Info} is copied up without excluding other copy-ups"
+        );
+
         // The object map can report an object that does not exist, so the OSD is asked to confirm it.
         if (exclusiveLock.Objects.MayExist(number))
         {

@@ -1,5 +1,6 @@
 using System.Collections;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Volumes.Catalog;
@@ -450,6 +451,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>Loads the object map for a range of objects. The caller holds <see cref="_acquireGate"/>.</summary>
     private async Task LoadMissingChunksAsync(long first, long last)
     {
+        RequireGate();
         for (long start = ObjectBitmap.GetChunkStart(first); start <= last; start += ObjectBitmap.ChunkObjects)
         {
             if (!Objects.IsLoaded(start))
@@ -473,6 +475,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         {
             // The volume was closed, or the client was disposed.
             resumed.SetCanceled();
+            return;
+        }
+        catch (InvariantException bug)
+        {
+            // The writes that are waiting to be repeated fail with the bug, which would otherwise look like a takeover.
+            MarkLost();
+            resumed.SetException(bug);
             return;
         }
         catch (Exception)
@@ -511,6 +520,12 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             _acquireGate.Release();
         }
     }
+
+    private void RequireGate() =>
+        Invariant.Require(
+            _acquireGate.CurrentCount == 0,
+            $"the lock or the object map of volume {volume.Info} is changed outside the gate"
+        );
 
     /// <summary>Reads the number of writes in flight with a full memory barrier.</summary>
     private bool HasWritesInFlight() => Interlocked.CompareExchange(ref _writesInFlight, 0, 0) > 0;
@@ -581,6 +596,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <param name="first">An object whose chunk of the object map is loaded along the way.</param>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
+        RequireGate();
+
         // The cluster sees this process as one writer, so only one of its instances may own the lock. An earlier
         // instance gives way if it has lost the lock.
         if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
@@ -941,7 +958,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>A write in flight. See <see cref="BeginWrite"/>.</summary>
     public readonly struct WriteScope(ExclusiveLock owner) : IDisposable
     {
-        public void Dispose() => Interlocked.Decrement(ref owner._writesInFlight);
+        public void Dispose()
+        {
+            int remaining = Interlocked.Decrement(ref owner._writesInFlight);
+            Invariant.Require(remaining >= 0, $"a write to volume {owner._key.Id} has ended twice");
+        }
     }
 }
 

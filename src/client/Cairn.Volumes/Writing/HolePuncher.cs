@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Volumes.Clones;
 
 namespace Cairn.Volumes.Writing;
@@ -148,6 +149,11 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     /// </summary>
     private async ValueTask RemoveOrZeroObjectAsync(long number, long from, long to, bool isHint)
     {
+        Invariant.Require(
+            number >= layout.GetObjectNumber(from) && number < layout.CountObjects(to),
+            $"object {number} of volume {volume.Info} is outside the hole from {from} to {to}"
+        );
+
         CloneLayer? clone = volume.CloneLayer;
         if (clone is not null)
         {

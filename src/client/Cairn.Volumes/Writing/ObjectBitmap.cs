@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Numerics;
+using Cairn.Common;
 
 namespace Cairn.Volumes.Writing;
 
@@ -125,12 +126,21 @@ internal sealed class ObjectBitmap
 
     private ref ulong GetLoadedWord(long number)
     {
-        ulong[] words = GetChunk(GetChunkIndex(number))!;
+        ulong[]? words = GetChunk(GetChunkIndex(number));
+        Invariant.Require(
+            words is not null,
+            $"object {number} is changed before its chunk of the object map is loaded"
+        );
         return ref words[GetWordIndex(number)];
     }
 
     private static ulong[] ToWords(BitArray exists)
     {
+        Invariant.Require(
+            exists.Length <= ChunkObjects,
+            $"a chunk of the object map cannot have {exists.Length} objects"
+        );
+
         ulong[] words = new ulong[ChunkObjects / BitsPerWord];
         Array.Fill(words, ulong.MaxValue);
         for (int i = 0; i < exists.Length; i++)

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Volumes.Clones;
 
 namespace Cairn.Volumes.Writing;
@@ -85,6 +86,11 @@ internal sealed class VolumeWriter(
         CancellationToken cancellationToken = default
     )
     {
+        Invariant.Require(
+            exclusiveLock.Writes is not null,
+            $"object {number} of volume {volume.Info} is written without the exclusive lock"
+        );
+
         while (true)
         {
             try
@@ -154,6 +160,11 @@ internal sealed class VolumeWriter(
     /// <summary>Writes a range within a single object.</summary>
     private ValueTask WriteChunkAsync(long offset, ReadOnlyMemory<byte> data)
     {
+        Invariant.Require(
+            layout.IsWithinOneObject(offset, data.Length),
+            $"a write at offset {offset} of volume {volume.Info} crosses the end of its object"
+        );
+
         CloneLayer? clone = volume.CloneLayer;
         if (clone is not null)
         {

@@ -1,4 +1,5 @@
 using System.Threading.Tasks.Sources;
+using Cairn.Common;
 
 namespace Cairn.Volumes.Writing;
 
@@ -38,6 +39,12 @@ internal sealed class WriteSequencer
         TaskCompletionSource? idle = null;
         lock (_lock)
         {
+            Invariant.Require(ticket.Node.List == _tickets, "a write has completed twice");
+            Invariant.Require(
+                ticket.Blockers == 0,
+                $"a write has completed before {ticket.Blockers} earlier writes that overlap it"
+            );
+
             if (_waiting > 0)
             {
                 unblocked = UnblockLaterTickets(ticket);
@@ -46,6 +53,7 @@ internal sealed class WriteSequencer
             _tickets.Remove(ticket.Node);
             if (_tickets.Count == 0)
             {
+                Invariant.Require(_waiting == 0, $"{_waiting} writes count as blocked, but none is queued");
                 idle = _idle;
                 _idle = null;
             }
@@ -164,7 +172,11 @@ internal sealed class WriteSequencer
             _mustWait = true;
         }
 
-        public void RemoveBlocker() => Blockers--;
+        public void RemoveBlocker()
+        {
+            Invariant.Require(Blockers > 0, $"the write at offset {_start} did not wait for an earlier write");
+            Blockers--;
+        }
 
         public void Start() => _source.SetResult(true);
 
