@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd;
@@ -88,4 +89,7 @@ internal static partial class NbdLog
         "I/O error on volume {Volume}: {Reason}; further errors on this connection are not logged"
     )]
     public static partial void RequestFailed(this ILogger logger, string volume, string reason);
+
+    [LoggerMessage(5022, LogLevel.Error, "a connection has failed because of a bug in Cairn")]
+    public static partial void InvariantViolated(this ILogger logger, InvariantException bug);
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
 using Cairn.Nbd.Protocol;
@@ -116,6 +117,11 @@ internal sealed class ExportManager(
         OpenRequest request = new(found.Pool, found.Info, path, mode, isNewClient);
         Export export = await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
 
+        Invariant.Require(
+            mode != VolumeMode.Read || export.Volume.IsReadOnly,
+            $"a client that may only read '{name}' was given a writable export"
+        );
+
         // The caller also needs access to a clone's ancestors, which are known only now that the volume is open.
         if (!IsAuthorized(export.Volume, caller))
         {
@@ -169,6 +175,10 @@ internal sealed class ExportManager(
     {
         lock (_lock)
         {
+            Invariant.Require(
+                export.ReferenceCount > 0,
+                $"the export of volume {export.Volume.Info} is closed more often than it was opened"
+            );
             export.ReferenceCount--;
             if (export.ReferenceCount > 0)
             {

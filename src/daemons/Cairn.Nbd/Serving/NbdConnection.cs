@@ -147,6 +147,10 @@ internal sealed class NbdConnection(
             try
             {
                 await transmission.RunAsync().ConfigureAwait(false);
+                Invariant.Require(
+                    share.Requests == 0 && share.Bytes == 0,
+                    $"the connection of {_client} has ended without exactly one reply to each request"
+                );
             }
             finally
             {

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Common;
 using Cairn.Linux;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
@@ -185,6 +186,11 @@ internal sealed class NbdServer(
     private async Task RemoveWhenDoneAsync(Task connection)
     {
         await connection.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (connection.Exception?.InnerException is InvariantException bug)
+        {
+            logger.InvariantViolated(bug);
+        }
+
         lock (_lock)
         {
             _connections.Remove(connection);

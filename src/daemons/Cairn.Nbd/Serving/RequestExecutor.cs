@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Nbd.Protocol;
 using Cairn.Objects.Operations;
 using Cairn.Volumes;
@@ -153,10 +154,20 @@ internal sealed class RequestExecutor(
     /// <summary>Executes a request whose reply has no data.</summary>
     private ValueTask ExecuteAsync(NbdRequest request, WritePayload writePayload)
     {
+        Invariant.Require(
+            _isAdmitted || !request.ModifiesData(),
+            $"a client modifies volume {export.Volume.Info} without having been admitted as a writer"
+        );
+
         long offset = (long)request.Offset;
         switch (request.Command)
         {
             case CommandCode.Write:
+                Invariant.Require(
+                    writePayload.Length == request.Length,
+                    $"a write of {request.Length} bytes has a payload of {writePayload.Length} bytes"
+                );
+
                 return export.Volume.WriteAsync(offset, writePayload.Memory);
             case CommandCode.Trim:
                 return export.Volume.DiscardAsync(offset, request.Length);
@@ -191,9 +202,22 @@ internal sealed class RequestExecutor(
             chunks = await ReadObjectsAsync(volume, offset, length).ConfigureAwait(false);
         }
 
+        RequireLength(chunks, length);
         ReadReply reply = new(request, reservedBytes, chunks, negotiatedOptions.Structured);
         sender.Send(reply, static (batch, queued) => queued.AddTo(batch));
         volume.RecordLoad(isWrite: false, length, startTimestamp);
+    }
+
+    /// <summary>Checks the length of a read's data. A client would take any difference for the next reply.</summary>
+    private static void RequireLength(ObjectChunk[] chunks, int length)
+    {
+        long total = 0;
+        foreach (ObjectChunk chunk in chunks)
+        {
+            total += chunk.Length;
+        }
+
+        Invariant.Require(total == length, $"the reply to a read of {length} bytes would have {total} bytes");
     }
 
     /// <summary>Reads a range from all of its objects concurrently.</summary>
