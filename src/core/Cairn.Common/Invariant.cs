@@ -42,5 +42,7 @@ public static class Invariant
         );
 }
 
-/// <summary>Signals a bug. It is never caught except to stop the daemon.</summary>
+/// <summary>
+/// Signals a bug. It stops an OSD. In a service, it fails the request or the job, and is logged as an error.
+/// </summary>
 public sealed class InvariantException(string message) : Exception(message);
