@@ -325,6 +325,7 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
             await PutOneByteAsync(bucket, AlternatingKey, static () => new ObjectRecord());
         }
 
+        await maintenance;
         await Task.WhenAll(DeleteAsync(bucket, HeavyKey), DeleteAsync(bucket, AlternatingKey));
         await store.RemoveAsync(bucket.Record, default);
     }
