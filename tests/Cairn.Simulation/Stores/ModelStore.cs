@@ -67,6 +67,7 @@ public sealed class ModelStore : IObjectCatalog
     /// </summary>
     public void LoseWritesSince(StoreContent earlier)
     {
+        _unflushed.Clear();
         _durable = earlier;
         Content = earlier;
     }
