@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Cairn.Simulation.Volumes;
 
 /// <summary>
@@ -16,7 +18,14 @@ internal static class Blocks
     /// <summary>The tag of a block that no write has produced.</summary>
     public const long Garbage = -1;
 
+    /// <summary>Two different bytes. Any single byte would be the tag of some write.</summary>
+    private const ushort GarbagePattern = 0xee11;
+
     public static int Count(long bytes) => (int)(bytes / Bytes);
+
+    /// <summary>Prepares a buffer, so that what a read leaves out passes as neither zeros nor data.</summary>
+    public static void FillWithGarbage(Span<byte> buffer) =>
+        MemoryMarshal.Cast<byte, ushort>(buffer).Fill(GarbagePattern);
 
     public static byte[] Encode(IReadOnlyList<long> tags)
     {

@@ -18,11 +18,6 @@ internal sealed class CheckedVolume
     /// </summary>
     private const long LeaseUs = 5_000_000;
 
-    /// <summary>
-    /// What a buffer contains before a read, so that bytes that the read leaves out do not pass as zeros.
-    /// </summary>
-    private const byte Filler = 0xee;
-
     private readonly SimCluster _simCluster;
     private readonly CatalogModel _model;
     private readonly Volume _volume;
@@ -57,7 +52,7 @@ internal sealed class CheckedVolume
     {
         (long started, long from) = StartRead();
         byte[] buffer = ArrayPool<byte>.Shared.Rent(count * Blocks.Bytes);
-        buffer.AsSpan().Fill(Filler);
+        Blocks.FillWithGarbage(buffer);
         Memory<byte> destination = buffer.AsMemory(0, count * Blocks.Bytes);
 
         int bytesRead = 0;
