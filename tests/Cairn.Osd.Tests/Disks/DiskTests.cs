@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Osd.Disks;
@@ -61,6 +62,28 @@ public sealed class DiskTests : IDisposable
                 .Select(static d => d.UnavailableReason)
         );
         Assert.Throws<StoreInUseException>(() => DiskTool.OpenExclusive(Path.Combine(_host, "dev/sdg")));
+    }
+
+    [Fact]
+    public void The_JSON_list_names_the_OSD_and_the_role_only_for_disks_of_this_cluster()
+    {
+        AddDisk("sda");
+        CreateStore(AddDisk("sdb"), Osd1);
+        CreateStore(AddDisk("sdc"), Osd1 with { Fsid = Guid.NewGuid() });
+        DiskInventory inventory = new(Path.Combine(_host, "dev"), _sysfsPaths.GetValueOrDefault, Osd1.Fsid);
+        List<InspectedDisk> disks = inventory.Inspect();
+        DiskContent encryptedDb = new(DiskContentKind.WalAndIndex, Osd1) { IsEncrypted = true };
+        disks.Add(disks[1] with { Content = encryptedDb });
+
+        using MemoryStream output = new();
+        DiskJson.Write(output, disks, Osd1.Fsid);
+
+        JsonArray json = JsonNode.Parse(output.ToArray())!.AsArray();
+        Assert.Equal(Path.Combine(_host, "dev/sdb"), (string?)json[1]!["path"]);
+        Assert.Equal([true, false, false, false], json.Select(static disk => (bool)disk!["free"]!));
+        Assert.Equal([null, 1, null, 1], json.Select(static disk => (int?)disk!["osd"]));
+        Assert.Equal([null, "data", null, "db"], json.Select(static disk => (string?)disk!["role"]));
+        Assert.Equal([null, false, null, true], json.Select(static disk => (bool?)disk!["encrypted"]));
     }
 
     [Fact]

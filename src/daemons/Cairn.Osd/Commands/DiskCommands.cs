@@ -36,31 +36,36 @@ internal static class DiskCommands
     public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
     {
         Option<bool> free = new("--free") { Description = "Print only the paths of disks available for new OSDs." };
+        Option<bool> json = new("--json") { Description = "Print the list as JSON, for scripts." };
         Option<bool> encoded = new("--encoded")
         {
             Description = "Write the list in the binary format that OSDs read from cairn-disks.socket.",
             Hidden = true,
         };
 
-        Command list = new("disks", "List the disks on this host and their contents.") { conf, free, encoded };
+        Command list = new("disks", "List the disks on this host and their contents.") { conf, free, json, encoded };
         list.SetAction((parsed, _) => guard(() => RunAsync(parsed)));
         return list;
 
         Task<int> RunAsync(ParseResult parsed)
         {
             Guid fsid = GetFsidIfConfigured(parsed, conf);
-            List<Disk> disks = DiskInventory.CreateForLocalHost(fsid).List();
+            DiskInventory inventory = DiskInventory.CreateForLocalHost(fsid);
             if (parsed.GetValue(encoded))
             {
-                WriteEncoded(disks);
+                WriteEncoded(inventory.List());
+            }
+            else if (parsed.GetValue(json))
+            {
+                PrintJson(inventory.Inspect(), fsid);
             }
             else if (parsed.GetValue(free))
             {
-                PrintFreePaths(disks);
+                PrintFreePaths(inventory.List());
             }
             else
             {
-                PrintTable(disks);
+                PrintTable(inventory.List());
             }
 
             return Task.FromResult(0);
@@ -163,6 +168,13 @@ internal static class DiskCommands
         using Stream output = Console.OpenStandardOutput();
         var reply = new ListDisksReply { Disks = { disks } };
         reply.WriteDelimitedTo(output);
+    }
+
+    private static void PrintJson(List<InspectedDisk> disks, Guid fsid)
+    {
+        using Stream output = Console.OpenStandardOutput();
+        DiskJson.Write(output, disks, fsid);
+        output.WriteByte((byte)'\n');
     }
 
     private static void PrintFreePaths(List<Disk> disks)

@@ -93,9 +93,12 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     }
 
     /// <summary>Lists entire disks, as well as partitions and composite devices that contain a store.</summary>
-    public List<Disk> List()
+    public List<Disk> List() => [.. Inspect().Select(static inspected => inspected.Disk)];
+
+    /// <summary>Lists the same devices as <see cref="List"/>, together with their contents.</summary>
+    public List<InspectedDisk> Inspect()
     {
-        List<Disk> disks = [];
+        List<InspectedDisk> disks = [];
         IEnumerable<FileInfo> nodes = new DirectoryInfo(devices).EnumerateFiles();
         foreach (FileInfo node in nodes.OrderBy(static file => file.Name, StringComparer.Ordinal))
         {
@@ -110,7 +113,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
                 continue;
             }
 
-            Disk? disk = InspectDisk(node.FullName, sysfsPath);
+            InspectedDisk? disk = InspectDisk(node.FullName, sysfsPath);
             if (disk is not null)
             {
                 disks.Add(disk);
@@ -126,7 +129,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     /// <summary>Describes a block device and its contents, or returns null if it should not be listed.</summary>
     /// <param name="path">The device node.</param>
     /// <param name="sysfsPath">The device's sysfs directory.</param>
-    private Disk? InspectDisk(string path, string sysfsPath)
+    private InspectedDisk? InspectDisk(string path, string sysfsPath)
     {
         // A drive without a medium has no size, and a decrypted store is only a second view of another disk.
         long bytes = ReadSizeInBytes(sysfsPath);
@@ -147,7 +150,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
 
         // The hardware attributes of a partition are those of its disk, which is its parent directory in sysfs.
         string diskDirectory = isPartition ? Path.GetDirectoryName(sysfsPath)! : sysfsPath;
-        return new Disk
+        Disk disk = new()
         {
             Path = path,
             Bytes = (ulong)bytes,
@@ -156,6 +159,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
             Serial = ReadSerial(diskDirectory),
             UnavailableReason = GetUnavailableReason(sysfsPath, bytes, content),
         };
+        return new InspectedDisk(disk, content);
     }
 
     /// <summary>Returns the reason why a disk cannot be used for a new OSD, or an empty string if it is free.</summary>
