@@ -26,6 +26,29 @@ require_root() {
     [ "$(id -u)" = 0 ] || fail "must be run as root"
 }
 
+# cairn_json ARGUMENT...: runs cairn, and prints its result as JSON. Its errors are printed as they are without JSON.
+cairn_json() {
+    cairn_json_with_error_format 'cairn: \(.message) [\(.code)]' "$@"
+}
+
+# cairn_json_with_error_format FORMAT ARGUMENT...: is like cairn_json. FORMAT is the content of a jq string.
+# Errors are in JSON too, so standard error passes through jq, while descriptor 3 carries the result past it. Lines that
+# are not JSON objects, such as warnings, are not changed.
+cairn_json_with_error_format() {
+    local format=$1
+    shift
+    {
+        cairn --conf "$CONF" "$@" --format json 2>&1 >&3 |
+            jq --raw-input --raw-output --unbuffered "(fromjson? | objects | \"$format\") // ." >&2
+    } 3>&1
+}
+
+# lacks_recovery_key SETTINGS: succeeds if the cluster has no recovery key, according to the JSON output of
+# 'cairn encryption status'.
+lacks_recovery_key() {
+    [ "$(jq -r .recovery_key <<<"$1")" = none ]
+}
+
 # Locks the host until the script exits, and creates the daemons' users and data directories.
 prepare_host() {
     # The daemons must be able to read the files that root creates here.

@@ -54,7 +54,7 @@ public sealed class BootstrapOsdTests : IDisposable
         WriteStub(
             "bin/cairn",
             $"shift 2; [ \"$1 $2\" != 'encryption status' ] || exec cat '{GetPath("encryption.json")}'; "
-                + "echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo \"7 $3\""
+                + "echo \"cairn $*\" >>\"$LOG\"; [ \"$1 $2\" != 'osd new' ] || echo '{\"osd\":7}'"
         );
         WriteStub("bin/cairn-osd", "");
         WriteStub("bin/findmnt", "echo /srv");
@@ -183,7 +183,8 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_addr = 10.0.0.5:6814\n");
         WriteStub(
             "bin/cairn",
-            "shift 2; echo \"cairn $*\" >>\"$LOG\"; echo 'osd.7 up in down_at 0 10.0.0.6:6814 uuid'"
+            "shift 2; echo \"cairn $*\" >>\"$LOG\"; "
+                + """echo '{"osds":[{"id":7,"up":true,"data_address":"10.0.0.6:6814"}]}'"""
         );
         Assert.Contains("is now 10.0.0.6:6814", Run("--data", _data, "--replace", "7").Error, StringComparison.Ordinal);
         Assert.DoesNotContain("replace", ReadLog(), StringComparison.Ordinal);
