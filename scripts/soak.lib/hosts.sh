@@ -12,17 +12,17 @@ need mkfs.ext4 e2fsprogs
 
 HOSTS_BASE=$ROOT/artifacts/hosts/debian12
 
-# hosts_create_base: creates the base image, unless an earlier run has done so.
+# hosts_create_base: creates the base image, unless an earlier run has created one with all the packages.
 hosts_create_base() {
     local staging=$HOSTS_BASE.new
     [ "$(id -u)" = 0 ] || fail "must be run as root to create containers"
-    if [ -e "$HOSTS_BASE/etc/hostname" ]; then
+    if [ -e "$HOSTS_BASE/usr/bin/jq" ]; then
         return 0
     fi
 
     rm -rf "$staging"
     mkdir -p "$staging"
-    debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,procps,udev bookworm "$staging" \
+    debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,jq,procps,udev bookworm "$staging" \
         >/dev/null || fail "debootstrap failed: see $staging/debootstrap/debootstrap.log"
     rm -rf "$HOSTS_BASE"
     mv "$staging" "$HOSTS_BASE"
