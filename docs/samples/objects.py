@@ -8,11 +8,20 @@ from pathlib import Path
 
 import grpc
 from cairn.leases_pb2 import LEASE_KIND_EXCLUSIVE, LEASE_KIND_WATCH, Lease, NotifyResult
-from cairn.objects_pb2 import DescribePoolReply, DescribePoolRequest, ListReply, ListRequest, OperateReply, OperateRequest
+from cairn.objects_pb2 import (
+    DescribePoolReply,
+    DescribePoolRequest,
+    ListReply,
+    ListRequest,
+    OperateReply,
+    OperateRequest,
+)
 from cairn.osd_pb2 import ObjectName, OpStep, OsdOpRequest
 
 tls, entity, first_osd, first_address, pool_name = sys.argv[1:]
-credentials = grpc.ssl_channel_credentials(*(Path(tls, name).read_bytes() for name in ("ca.crt", f"{entity}.key", f"{entity}.crt")))
+credentials = grpc.ssl_channel_credentials(
+    *(Path(tls, name).read_bytes() for name in ("ca.crt", f"{entity}.key", f"{entity}.crt"))
+)
 client, sequence, channels = random.getrandbits(64), itertools.count(1), {}
 
 
@@ -21,8 +30,12 @@ def call(method, request, reply_type):
     osd, address = first_osd, first_address
     while True:
         if address not in channels:
-            channels[address] = grpc.secure_channel(address, credentials, [("grpc.ssl_target_name_override", f"osd.{osd}")])
-        reply = reply_type.FromString(channels[address].unary_unary(f"/cairn.objects.ObjectService/{method}")(request.SerializeToString()))
+            channels[address] = grpc.secure_channel(
+                address, credentials, [("grpc.ssl_target_name_override", f"osd.{osd}")]
+            )
+        reply = reply_type.FromString(
+            channels[address].unary_unary(f"/cairn.objects.ObjectService/{method}")(request.SerializeToString())
+        )
         if not getattr(reply, "redirect", None) or not reply.redirect.address:
             return reply
         osd, address = reply.redirect.osd, reply.redirect.address
@@ -30,8 +43,13 @@ def call(method, request, reply_type):
 
 def operate(name, *steps, expect=0):
     """Applies steps atomically. Each is a code, its data and its other fields."""
-    op = OsdOpRequest(client=client, sequence=next(sequence), pool=pool, object=ObjectName(name=name),
-                      steps=[OpStep(code=code, data_length=len(data), **fields) for code, data, fields in steps])
+    op = OsdOpRequest(
+        client=client,
+        sequence=next(sequence),
+        pool=pool,
+        object=ObjectName(name=name),
+        steps=[OpStep(code=code, data_length=len(data), **fields) for code, data, fields in steps],
+    )
     result = call("Operate", OperateRequest(op=op, payload=b"".join(step[1] for step in steps)), OperateReply)
     if result.reply.status != expect:
         sys.exit(f"{name}: status {result.reply.status}: {result.reply.message}")
@@ -68,7 +86,9 @@ with ThreadPoolExecutor() as threads:
         if keys := received.reply.results[0].keys:
             break
     print("notification:", received.payload.decode())
-    threads.submit(operate, "greeting", ("POLL_WATCH", b"pong", {**poll, "keys": [keys[0].split("/", 1)[1]], "value_lengths": [4]}))
+    threads.submit(
+        operate, "greeting", ("POLL_WATCH", b"pong", {**poll, "keys": [keys[0].split("/", 1)[1]], "value_lengths": [4]})
+    )
     print("reply:", NotifyResult.FromString(notified.result().payload).replies[0].payload.decode())
     operate("greeting", ("RELEASE_LEASE", b"", {"lease": watch.id}))
 

@@ -23,7 +23,19 @@ class Cairn:
         """Creates a cluster with a pool of 64 PGs. Returns the seconds until all PGs are clean."""
         started = time.monotonic()
         sets = [part for setting in self.settings for part in ("--set", setting)]
-        run(self.executable, "dev", "up", "--no-web", "--dir", self.directory, "--mons", self.monitors, "--osds", self.osds, *sets)
+        run(
+            self.executable,
+            "dev",
+            "up",
+            "--no-web",
+            "--dir",
+            self.directory,
+            "--mons",
+            self.monitors,
+            "--osds",
+            self.osds,
+            *sets,
+        )
         layout = ["--erasure", "4+2"] if self.erasure else ["--size", min(3, self.osds)]
         self.command("pool", "create", "bench", *layout, "--pg-num", "64")
         self.command("wait", "clean")
@@ -44,14 +56,27 @@ class Cairn:
     def write(self, size, in_flight, seconds, name, objects, warm_up=0):
         """Writes up to `objects` new objects, then starts again at the first."""
         return self._bench(
-            "write", "--size", size, "--objects", objects, "--keep", "--name", name, in_flight=in_flight, seconds=seconds, warm_up=warm_up)
+            "write",
+            "--size",
+            size,
+            "--objects",
+            objects,
+            "--keep",
+            "--name",
+            name,
+            in_flight=in_flight,
+            seconds=seconds,
+            warm_up=warm_up,
+        )
 
     def overwrite(self, size, in_flight, seconds, name, objects, warm_up):
         """Overwrites the objects of an earlier write with this name, starting at the first."""
         return self.write(size, in_flight, seconds, name, objects, warm_up)
 
     def read(self, size, in_flight, seconds, name, warm_up=0):
-        return self._bench("read", "--name", name, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=warm_up)
+        return self._bench(
+            "read", "--name", name, "--pattern", "random", in_flight=in_flight, seconds=seconds, warm_up=warm_up
+        )
 
     def check(self):
         """Verifies all data on all OSDs with a deep scrub, which fails if any replica is wrong."""
@@ -67,10 +92,17 @@ class Cairn:
     def stall(self, in_flight, seconds):
         """Runs 4 KiB writes and reports the longest interval in which none completed."""
         report = json.loads(
-            self._run_bench("write", "--size", "4KiB", "--objects", "1000", "--name", "stall", in_flight=in_flight, seconds=seconds))
+            self._run_bench(
+                "write", "--size", "4KiB", "--objects", "1000", "--name", "stall", in_flight=in_flight, seconds=seconds
+            )
+        )
         if report["errors"]:
             raise BenchError(f"{report['errors']} writes failed: {report.get('first_error')}")
-        return {"stall_ms": max(report["longest_stall_ms"], report["max_ms"]), "mean_ms": report["mean_ms"], "p99_ms": report["p99_ms"]}
+        return {
+            "stall_ms": max(report["longest_stall_ms"], report["max_ms"]),
+            "mean_ms": report["mean_ms"],
+            "p99_ms": report["p99_ms"],
+        }
 
     def wait_for_writes(self):
         """Waits until stall() has started writing. Each run removes its objects afterwards."""
@@ -84,7 +116,21 @@ class Cairn:
         raise BenchError("timed out waiting for the workload to start")
 
     def fill(self, size, objects, name="fill"):
-        self.command("bench", "write", "-p", "bench", "--size", size, "--objects", objects, "--duration", "0s", "--name", name, "--keep")
+        self.command(
+            "bench",
+            "write",
+            "-p",
+            "bench",
+            "--size",
+            size,
+            "--objects",
+            objects,
+            "--duration",
+            "0s",
+            "--name",
+            name,
+            "--keep",
+        )
 
     def osds_up(self):
         return json.loads(self.command("status", "--format", "json"))["osds"]["up"]
@@ -119,7 +165,9 @@ class Cairn:
         return {name: memory_mib(pid) for name, pid in self.pids().items()}
 
     def _bench(self, work, *arguments, in_flight, seconds, warm_up):
-        report = json.loads(self._run_bench(work, *arguments, "--warm-up", f"{warm_up}s", in_flight=in_flight, seconds=seconds))
+        report = json.loads(
+            self._run_bench(work, *arguments, "--warm-up", f"{warm_up}s", in_flight=in_flight, seconds=seconds)
+        )
         if report["errors"]:
             raise BenchError(f"cairn bench {work}: {report['errors']} operations failed: {report.get('first_error')}")
         if len(report["processes"]) != self.osds - self.stopped + self.monitors + 1:
@@ -136,4 +184,6 @@ class Cairn:
         }
 
     def _run_bench(self, work, *arguments, in_flight, seconds):
-        return self.command("bench", work, "-p", "bench", "-t", in_flight, "--duration", f"{seconds}s", *arguments, "--format", "json")
+        return self.command(
+            "bench", work, "-p", "bench", "-t", in_flight, "--duration", f"{seconds}s", *arguments, "--format", "json"
+        )

@@ -36,9 +36,30 @@ class Ceph:
         run("ceph-authtool", "--create-keyring", keyring, "--gen-key", "-n", "mon.", "--cap", "mon", "allow *")
         caps = [part for kind in ("mon", "osd", "mgr") for part in ("--cap", kind, "allow *")]
         run("ceph-authtool", keyring, "--gen-key", "-n", "client.admin", *caps)
-        run("monmaptool", "--create", "--enable-all-features", "--fsid", fsid, "--addv", "a", address, self.directory / "monmap")
+        run(
+            "monmaptool",
+            "--create",
+            "--enable-all-features",
+            "--fsid",
+            fsid,
+            "--addv",
+            "a",
+            address,
+            self.directory / "monmap",
+        )
         (self.directory / "mon.a").mkdir()
-        run("ceph-mon", "-c", self.conf, "--mkfs", "-i", "a", "--monmap", self.directory / "monmap", "--keyring", keyring)
+        run(
+            "ceph-mon",
+            "-c",
+            self.conf,
+            "--mkfs",
+            "-i",
+            "a",
+            "--monmap",
+            self.directory / "monmap",
+            "--keyring",
+            keyring,
+        )
         self._launch("mon.a", "ceph-mon", "-i", "a")
         (self.directory / "mgr.x").mkdir()
         key = self.command("auth", "get-or-create", "mgr.x", "mon", "allow profile mgr", "osd", "allow *")
@@ -103,7 +124,9 @@ class Ceph:
         return {name: process.pid for name, process in self.daemons.items() if process.poll() is None}
 
     def write(self, size, in_flight, seconds, name, objects, *more):
-        return self._bench("write", in_flight, seconds, name, "-b", size, "--no-cleanup", "--max-objects", objects, *more)
+        return self._bench(
+            "write", in_flight, seconds, name, "-b", size, "--no-cleanup", "--max-objects", objects, *more
+        )
 
     def overwrite(self, size, in_flight, seconds, name, objects, warm_up):
         """Overwrites the objects of an earlier write with this name. rados bench has no warm-up option, so an unmeasured run is used."""
@@ -124,7 +147,10 @@ class Ceph:
         degraded, and Ceph recovers only a few per second on a file, which it treats as a rotational disk.
         """
         output = self._rados_bench("write", in_flight, seconds, "stall", "-b", 4096, "-O", 64 * 4096)
-        return {"stall_ms": _value(output, r"Max latency\(s\)") * 1e3, "mean_ms": _value(output, r"Average Latency\(s\)") * 1e3}
+        return {
+            "stall_ms": _value(output, r"Max latency\(s\)") * 1e3,
+            "mean_ms": _value(output, r"Average Latency\(s\)") * 1e3,
+        }
 
     def wait_for_writes(self):
         """rados bench starts writing within a fraction of a second, and prints nothing to wait for."""
@@ -162,7 +188,20 @@ class Ceph:
         }
 
     def _rados_bench(self, work, in_flight, seconds, name, *arguments):
-        command = ["rados", "-c", self.conf, "-p", "bench", "bench", max(1, round(seconds)), work, "-t", in_flight, "--run-name", name]
+        command = [
+            "rados",
+            "-c",
+            self.conf,
+            "-p",
+            "bench",
+            "bench",
+            max(1, round(seconds)),
+            work,
+            "-t",
+            in_flight,
+            "--run-name",
+            name,
+        ]
         return run(*command, *arguments, timeout=seconds + 120)
 
     def _configure(self, fsid):
@@ -170,21 +209,43 @@ class Ceph:
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
         lines = [
-            "[global]", f"fsid = {fsid}", "mon initial members = a", f"mon host = [v2:127.0.0.1:{port}]",
+            "[global]",
+            f"fsid = {fsid}",
+            "mon initial members = a",
+            f"mon host = [v2:127.0.0.1:{port}]",
             f"keyring = {self.directory}/keyring",
-            "public addr = 127.0.0.1", "cluster addr = 127.0.0.1", f"run dir = {self.directory}",
-            f"log file = {self.directory}/$name.log", f"admin socket = {self.directory}/$name.asok", f"crash dir = {self.directory}",
-            "err to stderr = true", "ms bind msgr1 = false",
-            "osd pool default pg autoscale mode = off", "mon allow pool delete = true", "auth allow insecure global id reclaim = false",
-            "mon data avail warn = 2", "mon data avail crit = 1", *self.settings,
-            "[client]", "admin socket =", "log file =",
-            "[mon]", f"mon data = {self.directory}/mon.$id",
-            "[mgr]", f"mgr data = {self.directory}/mgr.$id",
-            "[osd]", f"osd data = {self.directory}/osd.$id", f"keyring = {self.directory}/osd.$id/keyring",
+            "public addr = 127.0.0.1",
+            "cluster addr = 127.0.0.1",
+            f"run dir = {self.directory}",
+            f"log file = {self.directory}/$name.log",
+            f"admin socket = {self.directory}/$name.asok",
+            f"crash dir = {self.directory}",
+            "err to stderr = true",
+            "ms bind msgr1 = false",
+            "osd pool default pg autoscale mode = off",
+            "mon allow pool delete = true",
+            "auth allow insecure global id reclaim = false",
+            "mon data avail warn = 2",
+            "mon data avail crit = 1",
+            *self.settings,
+            "[client]",
+            "admin socket =",
+            "log file =",
+            "[mon]",
+            f"mon data = {self.directory}/mon.$id",
+            "[mgr]",
+            f"mgr data = {self.directory}/mgr.$id",
+            "[osd]",
+            f"osd data = {self.directory}/osd.$id",
+            f"keyring = {self.directory}/osd.$id/keyring",
         ]
         for osd in range(self.osds):
-            lines += [f"[osd.{osd}]", f"bluestore block path = {self.directory}/block.{osd}",
-                      f"bluestore block size = {self.store_bytes}", f"crush location = root=default host=h{osd}"]
+            lines += [
+                f"[osd.{osd}]",
+                f"bluestore block path = {self.directory}/block.{osd}",
+                f"bluestore block size = {self.store_bytes}",
+                f"crush location = root=default host=h{osd}",
+            ]
         self.conf.write_text("\n".join(lines) + "\n")
         return f"[v2:127.0.0.1:{port}]"
 
@@ -204,8 +265,14 @@ class Ceph:
     def _launch(self, name, *command, group=None):
         out = open(self.directory / f"{name}.out", "ab")
         self.daemons[name] = subprocess.Popen(
-            [*map(str, command), "-c", str(self.conf), "-f"], cwd=self.directory, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-            start_new_session=True, group=group)
+            [*map(str, command), "-c", str(self.conf), "-f"],
+            cwd=self.directory,
+            stdin=subprocess.DEVNULL,
+            stdout=out,
+            stderr=out,
+            start_new_session=True,
+            group=group,
+        )
 
     def _wait_for(self, condition, what, limit=180):
         end = time.monotonic() + limit

@@ -32,7 +32,12 @@ class DefaultPath:
 
     def __init__(self, bin_dir, directory, erasure):
         osds = 6 if erasure else 3
-        settings = ["ms_mode=secure", "ms_local_sockets=false", f"osd_store_size={STORE_BYTES // osds}", "balancer_interval=1h"]
+        settings = [
+            "ms_mode=secure",
+            "ms_local_sockets=false",
+            f"osd_store_size={STORE_BYTES // osds}",
+            "balancer_interval=1h",
+        ]
         self.cluster = Cairn(bin_dir, directory, osds=osds, settings=settings, erasure=erasure)
         self.directory = self.cluster.directory
         self.socket = self.directory / "nbd.sock"
@@ -100,10 +105,23 @@ class DefaultPath:
     def _fio(self, load, *options, seconds=0):
         # fio writes files to its working directory.
         output = run(
-            "env", "-C", self.directory, "fio", "--name=v", "--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}",
-            f"--rw={load.pattern}", f"--bs={load.size}", f"--iodepth={load.in_flight}", f"--size={load.span}", "--randrepeat=0",
-            "--output-format=json", *options, timeout=seconds + 300)
-        job = json.loads(output[output.index("{"):])["jobs"][0]
+            "env",
+            "-C",
+            self.directory,
+            "fio",
+            "--name=v",
+            "--ioengine=nbd",
+            f"--uri=nbd+unix:///bench/v?socket={self.socket}",
+            f"--rw={load.pattern}",
+            f"--bs={load.size}",
+            f"--iodepth={load.in_flight}",
+            f"--size={load.span}",
+            "--randrepeat=0",
+            "--output-format=json",
+            *options,
+            timeout=seconds + 300,
+        )
+        job = json.loads(output[output.index("{") :])["jobs"][0]
         return job[load.pattern.removeprefix("rand")]
 
     def _cpu_seconds(self):
@@ -113,9 +131,25 @@ class DefaultPath:
         """Calls the OSD directly, because no command prints its counters. Its certificate does not name its loopback address."""
         tls = self.directory / "tls"
         command = [
-            "curl", "--silent", "--show-error", "--http2", "--insecure", "--noproxy", "*", "--max-time", "60",
-            "--cert", tls / "client.admin.crt", "--key", tls / "client.admin.key", "--header", "content-type: application/grpc",
-            "--data-binary", "@-", f"https://{address}/cairn.admin.OsdAdmin/OsdStatus"]
+            "curl",
+            "--silent",
+            "--show-error",
+            "--http2",
+            "--insecure",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "60",
+            "--cert",
+            tls / "client.admin.crt",
+            "--key",
+            tls / "client.admin.key",
+            "--header",
+            "content-type: application/grpc",
+            "--data-binary",
+            "@-",
+            f"https://{address}/cairn.admin.OsdAdmin/OsdStatus",
+        ]
         done = subprocess.run(command, input=bytes(GRPC_HEADER_BYTES), capture_output=True)
         if done.returncode != 0:
             raise BenchError(f"cannot read the status of the OSD at {address}: {done.stderr.decode().strip()}")

@@ -19,7 +19,15 @@ class BenchError(Exception):
 def run(*command, env=None, timeout=120, stdin=None, group=None):
     """Runs a command and returns its standard output. Raises BenchError with its error output if it fails."""
     try:
-        done = subprocess.run([str(c) for c in command], env=env, timeout=timeout, input=stdin, capture_output=True, text=True, group=group)
+        done = subprocess.run(
+            [str(c) for c in command],
+            env=env,
+            timeout=timeout,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            group=group,
+        )
     except subprocess.TimeoutExpired as e:
         raise BenchError(f"{command[0]} timed out after {timeout} s") from e
     if done.returncode != 0:

@@ -39,7 +39,8 @@ def measure(cluster, workloads, fill, seconds, warm_up, results):
                 cluster.degrade()
             if work.kind == "write":
                 results[work.title].append(
-                    cluster.overwrite(work.size, work.in_flight, seconds, work.objects, filled[work.objects], warm_up))
+                    cluster.overwrite(work.size, work.in_flight, seconds, work.objects, filled[work.objects], warm_up)
+                )
             else:
                 results[work.title].append(cluster.read(work.size, work.in_flight, seconds, work.objects, warm_up))
         cluster.check()

@@ -47,8 +47,16 @@ class Rbd:
         run("rbd", "-c", self.ceph.conf, "create", "--size", f"{SIZE >> 20}M", "bench/v")
 
     def measure(self, work, seconds, warm_up):
-        return _fio(work, seconds, warm_up, "--ioengine=rbd", "--clientname=admin", "--pool=bench", "--rbdname=v",
-                    env={"CEPH_CONF": str(self.ceph.conf)})
+        return _fio(
+            work,
+            seconds,
+            warm_up,
+            "--ioengine=rbd",
+            "--clientname=admin",
+            "--pool=bench",
+            "--rbdname=v",
+            env={"CEPH_CONF": str(self.ceph.conf)},
+        )
 
     def stop(self):
         self.ceph.stop()
@@ -68,9 +76,27 @@ class Library:
 
     def measure(self, work, seconds, warm_up):
         confirm = ["--yes-i-really-mean-it"] if work.kind == "write" else []
-        report = json.loads(self.cairn.command(
-            "volume", "bench", work.kind, "bench/v", "--op-size", work.size, "-t", work.in_flight, "--pattern", work.pattern,
-            "--duration", f"{seconds}s", "--warm-up", f"{warm_up}s", "--format", "json", *confirm))
+        report = json.loads(
+            self.cairn.command(
+                "volume",
+                "bench",
+                work.kind,
+                "bench/v",
+                "--op-size",
+                work.size,
+                "-t",
+                work.in_flight,
+                "--pattern",
+                work.pattern,
+                "--duration",
+                f"{seconds}s",
+                "--warm-up",
+                f"{warm_up}s",
+                "--format",
+                "json",
+                *confirm,
+            )
+        )
         if report["errors"]:
             raise BenchError(f"cairn volume bench: {report.get('first_error')}")
         return report["ops_per_second"]
@@ -88,8 +114,15 @@ class Nbd(Library):
         super().start()
         self.socket = self.cairn.directory / "nbd.sock"
         self.server = subprocess.Popen(
-            [Path(self.cairn.executable).with_name("cairn-nbd"), "--conf", self.cairn.directory / "cairn.conf", "--socket", self.socket],
-            stderr=subprocess.DEVNULL)
+            [
+                Path(self.cairn.executable).with_name("cairn-nbd"),
+                "--conf",
+                self.cairn.directory / "cairn.conf",
+                "--socket",
+                self.socket,
+            ],
+            stderr=subprocess.DEVNULL,
+        )
         while not self.socket.exists():
             time.sleep(0.05)
 
@@ -128,8 +161,10 @@ def show(results):
     for work in WORKLOADS:
         library, nbd, rbd = (statistics.median(results[work.title][side]) for side in ("library", "nbd", "rbd"))
         ours, hop = library / rbd, nbd / library
-        print(f"{work.title:<42} {library:>9,.0f} {nbd:>9,.0f} {rbd:>9,.0f}"
-              f"   {ours:>5.1f}x (target {work.budget}x: {_met(ours >= work.budget)})   {hop:>4.2f} (target 0.75: {_met(hop >= 0.75)})")
+        print(
+            f"{work.title:<42} {library:>9,.0f} {nbd:>9,.0f} {rbd:>9,.0f}"
+            f"   {ours:>5.1f}x (target {work.budget}x: {_met(ours >= work.budget)})   {hop:>4.2f} (target 0.75: {_met(hop >= 0.75)})"
+        )
 
 
 def _met(is_met):
@@ -139,8 +174,24 @@ def _met(is_met):
 def _fio(work, seconds, warm_up, *engine, env=None):
     how = {"random": "rand", "sequential": ""}[work.pattern] + work.kind
     with tempfile.TemporaryDirectory() as directory:  # fio writes files to its working directory.
-        output = run("env", "-C", directory, *(f"{name}={value}" for name, value in (env or {}).items()),
-                     "fio", "--name=v", *engine, f"--rw={how}", f"--bs={work.size}", f"--iodepth={work.in_flight}", f"--size={SIZE}",
-                     "--time_based", f"--runtime={seconds}", f"--ramp_time={warm_up}", "--output-format=json", "--norandommap",
-                     "--randrepeat=0", timeout=seconds + warm_up + 120)
-    return json.loads(output[output.index("{"):])["jobs"][0][work.kind]["iops"]
+        output = run(
+            "env",
+            "-C",
+            directory,
+            *(f"{name}={value}" for name, value in (env or {}).items()),
+            "fio",
+            "--name=v",
+            *engine,
+            f"--rw={how}",
+            f"--bs={work.size}",
+            f"--iodepth={work.in_flight}",
+            f"--size={SIZE}",
+            "--time_based",
+            f"--runtime={seconds}",
+            f"--ramp_time={warm_up}",
+            "--output-format=json",
+            "--norandommap",
+            "--randrepeat=0",
+            timeout=seconds + warm_up + 120,
+        )
+    return json.loads(output[output.index("{") :])["jobs"][0][work.kind]["iops"]

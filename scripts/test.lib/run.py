@@ -26,7 +26,18 @@ PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
 # whenever a core is idle. The second group tests the I/O layer. The third consists of the remaining projects: the clients and the services.
 PURE_TESTS = [
     f"Cairn.{name}.Tests"
-    for name in ["Architecture", "Crush", "Erasure", "Maps", "Metrics", "Monitor.State", "Objects", "Pg", "Simulation", "Volumes"]
+    for name in [
+        "Architecture",
+        "Crush",
+        "Erasure",
+        "Maps",
+        "Metrics",
+        "Monitor.State",
+        "Objects",
+        "Pg",
+        "Simulation",
+        "Volumes",
+    ]
 ]
 IO_TESTS = [f"Cairn.{name}.Tests" for name in ["Messaging", "Nbd", "Osd", "Store"]]
 TEST_HOST = ROOT / "tests/Cairn.TestHost/bin/Release/net10.0/Cairn.TestHost"
@@ -83,7 +94,9 @@ def execute(name, command, directory):
     log = LOGS / f"{name.replace(' ', '-')}.log"
     started = time.monotonic()
     with log.open("w") as output:
-        process = subprocess.Popen(SUPERVISOR + command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+        process = subprocess.Popen(
+            SUPERVISOR + command, cwd=directory, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT
+        )
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     return Result(name, log, process.returncode, time.monotonic() - started, usage.ru_utime + usage.ru_stime)
@@ -181,9 +194,22 @@ def get_filters(name, options):
 def run_project(name, options):
     directory = ROOT / "tests" / name
     filters = get_filters(name, options)
-    command = [directory / "bin/Release/net10.0" / name, "--progress", "off", "--ansi", "off", "--long-running", "120",
-               "--xunit-diagnostics", "on", "--results-directory", LOGS, "--report-xunit-xml",
-               "--report-xunit-xml-filename", get_report(name).name]
+    command = [
+        directory / "bin/Release/net10.0" / name,
+        "--progress",
+        "off",
+        "--ansi",
+        "off",
+        "--long-running",
+        "120",
+        "--xunit-diagnostics",
+        "on",
+        "--results-directory",
+        LOGS,
+        "--report-xunit-xml",
+        "--report-xunit-xml-filename",
+        get_report(name).name,
+    ]
     if name not in PROCESS_TESTS:
         command = LOW_PRIORITY + RARE_COLLECTIONS + command
     elif options.soak:
@@ -209,7 +235,7 @@ def run_in_host(names, priority=()):
             results.append(finish_project(Result(log=LOGS / f"{values['name']}.log", **values)))
     exit_code = process.wait()
 
-    unfinished = names[len(results):]
+    unfinished = names[len(results) :]
     if unfinished:
         name = unfinished.pop(0)
         failure = Result(name, LOGS / f"{name}.log", exit_code or 1, seconds=0, cpu_seconds=0)
@@ -279,7 +305,9 @@ def check_skips(tests):
 def describe_failure(test):
     """CI shows only the end of the output, so the summary repeats the message and the lines of the test that threw it."""
     frames = [line.strip() for line in test.findtext("failure/stack-trace", "").splitlines() if ".Tests/" in line]
-    lines = test.findtext("failure/message", "").strip().splitlines()[:6] + [frame.rsplit("/", 1)[-1] for frame in frames[:3]]
+    lines = test.findtext("failure/message", "").strip().splitlines()[:6] + [
+        frame.rsplit("/", 1)[-1] for frame in frames[:3]
+    ]
     return test.get("name") + "".join(f"\n    {line[:400]}" for line in lines)
 
 
@@ -327,7 +355,11 @@ def main():
 
     problems = list(check_skips(tests))
     problems += [describe_failure(test) for test in tests if test.get("result") == "Fail"]
-    problems += [f"{result.name} exited with code {result.exit_code}: see {result.log}" for result in results if result.exit_code != 0]
+    problems += [
+        f"{result.name} exited with code {result.exit_code}: see {result.log}"
+        for result in results
+        if result.exit_code != 0
+    ]
     if is_complete_run(options):
         projects = [result for result in results if result.name not in (NATIVE_BUILD, FORMAT_CHECK)]
         problems += [f"{project.name} ran no tests" for project in projects if not project.tests]

@@ -12,7 +12,15 @@ import ceph
 import default_path
 import processes
 
-REPORT = {"ops": 1000, "ops_per_s": 10.0, "mib_per_s": 5.0, "mean_ms": 1.0, "cpu_us_per_op": 50.0, "cpu_s": 0.05, "stall_ms": 9.0}
+REPORT = {
+    "ops": 1000,
+    "ops_per_s": 10.0,
+    "mib_per_s": 5.0,
+    "mean_ms": 1.0,
+    "cpu_us_per_op": 50.0,
+    "cpu_s": 0.05,
+    "stall_ms": 9.0,
+}
 RESULTS = {"start": 1.0, "memory": {"osd.0": 100.0}}
 ALLOCATED_BYTES = itertools.count(step=1_000_000)
 

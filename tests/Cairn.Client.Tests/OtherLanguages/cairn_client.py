@@ -25,6 +25,7 @@ def crc32c(data, crc=0):
 
 # ---- Minimal protobuf: a message is a list of (number, value), and a value is an int (varint), bytes or Fixed64. ----
 
+
 class Fixed64(int):
     pass
 
@@ -71,16 +72,17 @@ def decode(data):
             yield tag >> 3, read_varint()
         elif tag & 7 == 1:
             at += 8
-            yield tag >> 3, struct.unpack("<Q", data[at - 8:at])[0]
+            yield tag >> 3, struct.unpack("<Q", data[at - 8 : at])[0]
         elif tag & 7 == 2:
             length = read_varint()
             at += length
-            yield tag >> 3, data[at - length:at]
+            yield tag >> 3, data[at - length : at]
         else:
             raise ValueError("unknown wire type")
 
 
 # ---- The placement hash: rjenkins of the name, stable_mod by pg_num. ----
+
 
 def rjenkins(key):
     mask = 0xFFFFFFFF
@@ -101,7 +103,7 @@ def rjenkins(key):
 
     at = 0
     while len(key) - at >= 12:
-        x, y, z = struct.unpack("<III", key[at:at + 12])
+        x, y, z = struct.unpack("<III", key[at : at + 12])
         a, b, c = mix(a + x & mask, b + y & mask, c + z & mask)
         at += 12
     c = c + len(key) & mask
@@ -123,6 +125,7 @@ def pg_seed(name, pg_num):
 
 # ---- Frames and handshake. ----
 
+
 class Connection:
     MODES = {"crc": 1, "secure": 2}
 
@@ -138,7 +141,9 @@ class Connection:
         if options.mode == "secure":
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.minimum_version = ssl.TLSVersion.TLSv1_3
-            context.check_hostname = False  # The certificate names an entity; TLS verifies the issuer, and the name is checked below.
+            context.check_hostname = (
+                False  # The certificate names an entity; TLS verifies the issuer, and the name is checked below.
+            )
             context.load_verify_locations(os.path.join(options.tls, "ca.crt"))
             context.load_cert_chain(path + ".crt", path + ".key")
             self.socket = context.wrap_socket(self.socket)
@@ -150,8 +155,17 @@ class Connection:
             with open(path + ".crt") as file:
                 certificate = ssl.PEM_cert_to_DER_cert(file.read())
         # Deliberately out of order: the signature covers the bytes as sent, not a canonical encoding.
-        hello = encode([(6, os.urandom(32)), (1, uuid.UUID(options.fsid).bytes), (2, options.entity), (3, target), (4, 1), (5, mode)]
-                       + ([(7, certificate)] if certificate else []))
+        hello = encode(
+            [
+                (6, os.urandom(32)),
+                (1, uuid.UUID(options.fsid).bytes),
+                (2, options.entity),
+                (3, target),
+                (4, 1),
+                (5, mode),
+            ]
+            + ([(7, certificate)] if certificate else [])
+        )
         self.send(encode([(1, hello)]))
         reply = dict(decode(self.expect(2)[0]))
         signature = b""
@@ -163,11 +177,13 @@ class Connection:
 
     @staticmethod
     def sign(key, data):
-        der = subprocess.run(["openssl", "dgst", "-sha256", "-sign", key], input=data, stdout=subprocess.PIPE, check=True).stdout
+        der = subprocess.run(
+            ["openssl", "dgst", "-sha256", "-sign", key], input=data, stdout=subprocess.PIPE, check=True
+        ).stdout
         # Convert SEQUENCE { INTEGER r, INTEGER s } to r and s of 32 bytes each.
         r_length = der[3]
-        r = der[4:4 + r_length]
-        s = der[6 + r_length:]
+        r = der[4 : 4 + r_length]
+        s = der[6 + r_length :]
         return r.lstrip(b"\0").rjust(32, b"\0") + s.lstrip(b"\0").rjust(32, b"\0")
 
     @staticmethod
@@ -185,9 +201,12 @@ class Connection:
             with open(paths["sig"], "wb") as file:
                 file.write(b"\x30" + bytes([len(pair)]) + pair)
             run = lambda *command, **more: subprocess.run(
-                command, check=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **more).stdout
+                command, check=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **more
+            ).stdout
             run("openssl", "verify", "-CAfile", os.path.join(options.tls, "ca.crt"), paths["crt"])
-            subject = run("openssl", "x509", "-in", paths["crt"], "-noout", "-subject", "-nameopt", "multiline").decode()
+            subject = run(
+                "openssl", "x509", "-in", paths["crt"], "-noout", "-subject", "-nameopt", "multiline"
+            ).decode()
             if subject.split("=")[-1].strip() != entity:
                 raise IOError(f"the certificate does not belong to {entity}: {subject}")
             with open(paths["pub"], "wb") as file:
@@ -224,6 +243,7 @@ class Connection:
 
 
 # ---- Operations. ----
+
 
 class Client:
     WRITE_FULL, REMOVE, READ, LIST_OBJECTS = 3, 7, 20, 31
