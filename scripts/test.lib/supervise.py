@@ -1,7 +1,8 @@
 """Runs a command, and then ends every process that it has left behind: supervise.py LIMIT_SECONDS COMMAND...
 
-Daemons detach from the process that starts them. The supervisor adopts them and waits for them, so the CPU time that the kernel reports
-for the supervisor includes theirs. The exit code is that of the command, or 124 if the command has exceeded the limit.
+Daemons detach from the process that starts them. The supervisor adopts them and waits for them, so the CPU time that
+the kernel reports for the supervisor includes theirs. The exit code is that of the command, or 124 if the command has
+exceeded the limit.
 """
 import contextlib
 import ctypes
@@ -24,6 +25,7 @@ def set_process_option(option, value):
 
 
 def list_children():
+    """Returns the IDs of the supervisor's child processes. Skips any process that exits during the search."""
     children = []
     for status in Path("/proc").glob("[0-9]*/status"):
         with contextlib.suppress(OSError):
@@ -33,14 +35,18 @@ def list_children():
 
 
 def kill_descendants():
-    """The children of a killed process become children of the supervisor, so this repeats until none is left."""
-    while children := list_children():
+    """Kills children until none is left. The children of a killed process become children of the supervisor."""
+    while True:
+        children = list_children()
+        if not children:
+            return
         for child in children:
             os.kill(child, signal.SIGKILL)
         os.wait()
 
 
 def wait_for(process):
+    """Returns the exit code of the process. Meanwhile, reaps the adopted processes that exit."""
     while True:
         pid, status = os.wait()
         if pid == process.pid:
@@ -48,6 +54,7 @@ def wait_for(process):
 
 
 def stop(number, _frame):
+    """Handles a signal by raising SystemExit, so that main kills the remaining processes."""
     if number == signal.SIGALRM:
         print(f"stopped after the limit of {sys.argv[1]} s", flush=True)
         sys.exit(TIMED_OUT)
@@ -61,10 +68,12 @@ def main():
     set_process_option(PR_SET_PDEATHSIG, signal.SIGTERM)
     signal.alarm(int(sys.argv[1]))
     try:
-        return wait_for(subprocess.Popen(sys.argv[2:]))
+        process = subprocess.Popen(sys.argv[2:])
+        return wait_for(process)
     finally:
         signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         kill_descendants()
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())
