@@ -1,18 +1,19 @@
 """A volume on the path that an installed host uses: fio, cairn-nbd, and TLS over TCP to the OSDs."""
 import ctypes
-import json
 import os
 import subprocess
 import time
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
+import protobuf_fields
 from cairn import Cairn
-from processes import BenchError, run
+from processes import BenchError, parse_fio_job, run
+from units import GIB, MIB
 
-VOLUME_BYTES = 256 << 20
-STORE_BYTES = 6 << 30  # The total of all OSDs in a cluster.
-SERVER_TIMEOUT_S = 120
+VOLUME_BYTES = 256 * MIB
+STORE_BYTES = 6 * GIB  # The total of all OSDs in a cluster.
+SERVER_TIMEOUT_SECONDS = 120
 
 # A gRPC message starts with a compression flag and its length, so five zeros are an empty request.
 GRPC_HEADER_BYTES = 5
@@ -20,7 +21,10 @@ USAGE_FIELD = 7  # OsdStatusReply.usage in admin.proto.
 ALLOCATED_BYTES_FIELD = 4  # ProcessUsage.allocated_bytes in stats.proto.
 
 
-class Load(NamedTuple):
+@dataclass(frozen=True)
+class Load:
+    """The operations that fio sends to the volume."""
+
     pattern: str  # A value of fio's --rw option.
     size: int
     in_flight: int
@@ -28,6 +32,8 @@ class Load(NamedTuple):
 
 
 class DefaultPath:
+    """A cluster with one volume, and the NBD server through which fio uses it."""
+
     name = "cairn"
 
     def __init__(self, bin_dir, directory, erasure):
@@ -49,9 +55,9 @@ class DefaultPath:
         self.cluster.start()
         self.cluster.command("volume", "create", "bench/v", VOLUME_BYTES)
         self._start_server()
-        self.run_once(Load("write", 1 << 20, 4))
+        self.run_once(Load("write", MIB, 4))
         self._empty_caches()
-        osd_map = json.loads(self.cluster.command("osd", "dump", "--format", "json"))
+        osd_map = self.cluster.query("osd", "dump")
         self.admin_addresses = [osd["admin_address"] for osd in osd_map["osds"]]
 
     def stop(self):
@@ -68,12 +74,17 @@ class DefaultPath:
         """Returns the number of operations, their rate, and the CPU time that the daemons used meanwhile."""
         cpu_before = self._cpu_seconds()
         report = self._fio(load, "--time_based", f"--runtime={round(seconds * 1000)}ms", seconds=seconds)
-        return {"ops": report["total_ios"], "ops_per_s": report["iops"], "cpu_s": self._cpu_seconds() - cpu_before}
+        cpu_used = self._cpu_seconds() - cpu_before
+        return {"ops": report["total_ios"], "ops_per_s": report["iops"], "cpu_s": cpu_used}
 
     def allocated_bytes(self):
         """Returns the bytes that all OSDs have allocated on the managed heap since they started."""
-        statuses = [self._osd_status(address) for address in self.admin_addresses]
-        return sum(_field(_field(status, USAGE_FIELD), ALLOCATED_BYTES_FIELD) for status in statuses)
+        total = 0
+        for address in self.admin_addresses:
+            status = self._osd_status(address)
+            usage = protobuf_fields.find(status, USAGE_FIELD)
+            total += protobuf_fields.find(usage, ALLOCATED_BYTES_FIELD)
+        return total
 
     def memory(self):
         return self.cluster.memory()
@@ -82,18 +93,20 @@ class DefaultPath:
         self.cluster.check()
 
     def _start_server(self):
+        """Starts cairn-nbd, and waits until it has created its socket."""
         executable = Path(self.cluster.executable).with_name("cairn-nbd")
         log_path = self.directory / "nbd.log"
         with open(log_path, "w") as log:
             command = [executable, "--conf", self.directory / "cairn.conf", "--socket", self.socket]
             self.server = subprocess.Popen(command, stdout=log, stderr=log)
-        deadline = time.monotonic() + SERVER_TIMEOUT_S
+        deadline = time.monotonic() + SERVER_TIMEOUT_SECONDS
         while not self.socket.exists():
             if self.server.poll() is not None or time.monotonic() > deadline:
                 raise BenchError(f"{executable} did not start: {log_path.read_text()}")
             time.sleep(0.05)
 
     def _empty_caches(self):
+        """Restarts the OSDs, and drops their stores from the page cache meanwhile."""
         osds = [f"osd.{number}" for number in range(self.cluster.osds)]
         self.cluster.command("dev", "stop", *osds, "--dir", self.directory)
         for osd in osds:
@@ -103,53 +116,29 @@ class DefaultPath:
         self.cluster.wait_clean()
 
     def _fio(self, load, *options, seconds=0):
+        """Runs fio, and returns the part of its report for the load's direction."""
         # fio writes files to its working directory.
-        output = run(
-            "env",
-            "-C",
-            self.directory,
-            "fio",
-            "--name=v",
-            "--ioengine=nbd",
-            f"--uri=nbd+unix:///bench/v?socket={self.socket}",
-            f"--rw={load.pattern}",
-            f"--bs={load.size}",
-            f"--iodepth={load.in_flight}",
-            f"--size={load.span}",
-            "--randrepeat=0",
-            "--output-format=json",
-            *options,
-            timeout=seconds + 300,
-        )
-        job = json.loads(output[output.index("{") :])["jobs"][0]
-        return job[load.pattern.removeprefix("rand")]
+        command = ["env", "-C", self.directory, "fio", "--name=v"]
+        command += ["--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}"]
+        command += [f"--rw={load.pattern}", f"--bs={load.size}", f"--iodepth={load.in_flight}", f"--size={load.span}"]
+        command += ["--randrepeat=0", "--output-format=json"]
+        output = run(*command, *options, timeout=seconds + 300)
+        direction = load.pattern.removeprefix("rand")
+        return parse_fio_job(output)[direction]
 
     def _cpu_seconds(self):
-        return sum(_exact_cpu_seconds(pid) for pid in [self.server.pid, *self.cluster.pids().values()])
+        """Returns the CPU time that the NBD server and the cluster's daemons have used."""
+        pids = [self.server.pid, *self.cluster.pids().values()]
+        return sum(_exact_cpu_seconds(pid) for pid in pids)
 
     def _osd_status(self, address):
-        """Calls the OSD directly, because no command prints its counters. Its certificate does not name its loopback address."""
+        """Returns an encoded OsdStatusReply. This calls the OSD directly, because no command prints its counters."""
         tls = self.directory / "tls"
-        command = [
-            "curl",
-            "--silent",
-            "--show-error",
-            "--http2",
-            "--insecure",
-            "--noproxy",
-            "*",
-            "--max-time",
-            "60",
-            "--cert",
-            tls / "client.admin.crt",
-            "--key",
-            tls / "client.admin.key",
-            "--header",
-            "content-type: application/grpc",
-            "--data-binary",
-            "@-",
-            f"https://{address}/cairn.admin.OsdAdmin/OsdStatus",
-        ]
+        # The OSD's certificate does not name its loopback address, so curl cannot verify it.
+        command = ["curl", "--silent", "--show-error", "--http2", "--insecure", "--noproxy", "*", "--max-time", "60"]
+        command += ["--cert", tls / "client.admin.crt", "--key", tls / "client.admin.key"]
+        command += ["--header", "content-type: application/grpc", "--data-binary", "@-"]
+        command.append(f"https://{address}/cairn.admin.OsdAdmin/OsdStatus")
         done = subprocess.run(command, input=bytes(GRPC_HEADER_BYTES), capture_output=True)
         if done.returncode != 0:
             raise BenchError(f"cannot read the status of the OSD at {address}: {done.stderr.decode().strip()}")
@@ -157,35 +146,9 @@ class DefaultPath:
 
 
 def _exact_cpu_seconds(pid):
-    """Reads the process's CPU clock. The times in /proc have steps of 10 ms, which would hide a difference of a few percent."""
+    """Reads the process's CPU clock. The 10 ms steps of /proc would hide a difference of a few percent."""
     clock = ctypes.c_int()
-    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+    error = ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock))
+    if error != 0:
         raise BenchError(f"the daemon with the process ID {pid} has exited")
     return time.clock_gettime(clock.value)
-
-
-def _field(message, number):
-    """Returns a field of an encoded Protobuf message: an integer for a varint, and otherwise its bytes."""
-    varint, length_delimited = 0, 2
-    fixed_sizes = {1: 8, 5: 4}
-    rest = iter(message)
-    while tag := _varint(rest):
-        wire_type = tag & 7
-        if wire_type == varint:
-            value = _varint(rest)
-        else:
-            size = _varint(rest) if wire_type == length_delimited else fixed_sizes[wire_type]
-            value = bytes(next(rest) for _ in range(size))
-        if tag >> 3 == number:
-            return value
-    raise BenchError(f"the status of an OSD has no field {number}")
-
-
-def _varint(rest):
-    """Returns 0 at the end of the message."""
-    value = 0
-    for index, byte in enumerate(rest):
-        value |= (byte & 0x7F) << (7 * index)
-        if byte < 0x80:
-            break
-    return value

@@ -1,36 +1,44 @@
-"""Compares volumes with Ceph's RBD: the same workloads on 2 GiB of prewritten data, through Cairn's library, NBD and fio's rbd engine."""
-import json
+"""Compares volumes with Ceph's RBD.
+
+The same workloads run on 2 GiB of prewritten data, through Cairn's library, through NBD, and through fio's rbd engine.
+"""
 import statistics
 import subprocess
 import tempfile
 import time
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
-from processes import BenchError, install_packages, log, run
+from processes import BenchError, describe_verdict, install_packages, log, parse_fio_job, run
+from units import GIB, KIB, MIB
 
-SIZE = 2 << 30
-K4, M1 = 4 << 10, 1 << 20
+VOLUME_BYTES = 2 * GIB
+# NBD must reach this share of the library's rate.
+NBD_TARGET_RATIO = 0.75
+FILL_SECONDS = 15
+# A longer warm-up would fill the caches that reads are meant to miss.
+READ_WARM_UP_SECONDS = 1
 
 
-class VolumeWorkload(NamedTuple):
+@dataclass(frozen=True)
+class VolumeWorkload:
     title: str
     kind: str
     pattern: str
     size: int
     in_flight: int
-    budget: float  # The target ratio of the library to RBD. NBD must reach three quarters of the library's rate.
+    target_ratio: float  # The target for the library's rate divided by that of RBD.
 
 
 WORKLOADS = [
-    VolumeWorkload("4 KiB random write, 16 in flight", "write", "random", K4, 16, 8),
-    VolumeWorkload("4 KiB random write, 1 in flight", "write", "random", K4, 1, 4),
-    VolumeWorkload("4 KiB random read from disk, 16 in flight", "read", "random", K4, 16, 4),
-    VolumeWorkload("4 KiB random read from disk, 1 in flight", "read", "random", K4, 1, 3),
-    VolumeWorkload("1 MiB sequential write, 4 in flight", "write", "sequential", M1, 4, 2),
-    VolumeWorkload("1 MiB sequential read, 4 in flight", "read", "sequential", M1, 4, 2),
+    VolumeWorkload("4 KiB random write, 16 in flight", "write", "random", 4 * KIB, 16, 8),
+    VolumeWorkload("4 KiB random write, 1 in flight", "write", "random", 4 * KIB, 1, 4),
+    VolumeWorkload("4 KiB random read from disk, 16 in flight", "read", "random", 4 * KIB, 16, 4),
+    VolumeWorkload("4 KiB random read from disk, 1 in flight", "read", "random", 4 * KIB, 1, 3),
+    VolumeWorkload("1 MiB sequential write, 4 in flight", "write", "sequential", MIB, 4, 2),
+    VolumeWorkload("1 MiB sequential read, 4 in flight", "read", "sequential", MIB, 4, 2),
 ]
-FILL = VolumeWorkload("fill", "write", "sequential", M1, 16, 0)
+FILL = VolumeWorkload("fill", "write", "sequential", MIB, 16, 0)
 
 
 class Rbd:
@@ -44,19 +52,11 @@ class Rbd:
 
     def start(self):
         self.ceph.start()
-        run("rbd", "-c", self.ceph.conf, "create", "--size", f"{SIZE >> 20}M", "bench/v")
+        run("rbd", "-c", self.ceph.conf, "create", "--size", f"{VOLUME_BYTES // MIB}M", "bench/v")
 
-    def measure(self, work, seconds, warm_up):
-        return _fio(
-            work,
-            seconds,
-            warm_up,
-            "--ioengine=rbd",
-            "--clientname=admin",
-            "--pool=bench",
-            "--rbdname=v",
-            env={"CEPH_CONF": str(self.ceph.conf)},
-        )
+    def measure(self, workload, seconds, warm_up):
+        engine = ["--ioengine=rbd", "--clientname=admin", "--pool=bench", "--rbdname=v"]
+        return _run_fio(workload, seconds, warm_up, engine, variables=[f"CEPH_CONF={self.ceph.conf}"])
 
     def stop(self):
         self.ceph.stop()
@@ -72,31 +72,14 @@ class Library:
 
     def start(self):
         self.cairn.start()
-        self.cairn.command("volume", "create", "bench/v", SIZE)
+        self.cairn.command("volume", "create", "bench/v", VOLUME_BYTES)
 
-    def measure(self, work, seconds, warm_up):
-        confirm = ["--yes-i-really-mean-it"] if work.kind == "write" else []
-        report = json.loads(
-            self.cairn.command(
-                "volume",
-                "bench",
-                work.kind,
-                "bench/v",
-                "--op-size",
-                work.size,
-                "-t",
-                work.in_flight,
-                "--pattern",
-                work.pattern,
-                "--duration",
-                f"{seconds}s",
-                "--warm-up",
-                f"{warm_up}s",
-                "--format",
-                "json",
-                *confirm,
-            )
-        )
+    def measure(self, workload, seconds, warm_up):
+        options = ["--op-size", workload.size, "-t", workload.in_flight, "--pattern", workload.pattern]
+        options += ["--duration", f"{seconds}s", "--warm-up", f"{warm_up}s"]
+        if workload.kind == "write":
+            options.append("--yes-i-really-mean-it")
+        report = self.cairn.query("volume", "bench", workload.kind, "bench/v", *options)
         if report["errors"]:
             raise BenchError(f"cairn volume bench: {report.get('first_error')}")
         return report["ops_per_second"]
@@ -113,21 +96,15 @@ class Nbd(Library):
     def start(self):
         super().start()
         self.socket = self.cairn.directory / "nbd.sock"
-        self.server = subprocess.Popen(
-            [
-                Path(self.cairn.executable).with_name("cairn-nbd"),
-                "--conf",
-                self.cairn.directory / "cairn.conf",
-                "--socket",
-                self.socket,
-            ],
-            stderr=subprocess.DEVNULL,
-        )
+        executable = Path(self.cairn.executable).with_name("cairn-nbd")
+        command = [executable, "--conf", self.cairn.directory / "cairn.conf", "--socket", self.socket]
+        self.server = subprocess.Popen(command, stderr=subprocess.DEVNULL)
         while not self.socket.exists():
             time.sleep(0.05)
 
-    def measure(self, work, seconds, warm_up):
-        return _fio(work, seconds, warm_up, "--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}")
+    def measure(self, workload, seconds, warm_up):
+        engine = ["--ioengine=nbd", f"--uri=nbd+unix:///bench/v?socket={self.socket}"]
+        return _run_fio(workload, seconds, warm_up, engine)
 
     def stop(self):
         self.server.terminate()
@@ -142,56 +119,61 @@ def compare(create_sides, rounds, seconds, warm_up):
     for number in range(rounds):
         for side in create_sides():
             log(f"round {number + 1} of {rounds}: {side.name}")
-            try:
-                side.start()
-                side.measure(FILL, 15, 0)
-                for work in WORKLOADS:
-                    if work.kind == "read":
-                        run("sync")
-                        Path("/proc/sys/vm/drop_caches").write_text("3")
-                    rate = side.measure(work, seconds, 1 if work.kind == "read" else warm_up)
-                    results.setdefault(work.title, {}).setdefault(side.name, []).append(rate)
-            finally:
-                side.stop()
+            _measure_side(side, seconds, warm_up, results)
     return results
 
 
-def show(results):
+def print_table(results):
     print(f"{'workload':<42} {'library':>9} {'NBD':>9} {'rbd':>9}   library / rbd           NBD / library")
-    for work in WORKLOADS:
-        library, nbd, rbd = (statistics.median(results[work.title][side]) for side in ("library", "nbd", "rbd"))
-        ours, hop = library / rbd, nbd / library
+    for workload in WORKLOADS:
+        rates = results[workload.title]
+        library = statistics.median(rates["library"])
+        nbd = statistics.median(rates["nbd"])
+        rbd = statistics.median(rates["rbd"])
+
+        library_ratio = library / rbd
+        library_verdict = describe_verdict(library_ratio >= workload.target_ratio)
+        nbd_ratio = nbd / library
+        nbd_verdict = describe_verdict(nbd_ratio >= NBD_TARGET_RATIO)
         print(
-            f"{work.title:<42} {library:>9,.0f} {nbd:>9,.0f} {rbd:>9,.0f}"
-            f"   {ours:>5.1f}x (target {work.budget}x: {_met(ours >= work.budget)})   {hop:>4.2f} (target 0.75: {_met(hop >= 0.75)})"
+            f"{workload.title:<42} {library:>9,.0f} {nbd:>9,.0f} {rbd:>9,.0f}"
+            f"   {library_ratio:>5.1f}x (target {workload.target_ratio}x: {library_verdict})"
+            f"   {nbd_ratio:>4.2f} (target {NBD_TARGET_RATIO}: {nbd_verdict})"
         )
 
 
-def _met(is_met):
-    return "met" if is_met else "MISSED"
+def _measure_side(side, seconds, warm_up, results):
+    """Runs all workloads on one side, and appends each rate to results[title][side.name]."""
+    try:
+        side.start()
+        side.measure(FILL, FILL_SECONDS, warm_up=0)
+        for workload in WORKLOADS:
+            if workload.kind == "read":
+                _drop_page_cache()
+                rate = side.measure(workload, seconds, READ_WARM_UP_SECONDS)
+            else:
+                rate = side.measure(workload, seconds, warm_up)
+            rates = results.setdefault(workload.title, {})
+            rates.setdefault(side.name, []).append(rate)
+    finally:
+        side.stop()
 
 
-def _fio(work, seconds, warm_up, *engine, env=None):
-    how = {"random": "rand", "sequential": ""}[work.pattern] + work.kind
-    with tempfile.TemporaryDirectory() as directory:  # fio writes files to its working directory.
-        output = run(
-            "env",
-            "-C",
-            directory,
-            *(f"{name}={value}" for name, value in (env or {}).items()),
-            "fio",
-            "--name=v",
-            *engine,
-            f"--rw={how}",
-            f"--bs={work.size}",
-            f"--iodepth={work.in_flight}",
-            f"--size={SIZE}",
-            "--time_based",
-            f"--runtime={seconds}",
-            f"--ramp_time={warm_up}",
-            "--output-format=json",
-            "--norandommap",
-            "--randrepeat=0",
-            timeout=seconds + warm_up + 120,
-        )
-    return json.loads(output[output.index("{") :])["jobs"][0][work.kind]["iops"]
+def _drop_page_cache():
+    run("sync")
+    Path("/proc/sys/vm/drop_caches").write_text("3")
+
+
+def _run_fio(workload, seconds, warm_up, engine_options, variables=()):
+    """Returns the operations per second. The variables are added to fio's environment, and have the form NAME=VALUE."""
+    mode = workload.kind
+    if workload.pattern == "random":
+        mode = f"rand{mode}"
+    options = [f"--rw={mode}", f"--bs={workload.size}", f"--iodepth={workload.in_flight}", f"--size={VOLUME_BYTES}"]
+    options += ["--time_based", f"--runtime={seconds}", f"--ramp_time={warm_up}"]
+    options += ["--output-format=json", "--norandommap", "--randrepeat=0"]
+    # fio writes files to its working directory.
+    with tempfile.TemporaryDirectory() as directory:
+        command = ["env", "-C", directory, *variables, "fio", "--name=v", *engine_options, *options]
+        output = run(*command, timeout=seconds + warm_up + 120)
+    return parse_fio_job(output)[workload.kind]["iops"]

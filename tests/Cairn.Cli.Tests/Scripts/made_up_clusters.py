@@ -1,4 +1,7 @@
-"""Runs a script from scripts/bench.d against fake clusters that finish each workload immediately. Arguments: NAME [ARGUMENTS]."""
+"""Runs a script from scripts/bench.d against fake clusters that finish each workload immediately.
+
+Usage: made_up_clusters.py NAME [ARGUMENTS]
+"""
 import inspect
 import itertools
 import runpy
@@ -12,6 +15,7 @@ import ceph
 import default_path
 import processes
 
+# A fake method returns its entry in RESULTS. Most methods run a workload, so the default is a workload's report.
 REPORT = {
     "ops": 1000,
     "ops_per_s": 10.0,
@@ -25,7 +29,7 @@ RESULTS = {"start": 1.0, "memory": {"osd.0": 100.0}}
 ALLOCATED_BYTES = itertools.count(step=1_000_000)
 
 
-def fake(real):
+def create_fake_class(real):
     """Returns a fake class that accepts exactly the same calls as the real one."""
 
     class Cluster:
@@ -47,9 +51,27 @@ def fake(real):
     return Cluster
 
 
-cairn.Cairn, ceph.Ceph = fake(cairn.Cairn), fake(ceph.Ceph)
-default_path.DefaultPath = fake(default_path.DefaultPath)
-ceph.install = lambda: None
-processes.run = lambda *_, **__: "built: /nowhere/{cairn,cairn-mon,cairn-osd}\n"
-sys.argv = sys.argv[1:]
-runpy.run_path(str(SCRIPTS / "bench.d" / sys.argv[0]), run_name="__main__")
+def skip_installation():
+    """Replaces the installation of Ceph."""
+
+
+def run_fake_command(*_arguments, **_named):
+    """Replaces every command. Only the output of scripts/build is ever used."""
+    return "built: /nowhere/{cairn,cairn-mon,cairn-osd}\n"
+
+
+def main():
+    cairn.Cairn = create_fake_class(cairn.Cairn)
+    ceph.Ceph = create_fake_class(ceph.Ceph)
+    default_path.DefaultPath = create_fake_class(default_path.DefaultPath)
+    ceph.install = skip_installation
+    processes.run = run_fake_command
+
+    # The benchmark sees its own name and arguments.
+    sys.argv = sys.argv[1:]
+    script = SCRIPTS / "bench.d" / sys.argv[0]
+    runpy.run_path(str(script), run_name="__main__")
+
+
+if __name__ == "__main__":
+    main()
