@@ -24,6 +24,7 @@ public sealed class CommandLineTests
     [InlineData("dev up --osds none", "--osds", "0")]
     [InlineData("wait osd 3 sideways", "'sideways'")]
     [InlineData("wait clean --timeout soon", "'soon'")]
+    [InlineData("osd new x", "'x'", "UUID")]
     [InlineData("wait clean --timeout 999999999999d", "'999999999999d'")]
     [InlineData("osd crush move osd.3 rack1", "'rack1'", "NAME=VALUE")]
     [InlineData("osd crush reweight osd.3 1,5", "'1,5'", "0.5")]

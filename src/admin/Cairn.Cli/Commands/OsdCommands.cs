@@ -232,10 +232,20 @@ internal static class OsdCommands
         Define(
             "new",
             "Allocate an OSD ID. Repeating the command with the same UUID returns the same ID.",
-            Value<Guid>("uuid", "UUID of the OSD's store. Default: a new random UUID.").Optional(),
+            Value("uuid", "UUID of the OSD's store. Default: a new random UUID.", ParseUuid).Optional(),
             Value<int?>("--osd-id", "OSD ID to use. Default: the lowest free ID."),
             CreateOsdAsync
         );
+
+    private static Guid ParseUuid(string text)
+    {
+        if (!Guid.TryParse(text, out Guid uuid))
+        {
+            throw Invalid("store ID", text, "a UUID");
+        }
+
+        return uuid;
+    }
 
     private static async Task CreateOsdAsync(Invocation cli, Guid uuid, int? id)
     {
