@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Backends.Erasure;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Log;
@@ -98,6 +99,40 @@ public sealed class InvariantTests
         Assert.Throws<InvariantException>(() =>
             _cluster.Osds[1].Handle(_cluster.Pg, new MessageReceived(new OsdId(0), query))
         );
+    }
+
+    [Fact]
+    public void A_write_cannot_skip_a_version() =>
+        Assert.Throws<InvariantException>(() =>
+            Primary.WriteReplicator.Submit(CreateEntry(Primary.Log.Head.Version + 2), new StoreTransaction(), 0, 0)
+        );
+
+    [Fact]
+    public void A_replica_cannot_acknowledge_a_write_that_it_has_not_logged()
+    {
+        var beyond = new Eversion(Replica.Log.Head.Epoch, Replica.Log.Head.Version + 1);
+        Assert.Throws<InvariantException>(() => Replica.ReplicaWrites.OnDurable(beyond));
+    }
+
+    [Fact]
+    public void An_object_has_at_most_one_pending_write()
+    {
+        PendingWrites pending = new(Replica, isStored: false);
+        StoreTransaction removal = new StoreTransaction().Add(new RemoveObject(_cluster.GetObjectId("a")));
+        pending.Add(new StoreTransaction(), CreateEntry(2), removal);
+        pending.CheckInvariants();
+
+        pending.Add(new StoreTransaction(), CreateEntry(3), removal);
+        Assert.Throws<InvariantException>(pending.CheckInvariants);
+    }
+
+    [Fact]
+    public void Pending_writes_are_stored_in_version_order()
+    {
+        PendingWrites pending = new(Replica, isStored: false);
+        StoreTransaction removal = new StoreTransaction().Add(new RemoveObject(_cluster.GetObjectId("a")));
+        pending.Add(new StoreTransaction(), CreateEntry(3), removal);
+        Assert.Throws<InvariantException>(() => pending.Add(new StoreTransaction(), CreateEntry(2), removal));
     }
 
     private LogEntry CreateEntry(ulong version) =>

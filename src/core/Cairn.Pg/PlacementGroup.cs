@@ -254,6 +254,24 @@ public sealed class PlacementGroup
     }
 
     /// <summary>
+    /// Checks the invariants that are too expensive to check in an OSD. The simulator and the tests call this between
+    /// inputs.
+    /// </summary>
+    internal void CheckInvariants()
+    {
+        _core.Log.CheckInvariants(Id);
+        _core.Missing.CheckInvariants();
+        _core.WriteReplicator.CheckInvariants();
+        _core.Durability.CheckInvariants();
+        _core.Backend.CheckInvariants();
+
+        Invariant.Require(
+            !IsActive || _core.LastBackfill.IsComplete,
+            $"the primary of pg {Id} must be completely backfilled while it is active"
+        );
+    }
+
+    /// <summary>
     /// Whether the PG handles the input in its current state. Notifications of durability are always handled.
     /// Apart from those, a PG without a pool handles only maps, and a removed PG handles nothing.
     /// </summary>

@@ -127,6 +127,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         void Run(PgInput delivered)
         {
             group.Handle(delivered, Now, _effects);
+            group.CheckInvariants();
             ExecuteEffects(pg);
         }
     }

@@ -18,6 +18,9 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 public sealed class SimShard
 {
+    /// <summary>A PG's invariants take longer to check than most inputs take to handle.</summary>
+    private const ulong InputsPerInvariantCheck = 8;
+
     private const double PauseShare = 0.02;
     private const long PauseMaxUs = 3_000;
     private const long LongPauseMaxUs = 400_000;
@@ -121,6 +124,11 @@ public sealed class SimShard
         _process.Buffers.Deliver(input, lent =>
         {
             host.Group.Handle(lent, _process.Now, _effects);
+            if (host.Group.Core.InputSerial % InputsPerInvariantCheck == 0)
+            {
+                host.Group.CheckInvariants();
+            }
+
             Execute(host);
         });
     }

@@ -56,6 +56,9 @@ internal abstract class PoolBackend
         StoreTransaction parentTransaction
     ) { }
 
+    /// <inheritdoc cref="PlacementGroup.CheckInvariants"/>
+    public virtual void CheckInvariants() { }
+
     public virtual void EndInterval() { }
 
     public virtual void OnTick() { }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using Cairn.Common;
+using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Pg.Storage;
@@ -361,6 +362,20 @@ internal sealed class PgLog
         child.ReplaceContents(dups, childEntries);
         ReplaceContents(dups, parentEntries);
         return child;
+    }
+
+    /// <summary>Checks that the entries are in order between the tail and the head. Only tests call this.</summary>
+    public void CheckInvariants(PgId pg)
+    {
+        Eversion previous = Tail;
+        for (int i = 0; i < Count; i++)
+        {
+            Eversion version = GetVersionAt(i);
+            Invariant.Require(version > previous, $"log entry {version} of pg {pg} must be newer than {previous}");
+            previous = version;
+        }
+
+        Invariant.Require(previous <= Head, $"the log of pg {pg} must end at its head {Head}, not at {previous}");
     }
 
     private List<LogEntry> GetEntriesFrom(int index)

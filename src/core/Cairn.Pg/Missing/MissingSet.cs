@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Pg.Log;
 
@@ -77,6 +78,17 @@ internal sealed class MissingSet
     {
         Eversion have = _items.TryGetValue(entry.Object, out MissingItem item) ? item.Have : entry.PriorVersion;
         Set(new MissingItem(entry.Object, entry.Version, have));
+    }
+
+    /// <summary>Checks that recovery in log order reaches every missing object. Only tests call this.</summary>
+    public void CheckInvariants()
+    {
+        Invariant.Require(_byNeed.Count == _items.Count, "every missing object must need a version of its own");
+        foreach (MissingItem item in _items.Values)
+        {
+            bool isIndexed = _byNeed.TryGetValue(item.Need, out ObjectId? id) && id.Equals(item.Object);
+            Invariant.Require(isIndexed, $"the missing object {item.Object} must be indexed by version {item.Need}");
+        }
     }
 
     /// <summary>Changes the version that this replica has of an object, if that object is missing.</summary>

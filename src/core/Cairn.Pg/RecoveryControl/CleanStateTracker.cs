@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -51,6 +52,8 @@ internal sealed class CleanStateTracker(
     /// <summary>Instructs an OSD outside the up and acting sets to delete its copy of the PG.</summary>
     public void RemoveStray(PeerId osd)
     {
+        Invariant.Require(pg.IsClean, $"pg {pg.Id} must be clean before its copy on {osd} is removed");
+
         if (!pg.Interval.IsMember(osd))
         {
             pg.Send(osd, new PgRemove { Pg = pg.Id, Epoch = pg.Map.Epoch });

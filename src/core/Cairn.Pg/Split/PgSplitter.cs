@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -74,6 +75,7 @@ internal static class PgSplitter
         return () =>
         {
             unstoredChildren--;
+            Invariant.Require(unstoredChildren >= 0, $"each child of pg {parent.Id} must be stored only once");
             if (unstoredChildren == 0)
             {
                 parent.Durability.Release();

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -108,6 +109,16 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
         }
 
         ReportWritten(newestUnreportedWrite);
+    }
+
+    /// <summary>Checks that no transaction is held back without a reason. Only tests call this.</summary>
+    public void CheckInvariants()
+    {
+        Invariant.Require(_holds >= 0, $"pg {pg.Id} must not release more holds than it has taken");
+        Invariant.Require(
+            IsHeld || _held.Count == 0,
+            $"pg {pg.Id} must submit its held transactions when its split is durable"
+        );
     }
 
     private void ReportWritten(Eversion version)

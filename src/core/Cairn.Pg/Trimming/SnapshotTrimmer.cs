@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Snapshots;
 using Cairn.Objects;
@@ -441,6 +442,11 @@ internal sealed class SnapshotTrimmer(
     /// <summary>Removes an object with all of its clones.</summary>
     private void Remove(ObjectId id, ObjectStat stat)
     {
+        Invariant.Require(
+            stat.IsWhiteout || IsBeingPurged(id),
+            $"pg {pg.Id} may trim all of {id} only if it is a whiteout or its namespace is being purged"
+        );
+
         LogEntry entry = CreateLogEntry(LogEntryKind.Delete, id, stat);
         var changes = new StoreTransaction();
         changes.Add(new RemoveObject(id));
@@ -471,6 +477,10 @@ internal sealed class SnapshotTrimmer(
         var changes = new StoreTransaction();
         for (int i = obsolete.Length - 1; i >= 0; i--)
         {
+            Invariant.Require(
+                obsolete[i].Snapshot != ObjectId.Head,
+                $"pg {pg.Id} must not trim the head of {id} as a clone"
+            );
             changes.Add(new RemoveObject(obsolete[i]));
         }
 

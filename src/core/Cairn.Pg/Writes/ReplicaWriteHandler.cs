@@ -69,6 +69,11 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
 
     public void OnDurable(Eversion version)
     {
+        Invariant.Require(
+            version <= pg.Log.Head,
+            $"pg {pg.Id} must not acknowledge write {version}, which it has not logged"
+        );
+
         _newestDurable = version;
         Reply();
     }
@@ -104,6 +109,10 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         Invariant.Require(
             !message.LogOnly || arrivesLater,
             $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
+        );
+        Invariant.Require(
+            !message.LogOnly || message.Transaction.IsEmpty,
+            $"the log-only write {entry.Version} of pg {pg.Id} must not change {entry.Object}"
         );
 
         var transaction = new StoreTransaction();

@@ -101,6 +101,14 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     )
     {
         Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
+        Invariant.Require(
+            entry.Version == NextVersion,
+            $"the next write of pg {pg.Id} must have version {NextVersion}, not {entry.Version}"
+        );
+        Invariant.Require(
+            shards is null || shards.Length == pg.Pool.Size,
+            $"write {entry.Version} of pg {pg.Id} must have changes for every shard"
+        );
 
         LastWriteInput = pg.InputSerial;
         pg.ObjectCount += objectDelta;
@@ -108,7 +116,13 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
 
         Eversion previousHead = pg.Log.Head;
+        Eversion previousTail = pg.Log.Tail;
         Eversion? newestDroppedDup = TrimPgLog();
+        Invariant.Require(
+            pg.Log.Tail == previousTail || pg.Log.Tail <= Committed,
+            $"pg {pg.Id} must not trim its log to {pg.Log.Tail}, beyond the committed version {Committed}"
+        );
+
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
 
@@ -169,6 +183,8 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     public void OnDurableLocally(Eversion version)
     {
+        Invariant.Require(version >= _durableLocally, $"write {version} of pg {pg.Id} must become durable in order");
+
         _durableLocally = version;
         AdvanceCommitted();
     }
@@ -234,6 +250,32 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
                 }
             }
         }
+    }
+
+    /// <summary>Checks that the writes in flight agree with the log and the locks. Only tests call this.</summary>
+    public void CheckInvariants()
+    {
+        Eversion previous = Committed;
+        foreach (InFlightWrite write in _inFlight)
+        {
+            Eversion version = write.Entry.Version;
+            Invariant.Require(version > previous, $"write {version} of pg {pg.Id} must be uncommitted and in order");
+            Invariant.Require(
+                pg.Log.Contains(version),
+                $"write {version} of pg {pg.Id} must stay in the log until it is committed"
+            );
+            Invariant.Require(
+                !locks.IsQuiesced(write.Entry.Object),
+                $"write {version} of pg {pg.Id} must lock {write.Entry.Object} until it is committed"
+            );
+            previous = version;
+        }
+
+        int lockedWrites = locks.All.Sum(static entry => entry.Value.WritesInFlight);
+        Invariant.Require(
+            lockedWrites == _inFlight.Count,
+            $"every write lock of pg {pg.Id} must belong to a write in flight"
+        );
     }
 
     private void UpdateFullness(PeerId replica, bool isStoreFull)
@@ -313,6 +355,11 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
 
     private void Complete(InFlightWrite write)
     {
+        Invariant.Require(
+            write.Entry.Version <= _durableLocally,
+            $"pg {pg.Id} must not acknowledge write {write.Entry.Version} before it is durable on the primary"
+        );
+
         foreach (InFlightWrite.PendingReply pending in write.Replies)
         {
             pg.Effects.Add(new ReplyToClient(pending.ConnectionToken, pending.Reply));

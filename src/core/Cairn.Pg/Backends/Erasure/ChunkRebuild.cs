@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Pg.Buffers;
@@ -120,10 +121,19 @@ internal sealed class ChunkRebuild(
 
     private void OnDecoded(ReadOnlyMemory<byte>[] decoded)
     {
+        Invariant.Require(
+            decoded.Length == _ranges.Count,
+            $"every range of shard {shard} of {_state} must be decoded before it is pushed"
+        );
+
         var data = new DataPart[_ranges.Count];
         List<DataRange> extents = [];
         for (int i = 0; i < _ranges.Count; i++)
         {
+            Invariant.Require(
+                decoded[i].Length == _ranges[i].Length,
+                $"shard {shard} of {_state} must be decoded completely at offset {_ranges[i].From}"
+            );
             data[i] = new DataPart(_ranges[i].From, decoded[i]);
 
             // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
@@ -145,6 +155,8 @@ internal sealed class ChunkRebuild(
 
     private void Finish(Push chunk)
     {
+        Invariant.Require(_phase != Phase.Done, $"a chunk of shard {shard} of {_state} must be rebuilt only once");
+
         _phase = Phase.Done;
         observer.OnChunkRebuilt(chunk);
     }

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
@@ -94,6 +95,11 @@ internal sealed class ErasureBackend : PoolBackend
     )
     {
         var childBackend = (ErasureBackend)child;
+        Invariant.Require(
+            childBackend.PendingVersions.Count == 0,
+            $"pg {childBackend._pg.Id} must have no pending writes before it is split from pg {_pg.Id}"
+        );
+
         childBackend._committer.LastCommitPoint = _committer.LastCommitPoint;
         _pending.SplitOut(childBackend._pending, belongsToChild, childTransaction, parentTransaction);
     }
@@ -361,6 +367,17 @@ internal sealed class ErasureBackend : PoolBackend
         SortedDictionary<PeerId, ScrubEntry> copies,
         IEnumerable<PeerId> all
     ) => _scrubComparer.FindInconsistency(id, copies, all);
+
+    public override void CheckInvariants()
+    {
+        _pending.CheckInvariants();
+
+        Eversion committed = _committer.Committed ?? Eversion.Zero;
+        Invariant.Require(
+            committed <= _pg.Log.Head,
+            $"pg {_pg.Id} must have logged all writes up to the committed version {committed}"
+        );
+    }
 
     private static ShardedOp GetShardedOp(WaitingOp op) => (ShardedOp)op.BackendState!;
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Effects;
@@ -64,6 +65,8 @@ internal sealed class GatherOp
     /// <summary>Called when the attempt to read the current part has succeeded or failed.</summary>
     public void OnAttemptFinished(GatherResult result)
     {
+        Invariant.Require(_phase == Phase.Reading, $"the gather of {_request.State} must not read in phase {_phase}");
+
         if (result.Error is null)
         {
             OnPartRead(result);
@@ -79,6 +82,11 @@ internal sealed class GatherOp
     /// <summary>Called when the dry run for a failed shard has ended.</summary>
     public void OnRebuildChecked(ObjectShard shard, bool canRebuild)
     {
+        Invariant.Require(
+            _phase == Phase.CheckingDamage,
+            $"the gather of {_request.State} must not check a shard in phase {_phase}"
+        );
+
         if (canRebuild)
         {
             _backend.Reader.ForgetDamage(shard);
@@ -199,6 +207,12 @@ internal sealed class GatherOp
     /// <summary>Starts the dry run for the next failed copy that needs one, or finishes if there is none.</summary>
     private void CheckNextFailedCopy()
     {
+        Invariant.Require(_request.Without is null, $"a dry run for {_request.State} must not start another dry run");
+        Invariant.Require(
+            _result is { Error: null },
+            $"a shard of {_request.State} may be given up only if the other shards have provided the data"
+        );
+
         while (_failedCopies.TryDequeue(out PeerId copy))
         {
             ObjectShard shard = new(copy, _request.State.HeadId, _request.Version);

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Pg.Buffers;
 
@@ -42,6 +43,11 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
     /// <summary>Returns the result of the whole request, once both halves have succeeded.</summary>
     public GatherResult Join(GatherResult upperResult)
     {
+        Invariant.Require(
+            LowerResult is { Error: null } && upperResult.Error is null,
+            $"both halves of {request.State} must be read before they are joined"
+        );
+
         // A sink has already received the data of both halves.
         if (request.Sink is not null)
         {
@@ -49,7 +55,7 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
         }
 
         // Each half has one part for every requested range that reaches into it, in the order of the request.
-        Queue<ReadOnlyMemory<byte>> lowerParts = new(LowerResult!.Data);
+        Queue<ReadOnlyMemory<byte>> lowerParts = new(LowerResult.Data);
         Queue<ReadOnlyMemory<byte>> upperParts = new(upperResult.Data);
         var joined = new ReadOnlyMemory<byte>[request.Ranges.Count];
         for (int i = 0; i < joined.Length; i++)
@@ -72,6 +78,11 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
                 joined[i] = whole;
             }
         }
+
+        Invariant.Require(
+            lowerParts.Count == 0 && upperParts.Count == 0,
+            $"every part that was read from {request.State} must belong to a requested range"
+        );
 
         return upperResult with
         {

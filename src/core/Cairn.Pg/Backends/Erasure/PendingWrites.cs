@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
@@ -71,6 +72,11 @@ internal sealed class PendingWrites
     /// <summary>Adds a write to the transaction that logs it, in a form that does not change the object yet.</summary>
     public void Add(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
+        Invariant.Require(
+            _writes.Count == 0 || _writes[^1].Version < entry.Version,
+            $"pg {_pg.Id} must store pending write {entry.Version} in version order"
+        );
+
         StoreTransaction deferredChanges = new();
         ObjectId hiddenObject = entry.Object.PendingId;
 
@@ -197,6 +203,24 @@ internal sealed class PendingWrites
         foreach (Write write in child._writes)
         {
             parentTransaction.Add(new RemoveMeta(GetKey(write.Version)));
+        }
+    }
+
+    /// <summary>Checks the order of the writes, and that each object has at most one. Only tests call this.</summary>
+    public void CheckInvariants()
+    {
+        HashSet<ObjectId> objects = [];
+        Eversion previous = Eversion.Zero;
+        foreach (Write write in _writes)
+        {
+            Invariant.Require(
+                write.Version > previous,
+                $"pg {_pg.Id} must keep pending write {write.Version} in version order"
+            );
+            previous = write.Version;
+
+            bool isOnlyWrite = objects.Add(write.Object);
+            Invariant.Require(isOnlyWrite, $"pg {_pg.Id} must have at most one pending write for {write.Object}");
         }
     }
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Log;
@@ -112,6 +113,8 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
     /// <inheritdoc cref="PoolBackend.TryCommit"/>
     public bool TryCommit(Eversion version)
     {
+        Invariant.Require(pg.IsPrimary, $"only the primary of pg {pg.Id} may commit {version}");
+
         Eversion committed = AdvanceCommitted(version);
         LastCommitPoint = new CommitPoint(pg.Interval.Since, committed);
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Pg.Buffers;
@@ -316,6 +317,11 @@ internal sealed class ShardGather(
     /// <summary>Asks a copy for ranges of its shard, and schedules the tick that checks whether it is slow.</summary>
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
+        Invariant.Require(
+            copy != request.Without,
+            $"the dry run for {request.State} must not read the damaged shard on {copy}"
+        );
+
         ulong sequence = backend.Reader.NextSequence();
         List<DataRange> dataRanges = ranges.ConvertAll(static r => new DataRange(r.From, r.To));
         ShardRead message = new(
@@ -369,6 +375,18 @@ internal sealed class ShardGather(
     /// <summary>Decodes the absent shards from the k shards in the list, and appends them to it.</summary>
     private void AddDecodedShards(List<ShardData> shards, int[] absentShards)
     {
+        Invariant.Require(
+            shards.Count == backend.DataShards,
+            $"{request.State} must be decoded from exactly {backend.DataShards} shards, not {shards.Count}"
+        );
+        foreach (ShardData source in shards)
+        {
+            Invariant.Require(
+                source.Ranges == _decodedRanges,
+                $"shard {source.Shard} of {request.State} must be read at the offsets that are decoded"
+            );
+        }
+
         var decoded = new Memory<byte>[absentShards.Length];
         for (int i = 0; i < decoded.Length; i++)
         {
@@ -413,6 +431,8 @@ internal sealed class ShardGather(
 
     private void Finish(GatherResult result)
     {
+        Invariant.Require(!IsDone, $"an attempt to read {request.State} must end only once");
+
         _phase = Phase.Done;
         backend.Reader.Remove(this);
         owner.OnAttemptFinished(result);

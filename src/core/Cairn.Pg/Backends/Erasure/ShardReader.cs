@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Pg.Backends.Erasure;
 
 /// <summary>Runs the primary's gathers: it sends their reads, and passes each reply and tick on to them.</summary>
@@ -47,6 +49,8 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     /// </summary>
     public void Gather(GatherRequest request, IGatherObserver observer)
     {
+        Invariant.Require(pg.IsPrimary, $"only the primary of pg {pg.Id} may gather the shards of {request.State}");
+
         GatherOp op = new(backend, pg, request, observer);
         op.Start();
     }

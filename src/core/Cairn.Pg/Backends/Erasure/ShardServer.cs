@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Effects;
@@ -116,6 +117,7 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
             data.CopyTo(read.JoinedData.AsMemory(offsetInReply));
         }
 
+        Invariant.Require(read.RangesLeft > 0, $"the store must return each range of {read.Request.State} only once");
         read.RangesLeft--;
         if (read.RangesLeft == 0 && read.Phase == Phase.Reading)
         {
@@ -128,7 +130,11 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
     {
         ulong sequence = read.Request.Sequence;
         read.Phase = Phase.Done;
-        _running.Remove(sequence);
+        bool wasRunning = _running.Remove(sequence);
+        Invariant.Require(
+            wasRunning,
+            $"pg {pg.Id} must not answer the abandoned read {sequence} of {read.Request.State}"
+        );
 
         ReadOnlyMemory<byte> data = default;
         bool hasSucceeded = read.Error.Length == 0;

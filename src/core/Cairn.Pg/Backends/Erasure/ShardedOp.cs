@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -164,15 +165,22 @@ internal sealed class ShardedOp : IGatherObserver
 
     public void WaitForMemory(Action<string?> callback)
     {
+        RequirePhase(Phase.Executing);
         _phase = Phase.WaitingForMemory;
         _gatherCallback = callback;
     }
 
-    public void OnMemoryReserved() => Resume(error: null);
+    public void OnMemoryReserved()
+    {
+        RequirePhase(Phase.WaitingForMemory);
+        Resume(error: null);
+    }
 
     /// <summary>Starts gathering the extents that the latest execution has asked for, or else the old data.</summary>
     public void Gather(Action<string?> callback)
     {
+        RequirePhase(Phase.Executing);
+
         _phase = _unanswered.Count > 0 ? Phase.ListingExtents : Phase.ReadingOldData;
         _gatherCallback = callback;
 
@@ -189,6 +197,7 @@ internal sealed class ShardedOp : IGatherObserver
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
+        RequirePhase(Phase.Executing);
         _phase = Phase.ReadingData;
         _readCallback = callback;
         _read = new ShardedRead(_backend.Layout, extents, _allocate);
@@ -223,8 +232,17 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Gives each shard all changes to metadata, and its own changes to data.</summary>
     public StoreTransaction[] Encode(StoreTransaction changes)
     {
+        Invariant.Require(
+            _plan is not null && _unanswered.Count == 0,
+            $"the write to {_id} must be planned from a complete execution before it is encoded"
+        );
+        Invariant.Require(!NeedsMemory, $"the write to {_id} must reserve its memory before it is encoded");
+
+        ReadOnlyMemory<byte>[] oldData = _oldData ?? [];
+        RequireCompleteOldData(_plan, oldData);
+
         DataChanges data = ListDataChanges(changes);
-        List<RangeWrite>[] writesByShard = _plan!.Encode(_oldData ?? [], _allocate);
+        List<RangeWrite>[] writesByShard = _plan.Encode(oldData, _allocate);
 
         var transactions = new StoreTransaction[writesByShard.Length];
         for (int shard = 0; shard < transactions.Length; shard++)
@@ -233,6 +251,26 @@ internal sealed class ShardedOp : IGatherObserver
         }
 
         return transactions;
+    }
+
+    private void RequirePhase(Phase expected) =>
+        Invariant.Require(_phase == expected, $"the operation on {_id} must be in phase {expected}, not {_phase}");
+
+    /// <summary>Parity that is computed from incomplete old data would corrupt the rest of its stripes.</summary>
+    private void RequireCompleteOldData(WritePlan plan, ReadOnlyMemory<byte>[] oldData)
+    {
+        Invariant.Require(
+            oldData.Length == plan.Reads.Count,
+            $"the write to {_id} must read all old data that its parity depends on"
+        );
+        for (int i = 0; i < oldData.Length; i++)
+        {
+            ShardRange read = plan.Reads[i];
+            Invariant.Require(
+                oldData[i].Length == read.Range.Length,
+                $"the write to {_id} must have all old data of shard {read.Shard} at offset {read.Range.From}"
+            );
+        }
     }
 
     private void OnExtentsListed(GatherResult result)
