@@ -13,7 +13,7 @@ internal sealed class DirtyRecordList
 
     public void Add(CachedRecord record)
     {
-        Invariant.Require(record.DirtyList is null);
+        Invariant.Require(record.DirtyList is null, "a record must be in at most one dirty list");
 
         record.DirtyList = this;
         record.NextDirty = First;
@@ -24,7 +24,7 @@ internal sealed class DirtyRecordList
 
     public void Remove(CachedRecord record)
     {
-        Invariant.Require(ReferenceEquals(record.DirtyList, this));
+        Invariant.Require(ReferenceEquals(record.DirtyList, this), "a record must be removed from its own dirty list");
 
         if (ReferenceEquals(First, record))
         {

@@ -155,7 +155,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     /// <summary>Freezes the dirty blocks at the start of a checkpoint.</summary>
     public void FreezeDirtyBlocks()
     {
-        Invariant.Require(_frozen.Count == 0);
+        Invariant.Require(_frozen.Count == 0, "the previous checkpoint must have written all frozen log blocks");
         (_dirty, _frozen) = (_frozen, _dirty);
     }
 

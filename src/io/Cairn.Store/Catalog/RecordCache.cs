@@ -157,7 +157,7 @@ internal sealed class RecordCache(IndexStore index, int maxWeight)
     /// <summary>Freezes the dirty records at the start of a checkpoint.</summary>
     public void Freeze()
     {
-        Invariant.Require(_frozen.First is null);
+        Invariant.Require(_frozen.First is null, "the previous checkpoint must have written all frozen records");
         (_dirty, _frozen) = (_frozen, _dirty);
     }
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Common;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Rings;
@@ -164,6 +165,11 @@ internal sealed class WalCommitter : IDisposable
     /// </summary>
     private void MarkDurable()
     {
+        Invariant.Require(
+            Batch.Transactions[0].Sequence == DurableSequence + 1,
+            $"transaction {Batch.Transactions[0].Sequence} must directly follow {DurableSequence} in the WAL"
+        );
+
         Latency.Record(_startedAt);
 
         long completedBytes = 0;

@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Store.Devices;
 
 /// <summary>
@@ -56,7 +58,11 @@ internal sealed class UnitAllocator
             }
 
             AllocationUnitRange run = found.Value;
-            TryMarkUsed(run);
+            bool wasFree = TryMarkUsed(run);
+            Invariant.Require(
+                wasFree,
+                $"the units from {run.Start} to {run.End} must be free before they are allocated"
+            );
             allocated.Add(run);
             count -= run.Count;
         }
@@ -75,6 +81,12 @@ internal sealed class UnitAllocator
     /// <summary>Marks units as free, and merges them with the free runs on either side.</summary>
     public void Release(AllocationUnitRange run)
     {
+        int lastIndex = IndexOfRunAtOrBefore(run.End - 1);
+        Invariant.Require(
+            lastIndex < 0 || GetRun(lastIndex).End <= run.Start,
+            $"the units from {run.Start} to {run.End} must be in use before they are released"
+        );
+
         Count += run.Count;
 
         int previousIndex = IndexOfRunAtOrBefore(run.Start);

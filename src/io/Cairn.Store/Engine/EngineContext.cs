@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Index;
@@ -186,6 +187,11 @@ internal sealed class EngineContext : IDisposable
         lock (_manifestLock)
         {
             Manifest manifest = change(Manifest) with { NextTable = TableFiles.NextId };
+            Invariant.Require(
+                manifest.Checkpoint >= Manifest.Checkpoint && manifest.Sequence >= Manifest.Sequence,
+                $"the manifest must not go back from checkpoint {Manifest.Checkpoint} at {Manifest.Sequence}"
+            );
+
             WriteManifest(manifest);
             lock (StoreLock)
             {

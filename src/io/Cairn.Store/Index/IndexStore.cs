@@ -179,7 +179,7 @@ internal sealed class IndexStore : IDisposable
     /// <summary>Starts a checkpoint.</summary>
     public void Freeze()
     {
-        Invariant.Require(Frozen is null);
+        Invariant.Require(Frozen is null, "at most one checkpoint may be in progress");
         Frozen = _active;
         _active = new MemTable();
         Freezes++;
@@ -189,7 +189,8 @@ internal sealed class IndexStore : IDisposable
     /// <returns>The memtable, which the caller must dispose.</returns>
     public MemTable Unfreeze()
     {
-        MemTable frozen = Frozen!;
+        Invariant.Require(Frozen is not null, "a checkpoint must freeze the index before it ends");
+        MemTable frozen = Frozen;
         Frozen = null;
         return frozen;
     }

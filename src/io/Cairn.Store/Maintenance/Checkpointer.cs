@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Common;
 using Cairn.Store.Commit;
 using Cairn.Store.Engine;
 using Cairn.Store.Index;
@@ -73,6 +74,15 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
     /// </summary>
     private void ReleaseObsoleteState(ulong checkpoint, ulong firstNeededWalFile)
     {
+        Invariant.Require(
+            engine.Manifest.Checkpoint == checkpoint,
+            $"checkpoint {checkpoint} must be in the manifest before its segments are freed"
+        );
+        Invariant.Require(
+            firstNeededWalFile <= engine.Manifest.WalFile,
+            $"WAL file {engine.Manifest.WalFile} must be kept, because replay starts there"
+        );
+
         MemTable frozen;
         lock (engine.StoreLock)
         {

@@ -159,7 +159,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     /// </exception>
     public (Segment Segment, int Position)? TryAllocate(AppendStream stream, int bytes)
     {
-        Invariant.Require(bytes <= segmentBytes);
+        Invariant.Require(bytes <= segmentBytes, $"an append of {bytes} bytes must fit in one segment");
         Segment? open = _open[(int)stream];
 
         // A segment that has no room for the append is sealed, and the rest of it stays unused.
@@ -315,6 +315,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
         }
 
         Segment segment = Slots.Acquire(Slots.HighestFreeSlot);
+        RequireFree(segment);
         segment.File?.Dispose();
         segment.File = null;
         segment.IsPrewritten = false;
@@ -356,6 +357,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
         int slot = Slots.PrewrittenFreeSlots.FirstOrDefault(defaultValue: Slots.LowestFreeSlot);
         Segment segment = Slots.Acquire(slot);
+        RequireFree(segment);
         segment.State = SegmentState.Wal;
         _inWal.Add(segment);
         return segment;
@@ -411,8 +413,36 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public static string GetFileName(int slot) =>
         string.Create(CultureInfo.InvariantCulture, $"{DirectoryName}/{slot:d6}");
 
+    /// <summary>Checks a slot whose file is about to be overwritten or deleted.</summary>
+    private static void RequireFree(Segment segment)
+    {
+        Invariant.Require(
+            segment.State == SegmentState.Free,
+            $"segment {segment.Slot} must not be reused in state {segment.State}"
+        );
+        RequireUnused(segment);
+    }
+
+    private static void RequireUnused(Segment segment)
+    {
+        Invariant.Require(
+            segment.LiveBytes == 0,
+            $"segment {segment.Slot} must not be freed or reused with {segment.LiveBytes} live bytes"
+        );
+        Invariant.Require(
+            segment.Pins == 0,
+            $"segment {segment.Slot} must not be freed or reused while it is being read"
+        );
+        Invariant.Require(
+            segment.Pending.Count == 0,
+            $"segment {segment.Slot} must not be freed or reused while it is being written"
+        );
+    }
+
     private void Free(Segment segment)
     {
+        RequireUnused(segment);
+
         segment.State = SegmentState.Free;
         segment.IsPrewritten = true;
         segment.WriteOffset = 0;
@@ -459,6 +489,7 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
 
         // Use the lowest slot first, so that a store with little data stays small on disk.
         Segment segment = this[Slots.LowestFreeSlot];
+        RequireFree(segment);
         segment.File ??= OpenFile(segment);
 
         Slots.Acquire(segment.Slot);

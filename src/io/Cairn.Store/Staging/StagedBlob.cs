@@ -167,11 +167,16 @@ internal sealed class StagedBlob(StagedBlobPool buffers, int capacity)
         return Extent.FromData(offset, Data, slot, position);
     }
 
-    public void AddRef() => Interlocked.Increment(ref _refCount);
+    public void AddRef()
+    {
+        int count = Interlocked.Increment(ref _refCount);
+        Invariant.Require(count > 1, $"staged write {Id} must not be used after its buffer was released");
+    }
 
     public void Release()
     {
         int remaining = Interlocked.Decrement(ref _refCount);
+        Invariant.Require(remaining >= 0, $"staged write {Id} must be released only once for each reference");
         if (remaining == 0)
         {
             Chunk = null;

@@ -40,6 +40,11 @@ internal sealed class StagingTable
     /// <summary>Adds a write and takes over the caller's reference to it. IDs must be increasing.</summary>
     public void Add(StagedBlob blob)
     {
+        Invariant.Require(
+            _newest is null || IsOlder(_newest.Id, blob.Id),
+            $"staged write {blob.Id} must be added in order, because the oldest one retains the WAL"
+        );
+
         _byId.Add(blob.Id, blob);
         Bytes += blob.Length;
         MemoryBytes += blob.MemoryBytes;
