@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Invariants;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -48,6 +49,9 @@ internal sealed class World
 
     public List<StateEvent> Events { get; } = [];
 
+    /// <summary>Checking a large state after each entry would take quadratic time in the tests of limits.</summary>
+    private bool IsSmall => Log.Count <= 500 && State.Volumes.Pools.Values.All(static p => p.Volumes.Count <= 100);
+
     /// <summary>Creates a cluster of up OSDs, each on its own host unless specified otherwise.</summary>
     /// <param name="featureLevel">The feature level that the OSDs announce.</param>
     /// <param name="logFeatureLevel">The feature level at which the log is written.</param>
@@ -87,6 +91,11 @@ internal sealed class World
         entry.Changes.AddRange(changes);
         Log.Add(entry);
         AppliedEntry applied = State.Apply(entry);
+        if (IsSmall)
+        {
+            StateInvariants.Check(State, applied.State);
+        }
+
         State = applied.State;
         Events.AddRange(applied.Events);
         return applied.Results;

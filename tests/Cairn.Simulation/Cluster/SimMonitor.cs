@@ -6,6 +6,7 @@ using Cairn.Maps.Monitors;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Invariants;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Rescue;
@@ -476,6 +477,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
     {
         AppliedEntry applied = State.Apply(CreateLogEntry(changes));
+        StateInvariants.Check(State, applied.State);
         State = applied.State;
         if (_backups.Count == 0 || State.Epoch > _backups[^1].Epoch)
         {

@@ -244,6 +244,16 @@ internal sealed class EntryApplier
             next = next.AsSuccessorOf(previous);
         }
 
+        // A reused ID would give a new pool or snapshot the objects of a removed one.
+        Invariant.Require(
+            next.MaxPoolId >= previous.MaxPoolId,
+            $"epoch {next.Epoch} must not allow pool IDs to be reused"
+        );
+        Invariant.Require(
+            next.NewestSnapshot >= previous.NewestSnapshot,
+            $"epoch {next.Epoch} must not allow snapshot IDs to be reused"
+        );
+
         MapHistory history = state.History.Append(previous, next);
         MapEventWriter.Write(_draft, previous, next);
 

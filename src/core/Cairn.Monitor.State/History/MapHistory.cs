@@ -58,7 +58,10 @@ public sealed record MapHistory
     /// <summary>Appends the incremental from <paramref name="before"/> to <paramref name="after"/>.</summary>
     public MapHistory Append(OsdMap before, OsdMap after)
     {
-        Invariant.Require(before.Epoch == Newest && after.Epoch == before.Epoch.Next);
+        Invariant.Require(
+            before.Epoch == Newest && after.Epoch == before.Epoch.Next,
+            $"epoch {after.Epoch} must directly follow epoch {Newest} in the map history"
+        );
 
         OsdMapIncremental delta = OsdMapIncremental.FromDiff(before, after);
         return this with { Deltas = Deltas.Add(delta.Encode()) };

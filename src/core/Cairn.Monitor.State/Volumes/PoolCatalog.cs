@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps.Volumes;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -157,6 +158,10 @@ public sealed record PoolCatalog
 
         if (after is { Trash: null })
         {
+            Invariant.Require(
+                !names.ContainsKey(after.Name),
+                $"volume {id} must not take the name '{after.Name}' from another volume"
+            );
             names = names.Add(after.Name, id);
         }
 

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -238,6 +239,11 @@ internal static class VolumeTrashHandler
 
     private static void StartPurging(Draft draft, CatalogVolume volume)
     {
+        Invariant.Require(
+            volume.Record.Trash is not null && volume.Record.Trash.PurgeAtMs <= draft.ClockMs,
+            $"volume {volume.Record.Id} of pool {volume.Pool} must not be purged before its time in the trash ends"
+        );
+
         NamespaceId id = volume.Key.Namespace;
         NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name)
         {

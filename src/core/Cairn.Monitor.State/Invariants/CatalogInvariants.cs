@@ -1,0 +1,183 @@
+using System.Collections.Immutable;
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Snapshots;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Invariants;
+
+/// <summary>The part of <see cref="StateInvariants"/> that checks the volume catalog.</summary>
+/// <remarks>
+/// A catalog that was loaded from a volume directory may have damaged volumes, such as clones without a parent. Most
+/// checks therefore compare two states, and require that a log entry has caused no further damage.
+/// </remarks>
+internal static class CatalogInvariants
+{
+    /// <summary>
+    /// Checks that the indexes equal those that a monitor rebuilds from a Raft snapshot. Otherwise the monitors could
+    /// apply the same entry differently.
+    /// </summary>
+    public static void CheckIndexes(VolumeCatalog catalog)
+    {
+        MonitorSnapshot snapshot = new();
+        catalog.WriteTo(snapshot);
+        VolumeCatalog rebuilt = VolumeCatalog.FromWire(snapshot);
+
+        Invariant.Require(
+            AreEqual(catalog.Children, rebuilt.Children),
+            "the index of clones must agree with the records"
+        );
+        Invariant.Require(AreEqual(catalog.Moves, rebuilt.Moves), "the index of moves must agree with the records");
+        Invariant.Require(
+            AreEqual(catalog.FormerPaths, rebuilt.FormerPaths),
+            "the index of former paths must agree with the records"
+        );
+        Invariant.Require(
+            AreEqual(catalog.Sessions, rebuilt.Sessions),
+            "the index of sessions must agree with the handles"
+        );
+        Invariant.Require(
+            AreEqual(catalog.Exports, rebuilt.Exports),
+            "the index of exports must agree with the handles"
+        );
+        Invariant.Require(
+            catalog.Released.SequenceEqual(rebuilt.Released),
+            "exactly the removed snapshots without clones must be released"
+        );
+        Invariant.Require(
+            catalog.HandleCounts.SequenceEqual(rebuilt.HandleCounts),
+            "the handle counts must agree with the handles"
+        );
+        Invariant.Require(
+            catalog.TombstoneCounts.SequenceEqual(rebuilt.TombstoneCounts),
+            "the tombstone counts must agree with the handles"
+        );
+
+        foreach ((long id, PoolCatalog pool) in catalog.Pools)
+        {
+            PoolCatalog expected = rebuilt.Pools[id];
+            Invariant.Require(
+                pool.Names.SequenceEqual(expected.Names),
+                $"the names in pool {id} must agree with its records"
+            );
+            Invariant.Require(
+                pool.Trash.SequenceEqual(expected.Trash),
+                $"the trash of pool {id} must agree with its records"
+            );
+            Invariant.Require(
+                pool.Unsettled.SequenceEqual(expected.Unsettled),
+                $"the unsettled volumes of pool {id} must agree with its records"
+            );
+            Invariant.Require(
+                pool.Bytes == expected.Bytes,
+                $"the size of the catalog of pool {id} must agree with its records"
+            );
+        }
+    }
+
+    /// <summary>Checks the changes to the volumes of the pools that were loaded before and after an entry.</summary>
+    public static void CheckVolumes(MonitorState before, MonitorState after)
+    {
+        foreach ((long id, PoolCatalog earlier) in before.Volumes.Pools)
+        {
+            if (!earlier.IsLoaded || !after.Map!.Pools.ContainsKey(id))
+            {
+                continue;
+            }
+
+            Invariant.Require(after.Volumes.IsLoaded(id), $"the catalog of pool {id} must stay loaded");
+            PoolCatalog pool = after.Volumes.Pools[id];
+            Invariant.Require(pool.Version >= earlier.Version, $"the catalog version of pool {id} must not decrease");
+
+            foreach (CatalogVolume volume in earlier.Volumes.Values)
+            {
+                CheckVolume(volume, pool, after.Map);
+            }
+        }
+    }
+
+    /// <summary>Checks that no clone has lost its parent snapshot.</summary>
+    public static void CheckParents(MonitorState before, MonitorState after)
+    {
+        // Loading a pool may add clones whose parents were lost.
+        if (before.Volumes.GetPendingPools(before.Map!).Any())
+        {
+            return;
+        }
+
+        CatalogView earlier = new(before.Map!, before.Volumes);
+        foreach ((VolumeSnapshotKey parent, ImmutableSortedSet<VolumeKey> clones) in after.Volumes.Children)
+        {
+            if (!Exists(before.Map!, parent) || Exists(after.Map!, parent))
+            {
+                continue;
+            }
+
+            foreach (CatalogVolume clone in earlier.GetClones(parent.Volume, parent.Snapshot))
+            {
+                Invariant.Require(
+                    !clones.Contains(clone.Key),
+                    $"snapshot {parent.Snapshot} must be kept for its clone {clone.Key}"
+                );
+            }
+        }
+    }
+
+    private static void CheckVolume(CatalogVolume earlier, PoolCatalog pool, OsdMap map)
+    {
+        VolumeKey key = earlier.Key;
+        if (!pool.Volumes.TryGetValue(key.Id, out CatalogVolume? volume))
+        {
+            NamespaceTrashInfo? removal = map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
+            Invariant.Require(
+                removal is { IsBeingDeleted: true },
+                $"volume {key} may leave the catalog only to be purged"
+            );
+            Invariant.Require(
+                !map.Snapshots.ContainsKey(key.Namespace),
+                $"the snapshots of volume {key} must be removed when it is purged"
+            );
+            return;
+        }
+
+        Invariant.Require(
+            volume.Record.Version >= earlier.Record.Version,
+            $"the version of volume {key} must not decrease"
+        );
+        Invariant.Require(
+            volume.Record.Version <= pool.Version,
+            $"the version of volume {key} must not be ahead of that of its pool"
+        );
+        Invariant.Require(
+            volume.Record.ObjectSize == earlier.Record.ObjectSize,
+            $"the object size of volume {key} must not change"
+        );
+
+        NamespaceState? state = map.Namespaces.GetValueOrDefault(key.Namespace);
+        bool isLocked = state is not null && !state.Writers.IsEmpty;
+        bool hasEnteredTrash = earlier.Record.Trash is null && volume.Record.Trash is not null;
+        Invariant.Require(
+            !hasEnteredTrash || !isLocked,
+            $"the writers of volume {key} must be fenced when it is removed"
+        );
+    }
+
+    private static bool Exists(OsdMap map, VolumeSnapshotKey key) =>
+        map.Snapshots.GetValueOrDefault(key.Volume.Namespace, SnapshotSet.Empty).Contains(key.Snapshot);
+
+    private static bool AreEqual<T>(
+        ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> index,
+        ImmutableSortedDictionary<T, ImmutableSortedSet<VolumeKey>> expected
+    )
+        where T : notnull
+    {
+        if (!index.Keys.SequenceEqual(expected.Keys))
+        {
+            return false;
+        }
+
+        return index.All(entry => entry.Value.SetEquals(expected[entry.Key]));
+    }
+}
