@@ -114,7 +114,7 @@ public sealed class PartitionTests
         Assert.InRange(Enumerable.Range(0, 3).Sum(cluster.GetClusterNetworkBytesReceived), 8 << 20, long.MaxValue);
 
         Epoch upFrom = client.Map.GetOsd(new OsdId(2))!.UpFrom;
-        cluster.PlugClusterNetwork(2, isIn: false);
+        cluster.DisconnectClusterNetwork(2);
         await pool.WriteFullAsync("large", "new"u8.ToArray()).WaitAsync(Hang.Limit);
         await cluster.WaitForLogAsync(0, "no heartbeat from osd.2 on the cluster network", lines: 1);
         await cluster.WaitForLogAsync(2, "not booting", lines: 1);
@@ -122,7 +122,7 @@ public sealed class PartitionTests
         Assert.Equal([true, true, false], client.Map.Osds.Select(static o => o!.Up));
         Assert.Equal(upFrom, client.Map.GetOsd(new OsdId(2))!.UpFrom);
 
-        cluster.PlugClusterNetwork(2, isIn: true);
+        cluster.ConnectClusterNetwork(2);
         await cluster.CairnAsync("wait", "clean", "--timeout", $"{Hang.Limit.TotalSeconds}s");
     }
 
@@ -137,7 +137,7 @@ public sealed class PartitionTests
         );
         await using CairnClient client = await cluster.ConnectAsync();
         await cluster.CairnAsync("osd", "set", "nodown");
-        cluster.PlugClusterNetwork(2, isIn: false);
+        cluster.DisconnectClusterNetwork(2);
 
         await cluster.CairnAsync("osd", "down", "0", "1", "--force");
         await client.WaitForAsync("osd.0 and osd.1 up", static s => s.OsdsUp == 3);

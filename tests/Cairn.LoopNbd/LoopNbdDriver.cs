@@ -21,6 +21,14 @@ internal sealed partial class LoopNbdDriver : INbdDriver
     private const long FileBytes = 1L << 42;
     private const int DuplicateAndCloseOnExec = 1030;
 
+    // These constants describe a request of the NBD protocol, whose fields are big-endian.
+    private const int RequestHeaderBytes = 28;
+    private const int CommandLowByte = 7;
+    private const int OffsetHighByte = 16;
+    private const int LengthField = 24;
+    private const byte ReadCommand = 0;
+    private const byte WriteCommand = 1;
+
     private readonly ConcurrentDictionary<int, Device> _devices = [];
 
     public IReadOnlyDictionary<int, string> ListDevices() =>
@@ -60,7 +68,7 @@ internal sealed partial class LoopNbdDriver : INbdDriver
             $"{directory}/mount"
         );
 
-        // It is open, so this only frees it after the last close, even if this process is killed.
+        // The loop device is open, so detaching it takes effect at its last close, even if this process is killed.
         Run(["losetup", "--detach", loop]);
         File.Delete($"/dev/nbd{number}");
         Run(["mknod", $"/dev/nbd{number}", "b", "7", $"{number}"]);
@@ -72,11 +80,15 @@ internal sealed partial class LoopNbdDriver : INbdDriver
 
     public unsafe void Resize(int device, string backend, long size)
     {
-        const uint SetStatus = 0x4C04,
-            GetStatus = 0x4C05;
-        long* status = stackalloc long[29]; // struct loop_info64
+        const uint SetStatus = 0x4C04;
+        const uint GetStatus = 0x4C05;
+
+        // The status is a struct loop_info64, which is accessed here as an array of 64-bit words.
+        const int StatusWords = 29;
+        const int SizeLimitWord = 4;
+        long* status = stackalloc long[StatusWords];
         _ = ioctl(_devices[device].Loop, GetStatus, status);
-        status[4] = size;
+        status[SizeLimitWord] = size;
         if (ioctl(_devices[device].Loop, SetStatus, status) != 0)
         {
             throw new IOException(Marshal.GetLastPInvokeErrorMessage());
@@ -112,8 +124,10 @@ internal sealed partial class LoopNbdDriver : INbdDriver
     /// </summary>
     private static async Task RelayAsync(Socket clientSocket, Socket serverSocket, NbdDeviceConfig setup)
     {
-        await using NetworkStream client = new(clientSocket, ownsSocket: true),
-            server = new(serverSocket, ownsSocket: true);
+        await using NetworkStream client = new(clientSocket, ownsSocket: true);
+        await using NetworkStream server = new(serverSocket, ownsSocket: true);
+
+        // The greeting consists of two magic numbers, the size of the export, its flags, and padding.
         byte[] greeting = [.. "NBDMAGIC"u8, 0, 0, 0x42, 0x02, 0x81, 0x86, 0x12, 0x53, .. new byte[136]];
         BinaryPrimitives.WriteInt64BigEndian(greeting.AsSpan(16), FileBytes);
         const int FlushAndWriteZeroes = 0x44; // nbdfuse needs the first, and mkfs.xfs is slow without the second.
@@ -127,15 +141,22 @@ internal sealed partial class LoopNbdDriver : INbdDriver
 
     private static async Task RelayRequestsAsync(Stream client, Stream server)
     {
-        for (byte[] header = new byte[28]; ; )
+        byte[] header = new byte[RequestHeaderBytes];
+        while (true)
         {
             await client.ReadExactlyAsync(header);
-            byte[] payload = new byte[header[7] == 1 ? BinaryPrimitives.ReadInt32BigEndian(header.AsSpan(24)) : 0];
+            byte command = header[CommandLowByte];
+            int length = BinaryPrimitives.ReadInt32BigEndian(header.AsSpan(LengthField));
+            byte[] payload = command == WriteCommand ? new byte[length] : [];
             await client.ReadExactlyAsync(payload);
+            if (command == ReadCommand && File.Exists(FailReadsPath))
+            {
+                // The server fails a read whose offset is beyond the end of the volume.
+                header[OffsetHighByte] = 1;
+            }
 
-            // An offset beyond the end.
-            header[16] = header[7] == 0 && File.Exists(FailReadsPath) ? (byte)1 : header[16];
-            await server.WriteAsync((byte[])[.. header, .. payload]);
+            byte[] request = [.. header, .. payload];
+            await server.WriteAsync(request);
         }
     }
 

@@ -13,7 +13,9 @@ internal sealed class FakeCallContext : ServerCallContext
     {
         DefaultHttpContext http = new();
         http.Features.Set(new PeerFeature(new Credential(EntityName.Client("admin"), Generation: 0)));
-        UserState["__HttpContext"] = http; // Where GetHttpContext() looks for it.
+
+        // ServerCallContext.GetHttpContext() reads this entry.
+        UserState["__HttpContext"] = http;
     }
 
     protected override string MethodCore => "";

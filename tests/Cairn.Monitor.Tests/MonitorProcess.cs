@@ -8,12 +8,7 @@ namespace Cairn.Monitor.Tests;
 /// </summary>
 internal sealed class MonitorProcess : IDisposable
 {
-    private static readonly string Executable = Path.Combine(
-        Environment.GetEnvironmentVariable("CAIRN_PROGRAMS") is { Length: > 0 } built
-            ? built
-            : AppContext.BaseDirectory,
-        "cairn-mon"
-    );
+    private static readonly string Executable = FindExecutable();
 
     private readonly Process _process;
     private readonly Lock _gate = new();
@@ -91,11 +86,7 @@ internal sealed class MonitorProcess : IDisposable
     }
 
     /// <summary>Sends SIGTERM.</summary>
-    public void Terminate()
-    {
-        using Process kill = Process.Start("kill", ["-TERM", $"{_process.Id}"]);
-        kill.WaitForExit();
-    }
+    public void Terminate() => Signal("TERM");
 
     /// <summary>Sends a signal, such as SIGSTOP or SIGCONT.</summary>
     public void Signal(string name)
@@ -124,5 +115,12 @@ internal sealed class MonitorProcess : IDisposable
         }
 
         _process.Dispose();
+    }
+
+    private static string FindExecutable()
+    {
+        string? built = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS");
+        string directory = string.IsNullOrEmpty(built) ? AppContext.BaseDirectory : built;
+        return Path.Combine(directory, "cairn-mon");
     }
 }

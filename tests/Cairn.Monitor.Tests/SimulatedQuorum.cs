@@ -16,6 +16,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace Cairn.Monitor.Tests;
 
+/// <summary>How a monitor of a <see cref="SimulatedQuorum"/> has failed.</summary>
 public enum MonitorFault
 {
     None,

@@ -205,45 +205,46 @@ internal sealed class TestQuorum : IDisposable
     public async Task WaitForMembersAsync(params string[] names)
     {
         using CancellationTokenSource limit = new(Hang.Limit);
-        string last = "";
+        while (true)
+        {
+            string? disagreement = null;
+            foreach (string name in names)
+            {
+                string? found = await FindDisagreementAsync(name, names);
+                disagreement = found ?? disagreement;
+            }
+
+            if (disagreement is null)
+            {
+                return;
+            }
+
+            if (limit.IsCancellationRequested)
+            {
+                string logs = string.Join("\n\n", names.Select(name => _running[name].Errors));
+                Assert.Fail($"{string.Join(", ", names)} did not agree on the membership: {disagreement}\n{logs}");
+            }
+
+            await Task.Delay(20);
+        }
+    }
+
+    /// <summary>Returns null if a monitor has a leader and exactly these members, and otherwise its answer.</summary>
+    private async Task<string?> FindDisagreementAsync(string name, string[] members)
+    {
         try
         {
-            while (true)
-            {
-                bool all = true;
-                foreach (string name in names)
-                {
-                    try
-                    {
-                        ProbeReply reply = await GetClient(name)
-                            .ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
-                        all &=
-                            reply.HasLeader
-                            && !reply.IsNew
-                            && reply.Monitors.Members.Select(static m => m.Name).SequenceEqual(names);
-                        last = all ? last : $"{name}: {reply}";
-                    }
-                    catch (RpcException e)
-                    {
-                        all = false;
-                        last = $"{name}: {e.Status}";
-                    }
-                }
-
-                if (all)
-                {
-                    return;
-                }
-
-                await Task.Delay(20, limit.Token);
-            }
+            ProbeReply reply = await GetClient(name)
+                .ProbeAsync(new ProbeRequest(), deadline: DateTime.UtcNow.AddSeconds(1));
+            bool agrees =
+                reply.HasLeader
+                && !reply.IsNew
+                && reply.Monitors.Members.Select(static m => m.Name).SequenceEqual(members);
+            return agrees ? null : $"{name}: {reply}";
         }
-        catch (OperationCanceledException)
+        catch (RpcException e)
         {
-            Assert.Fail(
-                $"{string.Join(", ", names)} did not agree on the membership: "
-                    + $"{last}\n{string.Join("\n\n", names.Select(n => _running[n].Errors))}"
-            );
+            return $"{name}: {e.Status}";
         }
     }
 
@@ -251,11 +252,14 @@ internal sealed class TestQuorum : IDisposable
     public string WriteConfigWithFirst(int monitors)
     {
         string path = Path.Combine(Directory, $"{monitors}.conf");
-        string all = File.ReadAllText(ConfPath);
-        File.WriteAllText(
-            path,
-            monitors < Names.Count ? all[..all.IndexOf($"[mon.{Names[monitors]}]", StringComparison.Ordinal)] : all
-        );
+        string text = File.ReadAllText(ConfPath);
+        if (monitors < Names.Count)
+        {
+            int firstOmitted = text.IndexOf($"[mon.{Names[monitors]}]", StringComparison.Ordinal);
+            text = text[..firstOmitted];
+        }
+
+        File.WriteAllText(path, text);
         return path;
     }
 
@@ -263,15 +267,11 @@ internal sealed class TestQuorum : IDisposable
     public string WriteConfigWithout(string name)
     {
         string path = Path.Combine(Directory, $"without-{name}.conf");
-        File.WriteAllText(
-            path,
-            string.Join(
-                "\n[",
-                File.ReadAllText(ConfPath)
-                    .Split("\n[")
-                    .Where(s => !s.StartsWith($"mon.{name}]", StringComparison.Ordinal))
-            )
+        string[] sections = File.ReadAllText(ConfPath).Split("\n[");
+        IEnumerable<string> kept = sections.Where(section =>
+            !section.StartsWith($"mon.{name}]", StringComparison.Ordinal)
         );
+        File.WriteAllText(path, string.Join("\n[", kept));
         return path;
     }
 
@@ -341,7 +341,7 @@ internal sealed class TestQuorum : IDisposable
                 }
                 catch (RpcException)
                 {
-                    // It is not up yet.
+                    // The monitor is not up yet.
                 }
             }
 
@@ -418,7 +418,11 @@ internal sealed class TestQuorum : IDisposable
     public static Command WithId(Command command)
     {
         Command copy = command.Clone();
-        copy.Id = copy.Id.IsEmpty ? ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true)) : copy.Id;
+        if (copy.Id.IsEmpty)
+        {
+            copy.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
+        }
+
         return copy;
     }
 
@@ -487,10 +491,15 @@ internal sealed class TestQuorum : IDisposable
         {
             Assert.True(await maps.ResponseStream.MoveNext(CancellationToken.None));
             MapUpdate update = maps.ResponseStream.Current;
-            map = update.Full.IsEmpty ? map : OsdMap.Decode(update.Full.Span);
-            map = update.Incrementals.Aggregate(map!, static (at, delta) =>
-                at.Apply(OsdMapIncremental.Decode(delta.Span))
-            );
+            if (!update.Full.IsEmpty)
+            {
+                map = OsdMap.Decode(update.Full.Span);
+            }
+
+            foreach (ByteString incremental in update.Incrementals)
+            {
+                map = map!.Apply(OsdMapIncremental.Decode(incremental.Span));
+            }
         }
 
         return map;

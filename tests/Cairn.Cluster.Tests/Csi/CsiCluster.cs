@@ -122,9 +122,20 @@ public sealed class CsiCluster : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        await (Process?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (_client?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (Process is not null)
+        {
+            await Process.DisposeAsync();
+        }
+
+        if (_client is not null)
+        {
+            await _client.DisposeAsync();
+        }
+
+        if (Cluster is not null)
+        {
+            await Cluster.DisposeAsync();
+        }
     }
 
     private async Task<string> AddClientAsync(string id, string mon, string osd)

@@ -31,6 +31,7 @@ public sealed class CsiNode : IAsyncDisposable
     /// <summary>Executables in this directory replace the tools that the plugin runs.</summary>
     public string Tools => Path.Combine(_directory, "tools");
 
+    /// <summary>The prefix that runs a command in the node's mount namespace.</summary>
     private string[] Enter => ["nsenter", "--mount", $"--target={_nbd!.Id}"];
 
     public static async Task<CsiNode> StartAsync(CsiCluster cluster, params string[] options)
@@ -41,6 +42,8 @@ public sealed class CsiNode : IAsyncDisposable
         );
         CsiNode node = new(cluster, await cluster.AddHostAsync());
         string[] identity = ["--conf", cluster.Cluster.ConfPath, "--id", node.Id["client.".Length..]];
+
+        // The node gets its own /dev and /var/lib, and no machine ID, before its cairn-nbd starts.
         node._nbd = VolumeCluster.Start(
             "unshare",
             [
@@ -133,6 +136,7 @@ public sealed class CsiNode : IAsyncDisposable
     public Task<ProcessResult> TryRunAsync(string script) =>
         VolumeCluster.TryRunAsync(Enter[0], [.. Enter[1..], "bash", "-ec", script]);
 
+    /// <summary>Sends a signal to the node's <c>cairn-nbd</c>, which is the child of <c>unshare</c>.</summary>
     public Task SignalAsync(string signal) =>
         VolumeCluster.RunAsync("sh", "-c", $"kill -{signal} $(cat /proc/{_nbd!.Id}/task/*/children)");
 

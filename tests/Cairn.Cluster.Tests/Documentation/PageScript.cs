@@ -22,9 +22,12 @@ internal static partial class PageScript
         {
             string page = parts[0];
             string text = File.ReadAllText(Path.Combine(root, page));
-            text = parts is [_, string heading]
-                ? text[..text.IndexOf($"\n## {heading}\n", StringComparison.Ordinal)]
-                : text;
+            if (parts is [_, string heading])
+            {
+                int end = text.IndexOf($"\n## {heading}\n", StringComparison.Ordinal);
+                text = text[..end];
+            }
+
             foreach (Match block in BlockRegex().Matches(text))
             {
                 int line = text.AsSpan(0, block.Index).Count('\n') + 1;

@@ -20,10 +20,7 @@ public sealed record ProcessResult(int ExitCode, string Output, string Error)
 /// </summary>
 public static class CairnExecutable
 {
-    private static readonly string BinDirectory = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS")
-        is { Length: > 0 } built
-        ? built
-        : AppContext.BaseDirectory;
+    private static readonly string BinDirectory = FindBinDirectory();
 
     public static string GetPath(string executable) => Path.Combine(BinDirectory, executable);
 
@@ -51,8 +48,8 @@ public static class CairnExecutable
         using Process process = Process.Start(start)!;
         process.StandardInput.Close();
         using var timeout = new CancellationTokenSource(Hang.Limit);
-        ConcurrentQueue<string> output = [],
-            error = [];
+        ConcurrentQueue<string> output = [];
+        ConcurrentQueue<string> error = [];
         Task reading = Task.WhenAll(
             CollectAsync(process.StandardOutput, output, timeout),
             CollectAsync(process.StandardError, error, timeout)
@@ -67,9 +64,10 @@ public static class CairnExecutable
 
             // This does not wait for the end of the stream, because a daemon that the process started may keep the pipe
             // open.
+            IEnumerable<string> lastErrors = string.Concat(error).TrimEnd().Split('\n').TakeLast(5);
             Assert.Fail(
                 $"no output for {Hang.Limit}: {executable} {string.Join(' ', arguments)}\n"
-                    + string.Join('\n', string.Concat(error).TrimEnd().Split('\n').TakeLast(5))
+                    + string.Join('\n', lastErrors)
             );
         }
 
@@ -77,6 +75,13 @@ public static class CairnExecutable
         return new ProcessResult(process.ExitCode, string.Concat(output), string.Concat(error));
     }
 
+    private static string FindBinDirectory()
+    {
+        string? built = Environment.GetEnvironmentVariable("CAIRN_PROGRAMS");
+        return string.IsNullOrEmpty(built) ? AppContext.BaseDirectory : built;
+    }
+
+    /// <summary>Reads a stream to its end, and restarts the timeout whenever there is output.</summary>
     private static async Task CollectAsync(
         StreamReader reader,
         ConcurrentQueue<string> text,
@@ -84,8 +89,14 @@ public static class CairnExecutable
     )
     {
         char[] buffer = new char[4096];
-        while (await reader.ReadAsync(buffer) is > 0 and int count)
+        while (true)
         {
+            int count = await reader.ReadAsync(buffer);
+            if (count == 0)
+            {
+                return;
+            }
+
             text.Enqueue(new string(buffer, 0, count));
             timeout.CancelAfter(Hang.Limit);
         }

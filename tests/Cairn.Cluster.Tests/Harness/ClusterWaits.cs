@@ -4,6 +4,7 @@ using Cairn.Messaging.Wire;
 
 namespace Cairn.Cluster.Tests.Harness;
 
+/// <summary>Waits for a state of a cluster, as its status or the log of a daemon shows it.</summary>
 internal static class ClusterWaits
 {
     /// <summary>

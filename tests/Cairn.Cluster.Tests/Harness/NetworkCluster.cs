@@ -31,7 +31,8 @@ public sealed class NetworkCluster : IAsyncDisposable
     private NetworkCluster(int hosts)
     {
         _hosts = hosts;
-        // A subnet of the range reserved for testing (RFC 2544).
+
+        // The subnet is in the range that is reserved for testing (RFC 2544).
         _subnet = LoopbackAddress.Reserve(_reservation, static () =>
             $"198.{Random.Shared.Next(18, 20)}.{Random.Shared.Next(256)}"
         );
@@ -121,18 +122,19 @@ public sealed class NetworkCluster : IAsyncDisposable
     /// <summary>Partitions these hosts, so that they can reach each other but no other hosts or clients.</summary>
     public void Partition(params int[] hosts) => MoveTo(PartitionBridge, hosts);
 
-    /// <summary>Connects or disconnects a host's link to the <see cref="ClusterNetwork"/> at the switch.</summary>
-    public void PlugClusterNetwork(int host, bool isIn) =>
-        RunIp(["link", "set", GetClusterPort(host), .. isIn ? ["master", ClusterBridge] : (string[])["nomaster"]]);
+    /// <summary>Connects a host's link to the <see cref="ClusterNetwork"/> at the switch.</summary>
+    public void ConnectClusterNetwork(int host) => RunIp("link", "set", GetClusterPort(host), "master", ClusterBridge);
+
+    /// <summary>Disconnects a host's link to the <see cref="ClusterNetwork"/> at the switch.</summary>
+    public void DisconnectClusterNetwork(int host) => RunIp("link", "set", GetClusterPort(host), "nomaster");
 
     /// <summary>Returns the number of bytes that a host has received over the <see cref="ClusterNetwork"/>.</summary>
-    public long GetClusterNetworkBytesReceived(int host) =>
-        long.Parse(
-            Run("ip", "netns", "exec", GetNamespace(host), "cat", "/sys/class/net/eth1/statistics/rx_bytes")
-                .EnsureSuccess()
-                .Output,
-            CultureInfo.InvariantCulture
-        );
+    public long GetClusterNetworkBytesReceived(int host)
+    {
+        const string CounterPath = "/sys/class/net/eth1/statistics/rx_bytes";
+        ProcessResult counter = Run("ip", "netns", "exec", GetNamespace(host), "cat", CounterPath).EnsureSuccess();
+        return long.Parse(counter.Output, CultureInfo.InvariantCulture);
+    }
 
     public void Rejoin(params int[] hosts) => MoveTo(MainBridge, hosts);
 
@@ -215,9 +217,8 @@ public sealed class NetworkCluster : IAsyncDisposable
         }
     }
 
-    private async Task CreateClusterAsync(string[] settings)
+    private List<string> FormatConfig(Guid fsid, string[] settings)
     {
-        Guid fsid = Guid.NewGuid();
         List<string> conf =
         [
             "[global]",
@@ -244,16 +245,17 @@ public sealed class NetworkCluster : IAsyncDisposable
             ]);
         }
 
-        await File.WriteAllLinesAsync(ConfPath, conf);
+        return conf;
+    }
+
+    private async Task CreateClusterAsync(string[] settings)
+    {
+        Guid fsid = Guid.NewGuid();
+        await File.WriteAllLinesAsync(ConfPath, FormatConfig(fsid, settings));
         IssueCertificates(fsid);
         for (int host = 0; host < Monitors; host++)
         {
-            (
-                await CairnExecutable.RunAsync(
-                    "cairn-mon",
-                    ["mkfs", "--id", GetMonitorName(host), "--conf", ConfPath, "--new-cluster"]
-                )
-            ).EnsureSuccess();
+            await MkfsAsync("cairn-mon", "--id", GetMonitorName(host), "--new-cluster");
             StartDaemon(host, "cairn-mon", GetMonitorName(host));
         }
 
@@ -261,12 +263,7 @@ public sealed class NetworkCluster : IAsyncDisposable
         {
             string uuid = Guid.NewGuid().ToString();
             await CairnAsync("osd", "new", uuid, "--osd-id", $"{host}");
-            (
-                await CairnExecutable.RunAsync(
-                    "cairn-osd",
-                    ["mkfs", "--id", $"{host}", "--uuid", uuid, "--conf", ConfPath]
-                )
-            ).EnsureSuccess();
+            await MkfsAsync("cairn-osd", "--id", $"{host}", "--uuid", uuid);
             StartDaemon(host, "cairn-osd", $"{host}");
         }
 
@@ -274,6 +271,12 @@ public sealed class NetworkCluster : IAsyncDisposable
         {
             await CairnAsync("wait", "osd", $"{host}", "up", "--timeout", $"{Hang.Limit.TotalSeconds}s");
         }
+    }
+
+    private async Task MkfsAsync(string program, params string[] options)
+    {
+        ProcessResult result = await CairnExecutable.RunAsync(program, ["mkfs", .. options, "--conf", ConfPath]);
+        result.EnsureSuccess();
     }
 
     private void IssueCertificates(Guid fsid)
@@ -351,7 +354,8 @@ public sealed class NetworkCluster : IAsyncDisposable
         }
         catch (System.ComponentModel.Win32Exception e)
         {
-            return new ProcessResult(127, "", $"{program}: {e.Message}");
+            const int CommandNotFound = 127;
+            return new ProcessResult(CommandNotFound, "", $"{program}: {e.Message}");
         }
     }
 }

@@ -69,11 +69,8 @@ internal sealed class ObjectServiceClients(EntityIdentity identity, string first
         {
             if (!_channels.TryGetValue(address, out GrpcChannel? channel))
             {
-                _channels[address] = channel = GrpcChannelFactory.Create(
-                    HostPort.Parse(address),
-                    identity,
-                    EntityType.Osd
-                );
+                channel = GrpcChannelFactory.Create(HostPort.Parse(address), identity, EntityType.Osd);
+                _channels[address] = channel;
             }
 
             return new ObjectService.ObjectServiceClient(channel);

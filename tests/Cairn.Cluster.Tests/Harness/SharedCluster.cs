@@ -12,9 +12,10 @@ public sealed class SharedCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        if (_cluster is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
+        if (_cluster.IsValueCreated && _cluster.Value.IsCompletedSuccessfully)
         {
-            await (await _cluster.Value).DisposeAsync();
+            TestCluster cluster = await _cluster.Value;
+            await cluster.DisposeAsync();
         }
     }
 }

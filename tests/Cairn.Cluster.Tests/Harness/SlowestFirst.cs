@@ -36,11 +36,13 @@ public sealed class SlowestFirst : ITestCollectionOrderer
         IReadOnlyCollection<TTestCollection> testCollections
     )
         where TTestCollection : ITestCollection =>
-        [
-            .. testCollections.OrderBy(static c =>
-                Slowest
-                    .TakeWhile(type => !c.TestCollectionDisplayName.Contains(type.FullName!, StringComparison.Ordinal))
-                    .Count()
-            ),
-        ];
+        [.. testCollections.OrderBy(static collection => GetRank(collection))];
+
+    /// <summary>Returns a collection's position in <see cref="Slowest"/>. Unlisted collections come last.</summary>
+    private static int GetRank(ITestCollection collection)
+    {
+        string name = collection.TestCollectionDisplayName;
+        int index = Array.FindIndex(Slowest, type => name.Contains(type.FullName!, StringComparison.Ordinal));
+        return index >= 0 ? index : Slowest.Length;
+    }
 }

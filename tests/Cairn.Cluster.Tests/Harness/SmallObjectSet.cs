@@ -13,6 +13,11 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
     private const int DataBytesMax = 2000;
     private const int ValueBytesMax = 500;
 
+    // The data, the xattr and each omap value of an object are its parts. Their numbers seed their contents.
+    private const int DataPart = 0;
+    private const int XattrPart = 1;
+    private const int FirstOmapPart = 2;
+
     /// <summary>
     /// Each version is this much longer than the previous one, so that no index record is updated in place.
     /// </summary>
@@ -31,12 +36,13 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
                 await VerifyAsync(number);
             }
 
-            int version = _versions[number] = Math.Abs(_versions[number]) + 1;
-            byte[] data = Bytes(number, version, part: 0);
+            int version = Math.Abs(_versions[number]) + 1;
+            _versions[number] = version;
+            byte[] data = CreateBytes(number, version, DataPart);
             ObjectOperation write = new ObjectOperation()
                 .WriteFull(data)
-                .SetXattr("x", Bytes(number, version, part: 1))
-                .SetOmap(Omap(number, version));
+                .SetXattr("x", CreateBytes(number, version, XattrPart))
+                .SetOmap(CreateOmap(number, version));
             await pool.OperateAsync(GetName(number), write);
         });
 
@@ -67,9 +73,9 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
             ObjectOperation read = new ObjectOperation().Read().GetXattr("x").GetOmapRange(null, OmapEntries + 1);
             IReadOnlyList<StepOutput> found = (await pool.OperateAsync(GetName(number), read)).Steps;
             Assert.True(version > 0, $"{GetName(number)} exists but should not");
-            AssertSame(Bytes(number, version, part: 0), found[0].Data, number);
-            AssertSame(Bytes(number, version, part: 1), found[1].Data, number);
-            KeyValuePair<string, ReadOnlyMemory<byte>>[] omap = Omap(number, version);
+            AssertSame(CreateBytes(number, version, DataPart), found[0].Data, number);
+            AssertSame(CreateBytes(number, version, XattrPart), found[1].Data, number);
+            KeyValuePair<string, ReadOnlyMemory<byte>>[] omap = CreateOmap(number, version);
             Assert.Equal(omap.Select(static e => e.Key), found[2].Entries.Select(static e => e.Key));
             Assert.All(omap.Zip(found[2].Entries), pair => AssertSame(pair.First.Value, pair.Second.Value, number));
         }
@@ -89,27 +95,26 @@ public sealed class SmallObjectSet(PoolContext pool, int count)
 
     private static string GetName(int number) => $"small-{number}";
 
-    private static KeyValuePair<string, ReadOnlyMemory<byte>>[] Omap(int number, int version) =>
+    private static KeyValuePair<string, ReadOnlyMemory<byte>>[] CreateOmap(int number, int version) =>
         [
             .. Enumerable
                 .Range(0, OmapEntries)
                 .Select(i => new KeyValuePair<string, ReadOnlyMemory<byte>>(
                     $"key-{i:d2}",
-                    Bytes(number, version, part: 2 + i)
+                    CreateBytes(number, version, FirstOmapPart + i)
                 )),
         ];
 
     // The lengths vary, so that records end at arbitrary offsets.
-    private static byte[] Bytes(int number, int version, int part)
+    private static byte[] CreateBytes(int number, int version, int part)
     {
         var random = new Random((number * 1009 + version) * 31 + part);
-        byte[] bytes = new byte[
-            (part == 0 ? DataBytesMax : ValueBytesMax) * (long)GetLength(number, part) / 1000
-                + version * BytesPerVersion
-        ];
+        int bytesMax = part == DataPart ? DataBytesMax : ValueBytesMax;
+        int baseLength = bytesMax * GetLengthPerMille(number, part) / 1000;
+        byte[] bytes = new byte[baseLength + (version * BytesPerVersion)];
         random.NextBytes(bytes);
         return bytes;
     }
 
-    private static int GetLength(int number, int part) => new Random(number * 31 + part).Next(1000);
+    private static int GetLengthPerMille(int number, int part) => new Random(number * 31 + part).Next(1000);
 }

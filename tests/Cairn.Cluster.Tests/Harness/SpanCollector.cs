@@ -12,6 +12,15 @@ public sealed record CollectedSpan(string Name, string TraceId, string SpanId, s
 /// <summary>Receives spans over OTLP/HTTP, like an OpenTelemetry collector.</summary>
 public sealed class SpanCollector : IDisposable
 {
+    // These are the field numbers of the OTLP messages ExportTraceServiceRequest, ResourceSpans, ScopeSpans and Span.
+    private const int ResourceSpansField = 1;
+    private const int ScopeSpansField = 2;
+    private const int SpansField = 2;
+    private const int TraceIdField = 1;
+    private const int SpanIdField = 2;
+    private const int ParentSpanIdField = 4;
+    private const int NameField = 5;
+
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly Channel<CollectedSpan> _spans = Channel.CreateUnbounded<CollectedSpan>();
 
@@ -27,10 +36,11 @@ public sealed class SpanCollector : IDisposable
 
     public void Dispose() => _listener.Dispose();
 
-    private static IEnumerable<ByteString> Fields(ByteString message, int number)
+    /// <summary>Returns every value of a length-delimited field of a Protobuf message.</summary>
+    private static IEnumerable<ByteString> ReadFields(ByteString message, int number)
     {
         CodedInputStream input = message.CreateCodedInput();
-        while (input.ReadTag() is > 0 and var tag)
+        for (uint tag = input.ReadTag(); tag != 0; tag = input.ReadTag())
         {
             if (WireFormat.GetTagFieldNumber(tag) == number)
             {
@@ -40,6 +50,49 @@ public sealed class SpanCollector : IDisposable
             {
                 input.SkipLastField();
             }
+        }
+    }
+
+    private static string ReadId(ByteString span, int field)
+    {
+        ByteString id = ReadFields(span, field).SingleOrDefault() ?? ByteString.Empty;
+        return Convert.ToHexStringLower(id.Span);
+    }
+
+    /// <summary>Reads the headers of an HTTP request, and returns the body that follows them.</summary>
+    private static async Task<ByteString> ReadBodyAsync(StreamReader request)
+    {
+        int length = 0;
+        string? header = await request.ReadLineAsync();
+        while (!string.IsNullOrEmpty(header))
+        {
+            if (header.Split(": ") is ["Content-Length", string value])
+            {
+                length = int.Parse(value);
+            }
+
+            header = await request.ReadLineAsync();
+        }
+
+        char[] body = new char[length];
+        await request.ReadBlockAsync(body);
+        return ByteString.CopyFrom(Encoding.Latin1.GetBytes(body));
+    }
+
+    private void CollectSpans(ByteString export)
+    {
+        IEnumerable<ByteString> spans = ReadFields(export, ResourceSpansField)
+            .SelectMany(static resource => ReadFields(resource, ScopeSpansField))
+            .SelectMany(static scope => ReadFields(scope, SpansField));
+        foreach (ByteString span in spans)
+        {
+            CollectedSpan collected = new(
+                ReadFields(span, NameField).Single().ToStringUtf8(),
+                ReadId(span, TraceIdField),
+                ReadId(span, SpanIdField),
+                ReadId(span, ParentSpanIdField)
+            );
+            _spans.Writer.TryWrite(collected);
         }
     }
 
@@ -57,26 +110,11 @@ public sealed class SpanCollector : IDisposable
         {
             // In Latin-1 each byte is one character.
             using StreamReader request = new(client.GetStream(), Encoding.Latin1);
-            bool isTraces = await request.ReadLineAsync() == "POST /v1/traces HTTP/1.1";
-            char[] body = [];
-            while (await request.ReadLineAsync() is { Length: > 0 } header)
+            string? requestLine = await request.ReadLineAsync();
+            ByteString body = await ReadBodyAsync(request);
+            if (requestLine == "POST /v1/traces HTTP/1.1")
             {
-                body = header.Split(": ") is ["Content-Length", var length] ? new char[int.Parse(length)] : body;
-            }
-
-            await request.ReadBlockAsync(body);
-            ByteString export = isTraces ? ByteString.CopyFrom(Encoding.Latin1.GetBytes(body)) : ByteString.Empty;
-            foreach (
-                ByteString span in Fields(export, 1)
-                    .SelectMany(static r => Fields(r, 2))
-                    .SelectMany(static s => Fields(s, 2))
-            )
-            {
-                string Hex(int field) =>
-                    Convert.ToHexStringLower((Fields(span, field).SingleOrDefault() ?? ByteString.Empty).Span);
-                _spans.Writer.TryWrite(
-                    new CollectedSpan(Fields(span, 5).Single().ToStringUtf8(), Hex(1), Hex(2), Hex(4))
-                );
+                CollectSpans(body);
             }
 
             await client

@@ -69,16 +69,15 @@ public sealed class TestCluster : IAsyncDisposable
     public async Task CrashAsync(params string[] names)
     {
         // The status exits with 1 if any daemon is stopped.
-        using JsonDocument status = JsonDocument.Parse(
-            (await TryCairnAsync("dev", "status", "-fjson", "--dir", DataDirectory)).Output
-        );
-        foreach (
-            JsonElement daemon in status
-                .RootElement.GetProperty("daemons")
-                .EnumerateArray()
-                .Where(d => names.Contains(d.GetProperty("name").GetString()))
-        )
+        ProcessResult result = await TryCairnAsync("dev", "status", "-fjson", "--dir", DataDirectory);
+        using JsonDocument status = JsonDocument.Parse(result.Output);
+        foreach (JsonElement daemon in status.RootElement.GetProperty("daemons").EnumerateArray())
         {
+            if (!names.Contains(daemon.GetProperty("name").GetString()))
+            {
+                continue;
+            }
+
             using Process process = Process.GetProcessById(daemon.GetProperty("pid").GetInt32());
             process.Kill();
             await process.WaitForExitAsync();

@@ -20,7 +20,9 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
     private readonly ConcurrentDictionary<string, (long Acknowledged, long Attempted)> _objects = new();
     private readonly List<Task> _writers = [];
     private long _acknowledged;
-    private long _awaited;
+
+    /// <summary>The writers do not pause until this many writes have been acknowledged.</summary>
+    private long _fullSpeedUntil;
 
     public long Acknowledged => Interlocked.Read(ref _acknowledged);
 
@@ -39,7 +41,9 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
     public Task WaitForMoreAsync(int count)
     {
         long target = Acknowledged + count;
-        Interlocked.Exchange(ref _awaited, target + count); // Full speed continues into the fault that usually follows.
+
+        // The writers stay at full speed beyond the target, because a test usually injects a fault next.
+        Interlocked.Exchange(ref _fullSpeedUntil, target + count);
         return Hang.UntilAsync(() => Task.FromResult(Acknowledged), n => n >= target, $"{target} acknowledged writes");
     }
 
@@ -98,7 +102,7 @@ public sealed class WriteRecorder(PoolContext pool, int writers = 8, int objects
 
             _objects[name] = (number, number);
             Interlocked.Increment(ref _acknowledged);
-            if (Acknowledged >= Interlocked.Read(ref _awaited))
+            if (Acknowledged >= Interlocked.Read(ref _fullSpeedUntil))
             {
                 await Task.Delay(PauseMs);
             }

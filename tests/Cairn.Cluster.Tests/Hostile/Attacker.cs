@@ -37,79 +37,16 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
 
     public IEnumerable<(string Name, Func<CancellationToken, Task> Run)> Attacks =>
         [
-            ("silent connections", stop =>
-                Task.WhenAll(
-                    new[] { _data, _objects, monitor }.Select(at =>
-                        RunConcurrentlyAsync(connectionCount, s => OpenSilentConnectionAsync(at, s), stop)
-                    )
-                )
-            ),
-            ("idle connections", stop =>
-                Task.WhenAll(
-                    RunConcurrentlyAsync(connectionCount, s => SendWithoutReadingAsync(null, s), stop),
-                    RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop)
-                )
-            ),
-            ("incomplete requests", stop =>
-                Task.WhenAll(
-                    RunConcurrentlyAsync(
-                        16,
-                        s => SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), s),
-                        stop
-                    ),
-                    RunConcurrentlyAsync(
-                        32,
-                        s =>
-                            SendWithoutReadingAsync(
-                                CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20),
-                                s
-                            ),
-                        stop
-                    )
-                )
-            ),
-            ("incomplete calls", stop =>
-                Task.WhenAll(
-                    SendIncompleteCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop),
-                    SendIncompleteCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop)
-                )
-            ),
-            ("unread replies", stop =>
-                RunConcurrentlyAsync(
-                    4,
-                    s => SendWithoutReadingAsync(CreateRequestFrame("large", 30, new ReadOp(0, 0)), s),
-                    stop
-                )
-            ),
-            ("future epochs", stop =>
-                RunConcurrentlyAsync(
-                    4,
-                    s =>
-                        SendWithoutReadingAsync(
-                            CreateRequestFrame("large", 32, new ReadOp(0, 0), new Epoch(1 << 30)),
-                            s
-                        ),
-                    stop
-                )
-            ),
-            ("unread rejections", stop =>
-                RunConcurrentlyAsync(
-                    16,
-                    s => FloodAsync(CreateRequestFrame("x", 1, new RemoveOp()), s, reads: false),
-                    stop
-                )
-            ),
-            ("expensive reads", stop =>
-                RunConcurrentlyAsync(
-                    1,
-                    s => FloodAsync(CreateRequestFrame("omap", 16, new OmapGetRangeOp(null, 1024)), s),
-                    stop
-                )
-            ),
-            ("many small reads", stop =>
-                RunConcurrentlyAsync(1, s => FloodAsync(CreateRequestFrame("large", 1, new ReadOp(0, 1)), s), stop)
-            ),
-            ("many calls", CallAsync),
+            ("silent connections", OpenSilentConnectionsAsync),
+            ("idle connections", OpenIdleConnectionsAsync),
+            ("incomplete requests", SendIncompleteRequestsAsync),
+            ("incomplete calls", SendIncompleteCallsAsync),
+            ("unread replies", LeaveRepliesUnreadAsync),
+            ("future epochs", SendFutureEpochsAsync),
+            ("unread rejections", LeaveRejectionsUnreadAsync),
+            ("expensive reads", SendExpensiveReadsAsync),
+            ("many small reads", SendSmallReadsAsync),
+            ("many calls", SendManyCallsAsync),
         ];
 
     public void Dispose()
@@ -121,36 +58,105 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
     /// <summary>
     /// Runs the given number of concurrent instances of an attack, restarting each whenever the daemon terminates it.
     /// </summary>
-    private static Task RunConcurrentlyAsync(int count, Func<CancellationToken, Task> attack, CancellationToken stop) =>
-        Task.WhenAll(
-            Enumerable
-                .Range(0, count)
-                .Select(_ =>
-                    Task.Run(async () =>
-                    {
-                        while (!stop.IsCancellationRequested)
-                        {
-                            try
-                            {
-                                await attack(stop);
-                            }
-                            catch (Exception e)
-                                when (e
-                                        is IOException
-                                            or SocketException
-                                            or RpcException
-                                            or HttpRequestException
-                                            or OperationCanceledException
-                                )
-                            {
-                                // The daemon defended itself, or the attack was stopped.
-                            }
+    private static Task RunConcurrentlyAsync(int count, Func<CancellationToken, Task> attack, CancellationToken stop)
+    {
+        // The delay grows with the number of instances, which limits their combined rate of restarts.
+        TimeSpan delay = RetryDelay * (1 + (count / 200.0));
+        var instances = new Task[count];
+        for (int i = 0; i < count; i++)
+        {
+            instances[i] = Task.Run(() => RepeatAsync(attack, delay, stop));
+        }
 
-                            await Task.WhenAny(Task.Delay(RetryDelay * (1 + (count / 200.0)), stop));
-                        }
-                    })
-                )
+        return Task.WhenAll(instances);
+    }
+
+    private static async Task RepeatAsync(Func<CancellationToken, Task> attack, TimeSpan delay, CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+        {
+            try
+            {
+                await attack(stop);
+            }
+            catch (Exception e) when (IsEndOfAttack(e))
+            {
+                // The daemon defended itself, or the attack was stopped.
+            }
+
+            // Task.WhenAny does not throw if the delay is canceled.
+            await Task.WhenAny(Task.Delay(delay, stop));
+        }
+    }
+
+    private static bool IsEndOfAttack(Exception e) =>
+        e is IOException or SocketException or RpcException or HttpRequestException or OperationCanceledException;
+
+    private Task OpenSilentConnectionsAsync(CancellationToken stop)
+    {
+        return Task.WhenAll(OpenAt(_data), OpenAt(_objects), OpenAt(monitor));
+
+        Task OpenAt(HostPort address) =>
+            RunConcurrentlyAsync(connectionCount, token => OpenSilentConnectionAsync(address, token), stop);
+    }
+
+    private Task OpenIdleConnectionsAsync(CancellationToken stop)
+    {
+        Task toOsd = RunConcurrentlyAsync(connectionCount, token => SendWithoutReadingAsync(null, token), stop);
+        Task toMonitor = RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop);
+        return Task.WhenAll(toOsd, toMonitor);
+    }
+
+    private Task SendIncompleteRequestsAsync(CancellationToken stop)
+    {
+        return Task.WhenAll(
+            RunConcurrentlyAsync(16, OmitPayloadAsync, stop),
+            RunConcurrentlyAsync(32, OmitEndOfHeaderAsync, stop)
         );
+
+        Task OmitPayloadAsync(CancellationToken token) =>
+            SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), token);
+
+        Task OmitEndOfHeaderAsync(CancellationToken token) =>
+            SendWithoutReadingAsync(CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20), token);
+    }
+
+    private Task SendIncompleteCallsAsync(CancellationToken stop)
+    {
+        Task toMonitor = SendIncompleteCallsAsync(monitor, "cairn.monitor.MonitorService/Status", stop);
+        Task toOsd = SendIncompleteCallsAsync(_objects, $"{ObjectService.Descriptor.FullName}/Operate", stop);
+        return Task.WhenAll(toMonitor, toOsd);
+    }
+
+    private Task LeaveRepliesUnreadAsync(CancellationToken stop)
+    {
+        byte[] request = CreateRequestFrame("large", steps: 30, new ReadOp(0, 0));
+        return RunConcurrentlyAsync(4, token => SendWithoutReadingAsync(request, token), stop);
+    }
+
+    private Task SendFutureEpochsAsync(CancellationToken stop)
+    {
+        byte[] request = CreateRequestFrame("large", steps: 32, new ReadOp(0, 0), new Epoch(1 << 30));
+        return RunConcurrentlyAsync(4, token => SendWithoutReadingAsync(request, token), stop);
+    }
+
+    private Task LeaveRejectionsUnreadAsync(CancellationToken stop)
+    {
+        byte[] request = CreateRequestFrame("x", steps: 1, new RemoveOp());
+        return RunConcurrentlyAsync(16, token => FloodAsync(request, token, reads: false), stop);
+    }
+
+    private Task SendExpensiveReadsAsync(CancellationToken stop)
+    {
+        byte[] request = CreateRequestFrame("omap", steps: 16, new OmapGetRangeOp(null, 1024));
+        return RunConcurrentlyAsync(1, token => FloodAsync(request, token), stop);
+    }
+
+    private Task SendSmallReadsAsync(CancellationToken stop)
+    {
+        byte[] request = CreateRequestFrame("large", steps: 1, new ReadOp(0, 1));
+        return RunConcurrentlyAsync(1, token => FloodAsync(request, token), stop);
+    }
 
     private static async Task OpenSilentConnectionAsync(HostPort at, CancellationToken stop)
     {
@@ -189,11 +195,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         try
         {
             await socket.ConnectAsync(_data.Host, _data.Port, stop);
-            await new Handshaker(
-                new SocketChannel(socket),
-                _data,
-                DataPlaneOptions.From(config, _identity)
-            ).InitiateAsync(null, stop);
+            Handshaker handshaker = new(new SocketChannel(socket), _data, DataPlaneOptions.From(config, _identity));
+            await handshaker.InitiateAsync(null, stop);
         }
         finally
         {
@@ -207,7 +210,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
         await LogInAsync(socket, stop);
         await socket.SendAsync(bytes ?? [], stop);
-        if (await socket.ReceiveAsync(new byte[1], stop) > 0)
+        int received = await socket.ReceiveAsync(new byte[1], stop);
+        if (received > 0)
         {
             await Task.Delay(Timeout.Infinite, stop);
         }
@@ -255,7 +259,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         await Task.Delay(Timeout.Infinite, stop);
     }
 
-    private async Task CallAsync(CancellationToken stop)
+    private async Task SendManyCallsAsync(CancellationToken stop)
     {
         using GrpcChannel channel = GrpcChannelFactory.Create(monitor, _identity, EntityType.Monitor);
         MonitorService.MonitorServiceClient client = new(channel);
@@ -305,6 +309,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
     /// <summary>A gRPC message of the maximum size that any peer may send, without its last bytes.</summary>
     private sealed class IncompleteMessage : HttpContent
     {
+        // The prefix of five bytes announces an uncompressed message of 0x3f000 bytes.
         private static readonly byte[] Bytes = [0, 0, 0x03, 0xf0, 0, .. new byte[0x03e000]];
 
         public IncompleteMessage() => Headers.ContentType = new("application/grpc");

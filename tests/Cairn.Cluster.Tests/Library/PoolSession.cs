@@ -12,7 +12,7 @@ internal sealed record PoolSession(
     PoolContext Other
 ) : IAsyncDisposable
 {
-    /// <summary>It outlasts any test, so that no lease expires on an overloaded machine.</summary>
+    /// <summary>A lease duration that outlasts any test, so that no lease expires on an overloaded machine.</summary>
     public static readonly TimeSpan Long = TimeSpan.FromHours(1);
 
     public static async Task<PoolSession> CreateAsync(TestCluster cluster, string name, params string[] options)

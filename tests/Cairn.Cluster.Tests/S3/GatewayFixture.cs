@@ -27,6 +27,9 @@ public sealed class GatewayFixture : IAsyncLifetime, ICollectionFixture<GatewayF
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(Gateways.Select(static gateway => gateway.DisposeAsync().AsTask()));
-        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (Cluster is not null)
+        {
+            await Cluster.DisposeAsync();
+        }
     }
 }

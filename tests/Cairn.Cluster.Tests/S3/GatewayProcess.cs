@@ -39,21 +39,23 @@ internal sealed class GatewayProcess(TestCluster cluster, int port)
         await ClusterWaits.WaitForLogAsync(log, "serving S3 at https");
     }
 
-    /// <summary>Stops it as systemd does, and returns its exit code.</summary>
+    /// <summary>Stops the gateway as systemd does, and returns its exit code.</summary>
     public async Task<int> StopAsync()
     {
-        (
-            await CairnExecutable.RunAsync("/bin/sh", ["-c", $"kill {_process!.Id}"], new Dictionary<string, string>())
-        ).EnsureSuccess();
+        ProcessResult kill = await CairnExecutable.RunAsync("/bin/sh", ["-c", $"kill {_process!.Id}"]);
+        kill.EnsureSuccess();
         await _process.WaitForExitAsync().WaitAsync(Hang.Limit);
         return _process.ExitCode;
     }
 
-    /// <summary>Kills it.</summary>
+    /// <summary>Kills the gateway.</summary>
     public async ValueTask DisposeAsync()
     {
         using Process? process = Interlocked.Exchange(ref _process, null);
-        process?.Kill();
-        await (process?.WaitForExitAsync() ?? Task.CompletedTask);
+        if (process is not null)
+        {
+            process.Kill();
+            await process.WaitForExitAsync();
+        }
     }
 }

@@ -13,7 +13,7 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
     private const int ConcurrentFaultsMax = 3;
 
     private readonly SortedSet<string> _affected = new(StringComparer.Ordinal);
-    private readonly List<(TimeSpan At, string What, Func<Task> Heal)> _heals = [];
+    private readonly List<PendingHeal> _heals = [];
     private readonly Stopwatch _clock = Stopwatch.StartNew();
 
     /// <summary>Injects faults until the time is up, then heals everything.</summary>
@@ -143,25 +143,19 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
         string what = $"{verb} {string.Join(' ', fresh)}";
         log($"{what} for {durationMs} ms");
         await inject(fresh);
-        _heals.Add((_clock.Elapsed + TimeSpan.FromMilliseconds(durationMs), what, async () =>
-            {
-                await heal(fresh);
-                _affected.ExceptWith(fresh);
-            }));
+        TimeSpan healAt = _clock.Elapsed + TimeSpan.FromMilliseconds(durationMs);
+        _heals.Add(new PendingHeal(healAt, what, fresh, heal));
     }
 
     private async Task HealDueAsync(TimeSpan now)
     {
-        foreach (
-            (TimeSpan At, string What, Func<Task> Heal) due in _heals
-                .Where(h => h.At <= now)
-                .OrderBy(static h => h.At)
-                .ToList()
-        )
+        PendingHeal[] due = [.. _heals.Where(heal => heal.At <= now).OrderBy(static heal => heal.At)];
+        foreach (PendingHeal heal in due)
         {
-            log($"healed: {due.What}");
-            await due.Heal();
-            _heals.Remove(due);
+            log($"healed: {heal.Fault}");
+            await heal.RunAsync(heal.Victims);
+            _affected.ExceptWith(heal.Victims);
+            _heals.Remove(heal);
         }
     }
 
@@ -174,5 +168,14 @@ public sealed class FaultPlan(TestCluster cluster, SeededRandom random, int mons
     private long PickDurationMs(long max) =>
         random.NextBool(0.4) ? random.NextInRange(100, 1_500) : random.NextInRange(100, max);
 
+    /// <summary>Returns a time between 20 % and 180 % of the mean.</summary>
     private TimeSpan PickGap(TimeSpan mean) => mean * (0.2 + (1.6 * random.NextInRange(0, 1000) / 1000.0));
+
+    /// <summary>An active fault, and the time and the action that end it.</summary>
+    private sealed record PendingHeal(
+        TimeSpan At,
+        string Fault,
+        string[] Victims,
+        Func<IReadOnlyList<string>, Task> RunAsync
+    );
 }

@@ -22,25 +22,29 @@ public sealed class OperationMix(SeededRandom random, string client, int largeBy
         random.NextBelow(20) switch
         {
             < 6 => [new ReadOp(0, 0)],
-            < 9 => [new WriteFullOp(Value(isLarge))],
-            < 12 => [new AppendOp(Value(false))],
-            < 14 => [new WriteOp((ulong)random.NextBelow(isLarge ? largeBytes : 24), Value(false))],
+            < 9 => [new WriteFullOp(NextValue(isLarge))],
+            < 12 => [new AppendOp(NextSmallValue())],
+            < 14 => [new WriteOp((ulong)random.NextBelow(isLarge ? largeBytes : 24), NextSmallValue())],
             14 => [new TruncateOp((ulong)random.NextBelow(isLarge ? largeBytes : 24))],
             15 => [new RemoveOp()],
-            16 => [new SetXattrOp("mark", Value(false)), new AppendOp(Value(false))],
+            16 => [new SetXattrOp("mark", NextSmallValue()), new AppendOp(NextSmallValue())],
             17 => [new GetXattrOp("mark")],
-            18 => [new CreateOp(Exclusive: true), new WriteFullOp(Value(isLarge))],
-            _ => [new CompareExtentOp(0, lastRead), new WriteFullOp(Value(isLarge))],
+            18 => [new CreateOp(Exclusive: true), new WriteFullOp(NextValue(isLarge))],
+            _ => [new CompareExtentOp(0, lastRead), new WriteFullOp(NextValue(isLarge))],
         };
 
-    private byte[] Value(bool large)
-    {
-        byte[] value = Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{client}{_values++};"));
-        if (!large)
-        {
-            return value;
-        }
+    private byte[] NextValue(bool isLarge) => isLarge ? NextLargeValue() : NextSmallValue();
 
+    private byte[] NextSmallValue()
+    {
+        string text = string.Create(CultureInfo.InvariantCulture, $"{client}{_values};");
+        _values++;
+        return Encoding.ASCII.GetBytes(text);
+    }
+
+    private byte[] NextLargeValue()
+    {
+        byte[] value = NextSmallValue();
         byte[] all = new byte[largeBytes];
         for (int i = 0; i < all.Length; i += value.Length)
         {

@@ -111,11 +111,14 @@ public sealed class SoakClient : IAsyncDisposable
             lock (_random)
             {
                 index = _random.NextBelow(Objects);
-                steps = _mix.Next(index % 8 == 7, _lastRead[index]);
+                bool isLarge = index % 8 == 7;
+                steps = _mix.Next(isLarge, _lastRead[index]);
                 thinkMs = (int)_random.NextInRange(0, ThinkMaxMs);
             }
 
             await ExecuteAsync(index, steps);
+
+            // The empty continuation keeps a canceled delay from throwing.
             await Task.Delay(thinkMs, _stopping.Token).ContinueWith(static _ => { }, TaskScheduler.Default);
         }
     }

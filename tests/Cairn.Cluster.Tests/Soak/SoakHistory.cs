@@ -38,7 +38,8 @@ public sealed class SoakHistory
             };
             if (!_byObject.TryGetValue(target, out List<Operation>? operations))
             {
-                _byObject[target] = operations = [];
+                operations = [];
+                _byObject[target] = operations;
             }
 
             operations.Add(operation);
@@ -68,7 +69,8 @@ public sealed class SoakHistory
         List<string> violations = [];
         foreach ((ObjectId id, List<Operation> operations) in _byObject)
         {
-            if (operations.Find(static o => o.Reply is { Status: OpStatus.IoError }) is { } damaged)
+            Operation? damaged = operations.Find(static o => o.Reply?.Status == OpStatus.IoError);
+            if (damaged is not null)
             {
                 violations.Add(
                     $"{id}: a replica is unreadable although no disk fault was injected: {OperationFormatter.Format(damaged)}"
@@ -76,7 +78,8 @@ public sealed class SoakHistory
             }
 
             var search = new LinearizabilitySearch(operations);
-            switch (search.Run(StepsMax))
+            bool? isLinearizable = search.Run(StepsMax);
+            switch (isLinearizable)
             {
                 case false:
                     violations.Add(Explain(id, operations, search.LongestPrefix));

@@ -26,6 +26,7 @@ public abstract class ObjectTool(string name, bool canStripe)
     public abstract Task<bool> RemoveAsync(string name);
 }
 
+/// <summary>Stores each file as a single object, with the client library.</summary>
 internal sealed class LibraryTool(PoolContext pool) : ObjectTool("library", canStripe: false)
 {
     public override Task<bool> WriteAsync(string name, byte[] data) => TryAsync(() => pool.WriteFullAsync(name, data));
@@ -61,6 +62,7 @@ internal sealed class LibraryTool(PoolContext pool) : ObjectTool("library", canS
     }
 }
 
+/// <summary>Stores files with <see cref="StripedObject"/>.</summary>
 internal sealed class StriperTool(PoolContext pool) : ObjectTool("striper", canStripe: true)
 {
     public override async Task<bool> WriteAsync(string name, byte[] data) =>
@@ -87,6 +89,7 @@ internal sealed class StriperTool(PoolContext pool) : ObjectTool("striper", canS
     }
 }
 
+/// <summary>Stores files with the commands <c>cairn put</c>, <c>get</c> and <c>rm</c>.</summary>
 /// <param name="options">Additional options for `put`.</param>
 internal sealed class CommandTool(string name, TestCluster cluster, string pool, params string[] options)
     : ObjectTool(name, canStripe: true)
@@ -113,6 +116,7 @@ internal sealed class CommandTool(string name, TestCluster cluster, string pool,
     }
 }
 
+/// <summary>Stores each file as a single object, with the OSDs' gRPC service.</summary>
 internal sealed class ServiceTool(ObjectServiceClients services, long pool) : ObjectTool("grpc", canStripe: false)
 {
     private int _sequence;

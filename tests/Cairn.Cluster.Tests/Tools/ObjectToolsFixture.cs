@@ -68,7 +68,10 @@ public sealed class ObjectToolsFixture : IAsyncLifetime
         int count = 0;
         await foreach (ListedObject piece in _pool!.WithNamespace(StripeNamespace.GetName("")).ListObjectsAsync())
         {
-            count += piece.Name.StartsWith($"{name}.", StringComparison.Ordinal) ? 1 : 0;
+            if (piece.Name.StartsWith($"{name}.", StringComparison.Ordinal))
+            {
+                count++;
+            }
         }
 
         return count;
@@ -78,7 +81,14 @@ public sealed class ObjectToolsFixture : IAsyncLifetime
     {
         _services?.Dispose();
         _identity?.Dispose();
-        await (_client?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_client is not null)
+        {
+            await _client.DisposeAsync();
+        }
+
+        if (_cluster is not null)
+        {
+            await _cluster.DisposeAsync();
+        }
     }
 }

@@ -117,8 +117,16 @@ public class VolumeCluster : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        await (_server?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_server is not null)
+        {
+            await _server.DisposeAsync();
+        }
+
+        if (_cluster is not null)
+        {
+            await _cluster.DisposeAsync();
+        }
+
         GC.SuppressFinalize(this);
     }
 
@@ -147,7 +155,7 @@ public class VolumeCluster : IAsyncLifetime
     }
 }
 
-/// <summary>For tests that kill a monitor.</summary>
+/// <summary>A volume cluster with three monitors, for tests that kill a monitor.</summary>
 public sealed class VolumeClusterWithQuorum : VolumeCluster
 {
     protected override int Monitors => 3;

@@ -88,8 +88,8 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
     /// <summary>Runs an action from its button, and returns the dialog's text before and after.</summary>
     public async Task<string> RunAsync(string action, params string[] fields)
     {
-        ILocator submit = page.Locator("dialog [type=submit]"),
-            confirmation = page.Locator("dialog [name=confirmation]");
+        ILocator submit = page.Locator("dialog [type=submit]");
+        ILocator confirmation = page.Locator("dialog [name=confirmation]");
         await OpenDialogAsync(action, fields);
         await page.Locator("dialog :is([type=submit]:enabled, [name=confirmation], .note.bad)").First.WaitForAsync();
         string preview = await page.Locator("dialog").InnerTextAsync();
@@ -133,13 +133,12 @@ internal sealed class ConsoleBrowser(IPlaywright playwright, IBrowser browser, I
             AxeResult found = await page.RunAxe(
                 new AxeRunOptions { ResultTypes = [ResultType.Violations], Iframes = false }
             );
-            Assert.Empty(
-                found
-                    .Violations.Where(static v => v.Impact is "serious" or "critical")
-                    .Select(v =>
-                        $"{name} {theme} {width}: {v.Id}: {v.Nodes[0].Html} {v.Nodes[0].Any.FirstOrDefault()?.Message}"
-                    )
-            );
+            IEnumerable<string> problems = found
+                .Violations.Where(static v => v.Impact is "serious" or "critical")
+                .Select(v =>
+                    $"{name} {theme} {width}: {v.Id}: {v.Nodes[0].Html} {v.Nodes[0].Any.FirstOrDefault()?.Message}"
+                );
+            Assert.Empty(problems);
             Assert.True(
                 await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"),
                 $"{name} is too wide"

@@ -7,7 +7,7 @@ using Cairn.Volumes;
 namespace Cairn.Cluster.Tests.Web;
 
 /// <summary>
-/// A cluster with a console, in which every list has something, and every name that can be hostile is.
+/// A cluster with a console. Every list has an entry, and every name that allows it contains hostile markup.
 /// </summary>
 public sealed class ConsoleFixture : IAsyncLifetime
 {
@@ -45,42 +45,49 @@ public sealed class ConsoleFixture : IAsyncLifetime
             await Cluster.CairnAsync(command);
         }
 
-        await using (CairnClient client = await Cluster.ConnectAsync())
-        await using (Volume volume = await (await VolumePool.OpenAsync(client, "vms")).OpenAsync("db"))
-        {
-            await volume.WriteAsync(
-                0,
-                new byte[1 << 20]
-                    .Select(static _ => (byte)7)
-                    .ToArray()
-            );
-        }
-
-        Backup = (await Cluster.CairnAsync("backup", "create", "nas", "vms/db")).Split("backup ")[1].Split(':')[0];
-        await using (GatewayProcess gateway = new(Cluster, 7480))
-        {
-            Amazon.Runtime.AWSCredentials key = await GatewayProcess.CreateUserAsync(Cluster, "alice");
-            await Cluster.CairnAsync("s3", "user", "set", "alice", "--display-name", Hostile);
-            await gateway.StartAsync();
-            using AmazonS3Client s3 = gateway.Connect(key);
-            await s3.PutBucketAsync("photos");
-            await s3.PutObjectAsync(
-                new()
-                {
-                    BucketName = "photos",
-                    Key = $"{Hostile}?#%/javascript:alert(3)",
-                    ContentBody = "x",
-                }
-            );
-        }
-
+        await WriteToVolumeAsync();
+        string created = await Cluster.CairnAsync("backup", "create", "nas", "vms/db");
+        Backup = created.Split("backup ")[1].Split(':')[0];
+        await CreateBucketAsync();
         Console = await new ConsoleProcess(Cluster).StartAsync();
         await Cluster.WaitForCleanAsync();
     }
 
     public async ValueTask DisposeAsync()
     {
-        await (Console?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (Console is not null)
+        {
+            await Console.DisposeAsync();
+        }
+
         await Cluster.DisposeAsync();
+    }
+
+    private async Task WriteToVolumeAsync()
+    {
+        await using CairnClient client = await Cluster.ConnectAsync();
+        VolumePool pool = await VolumePool.OpenAsync(client, "vms");
+        await using Volume volume = await pool.OpenAsync("db");
+        byte[] data = new byte[1 << 20];
+        Array.Fill(data, (byte)7);
+        await volume.WriteAsync(0, data);
+    }
+
+    private async Task CreateBucketAsync()
+    {
+        await using GatewayProcess gateway = new(Cluster, 7480);
+        Amazon.Runtime.AWSCredentials key = await GatewayProcess.CreateUserAsync(Cluster, "alice");
+        await Cluster.CairnAsync("s3", "user", "set", "alice", "--display-name", Hostile);
+        await gateway.StartAsync();
+        using AmazonS3Client s3 = gateway.Connect(key);
+        await s3.PutBucketAsync("photos");
+        await s3.PutObjectAsync(
+            new()
+            {
+                BucketName = "photos",
+                Key = $"{Hostile}?#%/javascript:alert(3)",
+                ContentBody = "x",
+            }
+        );
     }
 }

@@ -44,14 +44,19 @@ internal sealed class ConsoleProcess(TestCluster cluster, int port = 7443, param
     public async Task<ApiClient> LogInAsync(params string[] options)
     {
         ApiClient client = new(Url);
-        (await client.RedeemAsync(await CreateLinkAsync(options))).Expect(HttpStatusCode.OK);
+        string link = await CreateLinkAsync(options);
+        ApiReply reply = await client.RedeemAsync(link);
+        reply.Expect(HttpStatusCode.OK);
         return client;
     }
 
     public async ValueTask DisposeAsync()
     {
         using Process? process = Interlocked.Exchange(ref _process, null);
-        process?.Kill();
-        await (process?.WaitForExitAsync() ?? Task.CompletedTask);
+        if (process is not null)
+        {
+            process.Kill();
+            await process.WaitForExitAsync();
+        }
     }
 }
