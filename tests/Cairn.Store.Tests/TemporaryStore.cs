@@ -24,7 +24,8 @@ internal sealed class TemporaryStore : IDisposable
     };
 
     /// <summary>
-    /// Memory, unless it is as small as in a container. Tests of the disk itself use <see cref="DiskDirectory"/>.
+    /// The stores are in /dev/shm, unless that is as small as in a container. Tests of the disk itself use
+    /// <see cref="DiskDirectory"/>.
     /// </summary>
     private static readonly string Parent =
         System.IO.Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 2L << 30

@@ -16,11 +16,14 @@ internal sealed record SyncEvent(FaultInode Inode, long From = 0, long To = long
         write.Data.Length == 0 || (write.Offset < To && write.Offset + write.Data.Length > From);
 }
 
+/// <summary>The creation or removal of a directory entry.</summary>
 /// <param name="Inode">The file, or null if the name was removed.</param>
 internal sealed record NameEvent(string Name, FaultInode? Inode) : DiskEvent;
 
+/// <summary>The atomic renaming of a file, which replaces any file that has the new name.</summary>
 internal sealed record RenameEvent(string From, string To, FaultInode Inode) : DiskEvent;
 
+/// <summary>A sync that makes all earlier changes to names durable.</summary>
 internal sealed record DirectorySyncEvent : DiskEvent;
 
 /// <summary>The store has acknowledged this many transactions as durable.</summary>

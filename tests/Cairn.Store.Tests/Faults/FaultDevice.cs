@@ -40,7 +40,8 @@ internal static class FaultDevice
         {
             byte[] content = new byte[file.Length];
             file.Read(0, content);
-            if (content.AsSpan().IndexOf(block) is var at and >= 0)
+            int at = content.AsSpan().IndexOf(block);
+            if (at >= 0)
             {
                 file.Write(at, new byte[block.Length]);
                 return;

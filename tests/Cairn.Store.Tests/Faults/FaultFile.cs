@@ -4,6 +4,7 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Tests.Faults;
 
+/// <summary>An open file of a <see cref="FaultStorage"/>, which injects its faults and records its changes.</summary>
 internal sealed class FaultFile(FaultStorage storage, string name, FaultInode inode) : IBlockFile
 {
     public string Name => name;

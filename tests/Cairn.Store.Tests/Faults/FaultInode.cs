@@ -131,9 +131,14 @@ internal sealed class FaultInode
     public int ChooseBit(Random random)
     {
         List<int> used = [.. Enumerable.Range(0, Length / PageBytes).Where(page => _pages[page] is not null)];
-        return used.Count > 0 && random.Next(8) > 0
-            ? (used[random.Next(used.Count)] * PageBytes * 8) + random.Next(PageBytes * 8)
-            : random.Next(Length * 8);
+        if (used.Count == 0 || random.Next(8) == 0)
+        {
+            return random.Next(Length * 8);
+        }
+
+        const int PageBits = PageBytes * 8;
+        int chosenPage = used[random.Next(used.Count)];
+        return (chosenPage * PageBits) + random.Next(PageBits);
     }
 
     public void Flip(int bit)

@@ -16,6 +16,7 @@ namespace Cairn.Store.Tests.Faults;
 internal sealed class FaultRing(bool isPolled = true) : DiskRing
 {
     private const int IoError = 5;
+    private const int ShortWriteBytes = 512;
 
     private readonly ConcurrentQueue<(IRingWaiter Waiter, Func<int> Run)> _pending = new();
     private int _reads;
@@ -56,7 +57,8 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         var commitCompletion = new CommitCompletion();
         store.Submit(pg, transaction, commitCompletion, 0, more: true);
         RunOnLoop(store.Kick);
-        if (await Task.WhenAny(commitCompletion.Task, store.Failed) != commitCompletion.Task)
+        Task first = await Task.WhenAny(commitCompletion.Task, store.Failed);
+        if (first != commitCompletion.Task)
         {
             throw await store.Failed;
         }
@@ -75,7 +77,9 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         int arrived = 0;
         void Complete(int first)
         {
-            for (Interlocked.Increment(ref arrived); Volatile.Read(ref arrived) < 2; )
+            // Each thread waits for the other, and then completes every second operation.
+            Interlocked.Increment(ref arrived);
+            while (Volatile.Read(ref arrived) < 2)
             {
                 Thread.SpinWait(1);
             }
@@ -152,7 +156,7 @@ internal sealed class FaultRing(bool isPolled = true) : DiskRing
         }
         catch (ShortWriteException)
         {
-            return 512;
+            return ShortWriteBytes;
         }
         catch (IOException e)
         {

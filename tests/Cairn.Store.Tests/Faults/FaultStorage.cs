@@ -46,16 +46,25 @@ internal sealed class FaultStorage : IBlockStorage
     {
         var storage = new FaultStorage();
         var inodes = new Dictionary<FaultInode, FaultInode>();
-        FaultInode Mapped(FaultInode inode) =>
-            inodes.TryGetValue(inode, out FaultInode? mapInode) ? mapInode : inodes[inode] = new FaultInode();
+        FaultInode GetCopy(FaultInode inode)
+        {
+            if (!inodes.TryGetValue(inode, out FaultInode? copy))
+            {
+                copy = new FaultInode();
+                inodes[inode] = copy;
+            }
+
+            return copy;
+        }
+
         foreach (DiskEvent diskEvent in events.Take(at))
         {
             DiskEvent mapped = diskEvent switch
             {
-                WriteEvent write => write with { Inode = Mapped(write.Inode) },
-                SyncEvent sync => sync with { Inode = Mapped(sync.Inode) },
-                NameEvent { Inode: { } inode } created => created with { Inode = Mapped(inode) },
-                RenameEvent renamed => renamed with { Inode = Mapped(renamed.Inode) },
+                WriteEvent write => write with { Inode = GetCopy(write.Inode) },
+                SyncEvent sync => sync with { Inode = GetCopy(sync.Inode) },
+                NameEvent { Inode: { } inode } created => created with { Inode = GetCopy(inode) },
+                RenameEvent renamed => renamed with { Inode = GetCopy(renamed.Inode) },
                 _ => diskEvent,
             };
             storage.Record(mapped);
@@ -152,7 +161,11 @@ internal sealed class FaultStorage : IBlockStorage
     {
         lock (_lock)
         {
-            (diskEvent as WriteEvent)?.Apply();
+            if (diskEvent is WriteEvent write)
+            {
+                write.Apply();
+            }
+
             PowerLossSimulator.ApplyNameChange(_names, diskEvent);
             _events.Add(diskEvent);
             Monitor.PulseAll(_lock);
@@ -166,8 +179,14 @@ internal sealed class FaultStorage : IBlockStorage
         lock (_lock)
         {
             int until = _events.Count + count;
-            while (_events.Count < until && timeout - Stopwatch.GetElapsedTime(started) is { Ticks: > 0 } left)
+            while (_events.Count < until)
             {
+                TimeSpan left = timeout - Stopwatch.GetElapsedTime(started);
+                if (left <= TimeSpan.Zero)
+                {
+                    return;
+                }
+
                 Monitor.Wait(_lock, left);
             }
         }
@@ -193,7 +212,8 @@ internal sealed class FaultStorage : IBlockStorage
                     throw new FileNotFoundException(name);
                 }
 
-                Record(new NameEvent(name, inode = new FaultInode()));
+                inode = new FaultInode();
+                Record(new NameEvent(name, inode));
             }
 
             return new FaultFile(this, name, inode);
@@ -217,7 +237,8 @@ internal sealed class FaultStorage : IBlockStorage
         Fault?.Invoke(DiskCall.Rename, from);
         lock (_lock)
         {
-            Record(new RenameEvent(from, to, _names.GetValueOrDefault(from) ?? throw new FileNotFoundException(from)));
+            FaultInode inode = _names.GetValueOrDefault(from) ?? throw new FileNotFoundException(from);
+            Record(new RenameEvent(from, to, inode));
         }
     }
 
@@ -249,6 +270,7 @@ internal sealed class FaultStorage : IBlockStorage
     public void Dispose() { }
 }
 
+/// <summary>The kind of operation that is passed to <see cref="FaultStorage.Fault"/>.</summary>
 internal enum DiskCall
 {
     Open,

@@ -27,7 +27,15 @@ internal static class PopulatedStorage
         }
 
         string content = await StoreFormatter.Describe(store);
-        await (clean ? store.DisposeAsync() : store.CloseWithoutCheckpointAsync());
+        if (clean)
+        {
+            await store.DisposeAsync();
+        }
+        else
+        {
+            await store.CloseWithoutCheckpointAsync();
+        }
+
         return (storage, content);
     }
 }

@@ -24,6 +24,16 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
         }
     }
 
+    /// <summary>The fate of the unsynced writes to one file.</summary>
+    private enum WriteOutcome
+    {
+        Lost,
+        Complete,
+        TornAtSectors,
+        TornAtPages,
+    }
+
+    /// <summary>The number of transactions that the store had acknowledged at the latest cut point.</summary>
     public int Acknowledged { get; private set; }
 
     public FaultStorage CreateImageAt(int cut, int seed)
@@ -47,9 +57,8 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
         {
             if (!copies.TryGetValue(inode, out FaultInode? copy))
             {
-                copies[inode] = copy = _durable.TryGetValue(inode, out FaultInode? durable)
-                    ? durable.Copy()
-                    : new FaultInode();
+                copy = _durable.TryGetValue(inode, out FaultInode? durable) ? durable.Copy() : new FaultInode();
+                copies[inode] = copy;
                 ApplyTornWrites(copy, _pending.GetValueOrDefault(inode, []), random);
             }
 
@@ -61,7 +70,7 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
 
     private static void ApplyTornWrites(FaultInode copy, List<WriteEvent> writes, Random random)
     {
-        int style = random.Next(4);
+        var outcome = (WriteOutcome)random.Next(4);
         foreach (WriteEvent write in writes)
         {
             if (write.Data.Length == 0)
@@ -70,17 +79,17 @@ internal sealed class PowerLossSimulator(IReadOnlyList<DiskEvent> events)
                 continue;
             }
 
-            switch (style)
+            switch (outcome)
             {
-                case 0: // The write is lost.
+                case WriteOutcome.Lost:
                     copy.Grow(write.Offset + write.Data.Length);
                     continue;
-                case 1: // The write survives.
+                case WriteOutcome.Complete:
                     copy.Write(write.Offset, write.Data);
                     continue;
             }
 
-            int sector = style == 2 ? 512 : 4096;
+            int sector = outcome == WriteOutcome.TornAtSectors ? 512 : 4096;
             copy.Grow(write.Offset + write.Data.Length);
             for (int at = 0; at < write.Data.Length; at += sector)
             {

@@ -40,7 +40,8 @@ internal sealed class TestDevice : IDisposable
 
     private static string? Attach(string file)
     {
-        if (RunLosetup("-f", "--show", file) is not { Length: > 0 } device)
+        string? device = RunLosetup("-f", "--show", file);
+        if (string.IsNullOrEmpty(device))
         {
             return null;
         }

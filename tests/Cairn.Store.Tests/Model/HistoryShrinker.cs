@@ -64,6 +64,14 @@ internal sealed class HistoryShrinker(Func<IReadOnlyList<ModelStep>, Task<bool>>
         }
     }
 
-    private async Task<bool> StillFails(List<ModelStep> steps) =>
-        steps.Count > 0 && ++_attempts <= attemptsMax && await fails(steps);
+    private async Task<bool> StillFails(List<ModelStep> steps)
+    {
+        if (steps.Count == 0 || _attempts >= attemptsMax)
+        {
+            return false;
+        }
+
+        _attempts++;
+        return await fails(steps);
+    }
 }

@@ -42,7 +42,8 @@ internal sealed class ModelRunner(StoreOptions options)
                         continue;
                 }
 
-                if (await Compare(store, model) is { } difference)
+                string? difference = await Compare(store, model);
+                if (difference is not null)
                 {
                     return $"after step {i + 1}: {difference}";
                 }
@@ -50,7 +51,8 @@ internal sealed class ModelRunner(StoreOptions options)
 
             await store.DisposeAsync();
             store = await directory.OpenAsync(options);
-            return await Compare(store, model) is { } last ? $"after the final restart: {last}" : null;
+            string? finalDifference = await Compare(store, model);
+            return finalDifference is null ? null : $"after the final restart: {finalDifference}";
         }
         catch (Exception e) when (e is IOException or InvariantException)
         {

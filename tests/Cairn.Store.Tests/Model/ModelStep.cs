@@ -18,15 +18,12 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
         for (int i = 0; i < count; i++)
         {
             (PgId pg, StoreTransaction transaction) = transactionGenerator.Next();
-            int after = random.Next(60);
-            steps.Add(
-                new ModelStep(
-                    pg,
-                    transaction,
-                    random.Next(3) == 0,
-                    after <= (int)AfterStep.Compare ? (AfterStep)after : AfterStep.Nothing
-                )
-            );
+
+            // Each of the actions before Nothing follows one step in 60.
+            int draw = random.Next(60);
+            AfterStep after = draw < (int)AfterStep.Nothing ? (AfterStep)draw : AfterStep.Nothing;
+            bool wait = random.Next(3) == 0;
+            steps.Add(new ModelStep(pg, transaction, wait, after));
         }
 
         return steps;
@@ -38,29 +35,32 @@ internal sealed record ModelStep(PgId Pg, StoreTransaction Transaction, bool Wai
         text.Append(CultureInfo.InvariantCulture, $"{Pg}{(Wait ? ", awaited" : "")}:");
         foreach (StoreOp op in Transaction.Ops)
         {
-            text.Append(' ')
-                .Append(
-                    op switch
-                    {
-                        WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
-                        ZeroData zero => $"ZeroData {zero.Object} {zero.Offset}+{zero.Length}",
-                        TruncateData truncate => $"TruncateData {truncate.Object} {truncate.Size}",
-                        CloneObject clone => $"CloneObject {clone.Object} {clone.Target}",
-                        SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
-                        SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
-                        PerObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
-                        _ => op.ToString(),
-                    }
-                )
-                .Append(';');
+            text.Append(' ').Append(Format(op)).Append(';');
         }
 
-        return After == AfterStep.Nothing
-            ? text.ToString()
-            : text.Append(CultureInfo.InvariantCulture, $" then {After}").ToString();
+        if (After != AfterStep.Nothing)
+        {
+            text.Append(CultureInfo.InvariantCulture, $" then {After}");
+        }
+
+        return text.ToString();
     }
+
+    private static string? Format(StoreOp op) =>
+        op switch
+        {
+            WriteData write => $"WriteData {write.Object} {write.Offset}+{write.Data.Length}",
+            ZeroData zero => $"ZeroData {zero.Object} {zero.Offset}+{zero.Length}",
+            TruncateData truncate => $"TruncateData {truncate.Object} {truncate.Size}",
+            CloneObject clone => $"CloneObject {clone.Object} {clone.Target}",
+            SetMeta set => $"SetMeta {set.Key} ({set.Value.Length} bytes)",
+            SetLog set => $"SetLog {set.Version} ({set.Value.Length} bytes)",
+            PerObjectStoreOp other => $"{other.GetType().Name} {other.Object}",
+            _ => op.ToString(),
+        };
 }
 
+/// <summary>What happens to the store after the transaction of a step has been submitted.</summary>
 internal enum AfterStep
 {
     Checkpoint,

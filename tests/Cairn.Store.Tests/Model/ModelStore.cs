@@ -109,6 +109,7 @@ internal sealed class ModelStore
     private static bool IsVisible(ObjectId id) => !id.IsPending && !id.IsTemp;
 }
 
+/// <summary>The objects, metadata and log of one PG in a <see cref="ModelStore"/>.</summary>
 internal sealed class ModelCollection
 {
     public SortedDictionary<ObjectId, ModelObject> Objects { get; } = [];
@@ -121,11 +122,13 @@ internal sealed class ModelCollection
     public void Remove(ObjectId id)
     {
         Objects.Remove(id);
-        foreach (
-            ObjectId clone in Objects
-                .Keys.Where(o => id.Snapshot == ObjectId.Head && o.HeadId.Equals(id) && !o.IsPending)
-                .ToList()
-        )
+        if (id.Snapshot != ObjectId.Head)
+        {
+            return;
+        }
+
+        ObjectId[] clones = [.. Objects.Keys.Where(o => o.HeadId.Equals(id) && !o.IsPending)];
+        foreach (ObjectId clone in clones)
         {
             Objects.Remove(clone);
         }
@@ -147,6 +150,34 @@ internal sealed class ModelCollection
         }
     }
 
+    private void RemoveMetaKeys(string from, string to)
+    {
+        foreach (string key in Meta.Keys.ToList())
+        {
+            bool isInRange = string.CompareOrdinal(key, from) >= 0 && string.CompareOrdinal(key, to) < 0;
+            if (isInRange)
+            {
+                Meta.Remove(key);
+            }
+        }
+    }
+
+    /// <summary>Moves a range and leaves zeroes in the source. Bytes that the source lacks move as zeroes.</summary>
+    private void Move(MoveData move)
+    {
+        byte[] moved = new byte[move.Length];
+        int offset = (int)move.Offset;
+        if (Objects.TryGetValue(move.Source, out ModelObject? source) && offset < source.Data.Length)
+        {
+            int length = Math.Min(moved.Length, source.Data.Length - offset);
+            Span<byte> range = source.Data.AsSpan(offset, length);
+            range.CopyTo(moved);
+            range.Clear();
+        }
+
+        Apply(new WriteData(move.Object, move.Offset, moved));
+    }
+
     public void Apply(StoreOp op)
     {
         switch (op)
@@ -158,17 +189,7 @@ internal sealed class ModelCollection
                 Meta.Remove(remove.Key);
                 break;
             case RemoveMetaRange range:
-                foreach (
-                    string key in Meta
-                        .Keys.Where(k =>
-                            string.CompareOrdinal(k, range.From) >= 0 && string.CompareOrdinal(k, range.To) < 0
-                        )
-                        .ToList()
-                )
-                {
-                    Meta.Remove(key);
-                }
-
+                RemoveMetaKeys(range.From, range.To);
                 break;
             case SetLog set:
                 Log[set.Version] = set.Value.ToArray();
@@ -190,18 +211,7 @@ internal sealed class ModelCollection
                 Remove(remove.Object);
                 break;
             case MoveData move:
-                byte[] moved = new byte[move.Length];
-                if (Objects.TryGetValue(move.Source, out ModelObject? holder) && (int)move.Offset < holder.Data.Length)
-                {
-                    Span<byte> held = holder.Data.AsSpan(
-                        (int)move.Offset,
-                        Math.Min(moved.Length, holder.Data.Length - (int)move.Offset)
-                    );
-                    held.CopyTo(moved);
-                    held.Clear();
-                }
-
-                Apply(new WriteData(move.Object, move.Offset, moved));
+                Move(move);
                 break;
             case RenameObject rename:
                 Rename(rename.Object, rename.Target);
@@ -215,12 +225,15 @@ internal sealed class ModelCollection
 
                 break;
             case RemoveXattr or ClearXattrs or RemoveOmap or ClearOmap:
-                Objects.GetValueOrDefault(((PerObjectStoreOp)op).Object)?.Apply((PerObjectStoreOp)op);
+                // Unlike other changes, a removal does not create the object.
+                var removal = (PerObjectStoreOp)op;
+                Objects.GetValueOrDefault(removal.Object)?.Apply(removal);
                 break;
             case PerObjectStoreOp change:
                 if (!Objects.TryGetValue(change.Object, out ModelObject? o))
                 {
-                    Objects[change.Object] = o = new ModelObject();
+                    o = new ModelObject();
+                    Objects[change.Object] = o;
                 }
 
                 o.Apply(change);
@@ -229,6 +242,7 @@ internal sealed class ModelCollection
     }
 }
 
+/// <summary>The data and attributes of one object in a <see cref="ModelStore"/>.</summary>
 internal sealed class ModelObject
 {
     public byte[] Data { get; private set; } = [];

@@ -12,6 +12,13 @@ namespace Cairn.Store.Tests.Model;
 /// </summary>
 internal static class StoreFormatter
 {
+    // The pages are short, so that listings must continue from a cursor.
+    private const int ObjectsPerPage = 3;
+    private const int OmapEntriesPerPage = 2;
+
+    /// <summary>The snapshot whose clones are skipped in the listing by namespace.</summary>
+    private const ulong SkippedSnapshot = 2;
+
     public static Task<string> Describe(ObjectStore store) => Describe(store.View);
 
     public static async Task<string> Describe(StoreView store)
@@ -31,66 +38,86 @@ internal static class StoreFormatter
                 text.Append(CultureInfo.InvariantCulture, $" log {version}={FormatDigest(value)}\n");
             }
 
-            ObjectId? after = null;
-            List<ObjectId> ids = [];
-            while (store.ListObjects(pg, after, 3) is { Count: > 0 } page)
-            {
-                foreach (
-                    (ObjectId id, ObjectStat stat) in page.SelectMany(o =>
-                        ListWithClones(store, pg, o).OrderBy(static s => s.Id)
-                    )
-                )
-                {
-                    using StoreBuffer? data = await store.ReadAsync(
-                        pg,
-                        id,
-                        0,
-                        (int)stat.Size + 10,
-                        CacheMode.Random,
-                        CancellationToken.None
-                    );
-                    AppendObject(text, id, stat, data!.Memory.Span, store.GetXattrs(pg, id), ListOmap(store, pg, id));
-                    ids.Add(id);
-                }
-
-                after = page[^1].Id;
-            }
-
-            Assert.Equal(
-                ids.Where(static id => id.Snapshot != 2 && (id.Snapshot != ObjectId.Head || id.Namespace.Length > 0))
-                    .Order(),
-                ListByNamespace(store, pg, skipped: 2).Order()
-            );
+            List<ObjectId> ids = await AppendObjectsAsync(text, store, pg);
+            Assert.Equal(ids.Where(IsListedByNamespace).Order(), ListByNamespace(store, pg).Order());
         }
 
         return text.ToString();
     }
 
+    /// <summary>Appends all objects of a PG and their clones, and returns their IDs.</summary>
+    private static async Task<List<ObjectId>> AppendObjectsAsync(StringBuilder text, StoreView store, PgId pg)
+    {
+        List<ObjectId> ids = [];
+        var page = store.ListObjects(pg, null, ObjectsPerPage);
+        while (page.Count > 0)
+        {
+            var withClones = page.SelectMany(head => ListWithClones(store, pg, head).OrderBy(static o => o.Id));
+            foreach ((ObjectId id, ObjectStat stat) in withClones)
+            {
+                // The read extends beyond the end of the object, where the store must return nothing.
+                int length = (int)stat.Size + 10;
+                using StoreBuffer? data = await store.ReadAsync(
+                    pg,
+                    id,
+                    0,
+                    length,
+                    CacheMode.Random,
+                    CancellationToken.None
+                );
+                AppendObject(text, id, stat, data!.Memory.Span, store.GetXattrs(pg, id), ListOmap(store, pg, id));
+                ids.Add(id);
+            }
+
+            page = store.ListObjects(pg, page[^1].Id, ObjectsPerPage);
+        }
+
+        return ids;
+    }
+
     private static IEnumerable<KeyValuePair<string, byte[]>> ListOmap(StoreView store, PgId pg, ObjectId id)
     {
-        for (
-            OmapRange rest = new("", null);
-            store.ListOmap(pg, id, rest, 2) is [.., var last] page;
-            rest = rest.After(last.Key)
-        )
+        OmapRange rest = new("", null);
+        while (true)
         {
+            var page = store.ListOmap(pg, id, rest, OmapEntriesPerPage);
+            if (page.Count == 0)
+            {
+                yield break;
+            }
+
+            KeyValuePair<string, byte[]> last = page[^1];
             Assert.Equal(last.Value, store.GetOmap(pg, id, last.Key));
             foreach (KeyValuePair<string, byte[]> entry in page)
             {
                 yield return entry;
             }
+
+            rest = rest.After(last.Key);
         }
     }
 
-    private static List<ObjectId> ListByNamespace(StoreView store, PgId pg, ulong skipped)
+    private static bool IsListedByNamespace(ObjectId id)
+    {
+        bool isHeadInDefaultNamespace = id.Snapshot == ObjectId.Head && id.Namespace.Length == 0;
+        return !isHeadInDefaultNamespace && !IsSkipped(id);
+    }
+
+    private static bool IsSkipped(ObjectId id) => id.Snapshot == SkippedSnapshot;
+
+    private static List<ObjectId> ListByNamespace(StoreView store, PgId pg)
     {
         List<ObjectId> found = [];
-        while (store.ListByNamespace(pg, found.LastOrDefault(), 3, id => id.Snapshot == skipped) is [_, ..] page)
+        while (true)
         {
+            var page = store.ListByNamespace(pg, found.LastOrDefault(), ObjectsPerPage, IsSkipped);
+            if (page.Count == 0)
+            {
+                return found.FindAll(static id => !IsSkipped(id) && !id.IsPending);
+            }
+
             found.AddRange(page);
         }
-
-        return found.FindAll(id => id.Snapshot != skipped && !id.IsPending);
     }
 
     private static IEnumerable<(ObjectId Id, ObjectStat Stat)> ListWithClones(

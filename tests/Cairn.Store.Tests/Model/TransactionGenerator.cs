@@ -21,7 +21,8 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
     {
         PgId pg = Pgs[_random.Next(Pgs.Length)];
         var transaction = new StoreTransaction();
-        if (_existing.Add(pg) || _random.Next(100) == 0)
+        bool isNew = _existing.Add(pg);
+        if (isNew || _random.Next(100) == 0)
         {
             transaction.Add(new CreateCollection());
         }
@@ -73,23 +74,10 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
     {
         return _random.Next(33) switch
         {
-            28 => new WriteData(id.PendingId, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),
-            29 => new WriteData(
-                id.PendingId,
-                (ulong)_random.Next(0, 100_000),
-                NextBytes(_random.Next(60_000, largeBytesMax))
-            ),
-            30 or 31 => new MoveData(
-                id,
-                id.PendingId,
-                (ulong)_random.Next(0, 150_000),
-                (ulong)_random.Next(0, 150_000)
-            ),
-            32 => new RemoveObject(id.PendingId),
             0 => new TouchObject(id),
             1 or 2 or 3 => new WriteData(id, (ulong)_random.Next(0, 40) * 4096, NextBytes(4096)),
-            4 or 5 => new WriteData(id, (ulong)_random.Next(0, 200_000), NextBytes(_random.Next(1, 10_000))),
-            6 => new WriteData(id, (ulong)_random.Next(0, 100_000), NextBytes(_random.Next(60_000, largeBytesMax))),
+            4 or 5 => NextSmallWrite(id),
+            6 => NextLargeWrite(id),
             7 => new ZeroData(id, (ulong)_random.Next(0, 250_000), (ulong)_random.Next(0, 100_000)),
             8 => new TruncateData(id, (ulong)_random.Next(0, 300_000)),
             9 => new RemoveObject(_random.Next(2) == 0 ? id : PickClone(id)),
@@ -104,15 +92,37 @@ internal sealed class TransactionGenerator(int seed, int largeBytesMax = 300_000
             13 => _random.Next(4) == 0 ? new ClearXattrs(id) : new RemoveXattr(id, PickKey()),
             14 or 15 => new SetOmap(id, PickKey(), NextBytes(_random.Next(0, 300))),
             16 => _random.Next(4) == 0 ? new ClearOmap(id) : new RemoveOmap(id, PickKey()),
-            17 => new SetMeta(
-                "log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture),
-                NextBytes(_random.Next(0, 200))
+            17 => new SetMeta(PickMetaKey(), NextBytes(_random.Next(0, 200))),
+            18 => new RemoveMeta(PickMetaKey()),
+            19 => new RemoveMetaRange("log.", PickMetaKey()),
+            28 => NextSmallWrite(id.PendingId),
+            29 => NextLargeWrite(id.PendingId),
+            30 or 31 => new MoveData(
+                id,
+                id.PendingId,
+                (ulong)_random.Next(0, 150_000),
+                (ulong)_random.Next(0, 150_000)
             ),
-            18 => new RemoveMeta("log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture)),
-            19 => new RemoveMetaRange("log.", "log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture)),
+            32 => new RemoveObject(id.PendingId),
             _ => NextLogOp(),
         };
     }
+
+    private WriteData NextSmallWrite(ObjectId id)
+    {
+        int offset = _random.Next(0, 200_000);
+        int length = _random.Next(1, 10_000);
+        return new WriteData(id, (ulong)offset, NextBytes(length));
+    }
+
+    private WriteData NextLargeWrite(ObjectId id)
+    {
+        int offset = _random.Next(0, 100_000);
+        int length = _random.Next(60_000, largeBytesMax);
+        return new WriteData(id, (ulong)offset, NextBytes(length));
+    }
+
+    private string PickMetaKey() => "log." + _random.Next(100).ToString("d3", CultureInfo.InvariantCulture);
 
     /// <summary>
     /// Generates a log operation. Like a PG, it mostly appends and trims, and occasionally removes or inserts an entry.

@@ -38,6 +38,8 @@ internal sealed class CrashHistory
     };
 
     private readonly List<(PgId Pg, StoreTransaction Transaction)> _transactions = [];
+
+    /// <summary>The expected content of the store after each number of transactions, from none to all.</summary>
     private readonly List<string> _states = [];
 
     /// <summary>The content of the disk images already checked, by digest.</summary>
@@ -63,8 +65,9 @@ internal sealed class CrashHistory
         _churn = churn;
         _count = churn ? 110 : 60;
 
-        // Each merge then takes several steps.
-        _options = _options with { IndexTableBytes = seed % 10 is 3 or 4 ? 16 << 10 : 0 };
+        // Two histories in ten have small index tables, so that each merge of index runs takes several steps.
+        bool hasSmallTables = seed % 10 is 3 or 4;
+        _options = _options with { IndexTableBytes = hasSmallTables ? 16 << 10 : 0 };
         if (seed % 2 == 1)
         {
             _options = _options with { InPlaceDestageDelay = seed % 3 };
@@ -142,10 +145,11 @@ internal sealed class CrashHistory
     {
         ObjectStore store = ObjectStore.Open(OpenStorage(storage), _options);
         var sink = new RecordingSink(storage, done);
+        bool usesRing = _seed % 5 >= 2;
         for (int i = done; i < done + count; i++)
         {
             (PgId pg, StoreTransaction transaction) = _transactions[i];
-            if (_seed % 5 < 2)
+            if (!usesRing)
             {
                 store.Submit(pg, transaction, sink, (ulong)(i + 1));
             }
@@ -173,7 +177,14 @@ internal sealed class CrashHistory
             }
         }
 
-        await (random.Next(3) == 0 ? store.CloseWithoutCheckpointAsync() : store.DisposeAsync());
+        if (random.Next(3) == 0)
+        {
+            await store.CloseWithoutCheckpointAsync();
+        }
+        else
+        {
+            await store.DisposeAsync();
+        }
     }
 
     /// <summary>
@@ -256,6 +267,7 @@ internal sealed class CrashHistory
         return _onDevice ? new DeviceStorage(disk.Open(FaultDevice.Name, create: false)) : disk;
     }
 
+    /// <summary>Records each acknowledgment in the disk's history, and checks that they arrive in order.</summary>
     private sealed class RecordingSink(FaultStorage storage, int count) : ICommitSink
     {
         private readonly object _lock = new();

@@ -23,7 +23,7 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
     public async Task<int> Run(bool honorsSyncs)
     {
         FaultStorage storage = await _history.Record(honorsSyncs);
-        var cut = new PowerLossSimulator(storage.Events);
+        var simulator = new PowerLossSimulator(storage.Events);
         int cuts = 0;
         for (int at = FindFirstAcknowledged(storage.Events); at <= storage.Events.Count; at++)
         {
@@ -34,8 +34,12 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
             }
 
             int cutSeed = (seed * 100_000) + at;
-            FaultStorage after = cut.CreateImageAt(at, cutSeed);
-            int found = await _history.Check(after.Copy(), cut.Acknowledged, $"cut at {at} of {storage.Events.Count}");
+            FaultStorage after = simulator.CreateImageAt(at, cutSeed);
+            int found = await _history.Check(
+                after.Copy(),
+                simulator.Acknowledged,
+                $"cut at {at} of {storage.Events.Count}"
+            );
             cuts++;
             if (crashesAgain)
             {
@@ -58,12 +62,13 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         return at + 1;
     }
 
+    /// <summary>Continues the history on the disk that a power loss has left, and then cuts the power again.</summary>
     private async Task<int> ContinueAndCut(FaultStorage storage, int found, string context, int cutSeed)
     {
-        var cut = new PowerLossSimulator(storage.Events, storage.Names);
+        var simulator = new PowerLossSimulator(storage.Events, storage.Names);
         storage.Record(new AcknowledgedEvent(found));
         await _history.Run(storage, found, CrashHistory.TransactionsAfterCrash, new Random(cutSeed));
-        return await CutAtEvents(storage.Events, cut, 1, $"{context}, then", cutSeed);
+        return await CutAtEvents(storage.Events, simulator, from: 1, $"{context}, then", cutSeed);
     }
 
     /// <summary>Kills the process, which loses nothing, continues the history, and then cuts the power.</summary>
@@ -84,7 +89,7 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
 
     private async Task<int> CutAtEvents(
         IReadOnlyList<DiskEvent> events,
-        PowerLossSimulator cut,
+        PowerLossSimulator simulator,
         int from,
         string context,
         int cutSeed
@@ -93,8 +98,8 @@ internal sealed class PowerLossCampaign(int seed, bool onDevice = false, bool ch
         int cuts = 0;
         for (int at = from + (int)((uint)cutSeed % Stride); at <= events.Count; at += Stride)
         {
-            FaultStorage after = cut.CreateImageAt(at, cutSeed + at);
-            await _history.Check(after, cut.Acknowledged, $"{context} cut at {at} of {events.Count}");
+            FaultStorage after = simulator.CreateImageAt(at, cutSeed + at);
+            await _history.Check(after, simulator.Acknowledged, $"{context} cut at {at} of {events.Count}");
             cuts++;
         }
 
