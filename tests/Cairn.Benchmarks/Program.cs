@@ -12,30 +12,26 @@ switch (args)
         Cairn.Benchmarks.Pg.PgWriteQuickBenchmark.Print(Console.Out);
         break;
     case ["mon", var count]:
-        Environment.ExitCode = Cairn.Benchmarks.Monitors.LargeClusterBenchmark.Run(int.Parse(count), Console.Out)
-            ? 0
-            : 1;
+        SetExitCode(Cairn.Benchmarks.Monitors.LargeClusterBenchmark.Run(int.Parse(count), Console.Out));
         break;
     case ["catalog", var conf, var volumes, var pid]:
-        Environment.ExitCode = await Cairn.Benchmarks.Volumes.CatalogBenchmark.RunAsync(
-            conf,
-            int.Parse(volumes),
-            int.Parse(pid),
-            Console.Out
-        )
-            ? 0
-            : 1;
+        SetExitCode(
+            await Cairn.Benchmarks.Volumes.CatalogBenchmark.RunAsync(
+                conf,
+                int.Parse(volumes),
+                int.Parse(pid),
+                Console.Out
+            )
+        );
         break;
     case ["leases", var executable]:
-        Environment.ExitCode = await Cairn.Benchmarks.Client.LeaseBenchmark.RunAsync(executable, Console.Out) ? 0 : 1;
+        SetExitCode(await Cairn.Benchmarks.Client.LeaseBenchmark.RunAsync(executable, Console.Out));
         break;
     case ["fill", var conf, var bucket, var key, var count]:
         await Cairn.Benchmarks.Buckets.BucketLoader.FillAsync(conf, bucket, key, int.Parse(count));
         break;
     case ["web", var executable, var conf]:
-        Environment.ExitCode = await new Cairn.Benchmarks.Web.ConsoleBenchmark(executable, conf, Console.Out).RunAsync()
-            ? 0
-            : 1;
+        SetExitCode(await new Cairn.Benchmarks.Web.ConsoleBenchmark(executable, conf, Console.Out).RunAsync());
         break;
     case ["crc"]:
         Cairn.Benchmarks.Checksums.Crc32CQuickBenchmark.Print(Console.Out);
@@ -61,3 +57,5 @@ switch (args)
         BenchmarkSwitcher.FromAssembly(typeof(BenchMaps).Assembly).Run(args);
         break;
 }
+
+static void SetExitCode(bool areGoalsMet) => Environment.ExitCode = areGoalsMet ? 0 : 1;

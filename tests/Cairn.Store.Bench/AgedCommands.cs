@@ -9,29 +9,38 @@ internal static class AgedCommands
 {
     public static async Task<int> RunAsync(string[] args)
     {
-        using AgedStoreBuilder? builder = args is ["store", var directory, ..] ? new(directory) : null;
-        Console.WriteLine(
-            JsonSerializer.Serialize(
-                args switch
-                {
-                    ["store", _, "describe"] => builder!.Describe(),
-                    ["store", _, "volumes", var fullness] => builder!.AddVolumes(double.Parse(fullness)),
-                    ["store", _, "objects", var count] => builder!.AddObjects(long.Parse(count)),
-                    ["store", _, "omap", var count] => builder!.AddOmap(long.Parse(count)),
-                    ["load", var conf, var work, var items, var bytes, var inFlight, var seconds] => await LoadAsync(
-                        conf,
-                        work,
-                        long.Parse(items),
-                        int.Parse(bytes),
-                        int.Parse(inFlight),
-                        double.Parse(seconds)
-                    ),
-                    _ => throw new ArgumentException($"unknown command '{string.Join(' ', args)}'"),
-                }
-            )
-        );
+        object result = args switch
+        {
+            ["store", string directory, ..] => RunStoreCommand(directory, args),
+            ["load", var conf, var work, var items, var bytes, var inFlight, var seconds] => await LoadAsync(
+                conf,
+                work,
+                long.Parse(items),
+                int.Parse(bytes),
+                int.Parse(inFlight),
+                double.Parse(seconds)
+            ),
+            _ => throw CreateUnknownCommandError(args),
+        };
+        Console.WriteLine(JsonSerializer.Serialize(result));
         return 0;
     }
+
+    private static object RunStoreCommand(string directory, string[] args)
+    {
+        using AgedStoreBuilder builder = new(directory);
+        return args[2..] switch
+        {
+            ["describe"] => builder.Describe(),
+            ["volumes", string fullness] => builder.AddVolumes(double.Parse(fullness)),
+            ["objects", string count] => builder.AddObjects(long.Parse(count)),
+            ["omap", string count] => builder.AddOmap(long.Parse(count)),
+            _ => throw CreateUnknownCommandError(args),
+        };
+    }
+
+    private static ArgumentException CreateUnknownCommandError(string[] args) =>
+        new($"unknown command '{string.Join(' ', args)}'");
 
     /// <summary>A small store that is nearly full rejects a burst of writes for a moment.</summary>
     private static async Task<bool> TryWriteAsync(PoolContext pool, string name, long offset, byte[] data)

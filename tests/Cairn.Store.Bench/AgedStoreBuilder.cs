@@ -159,12 +159,15 @@ internal sealed class AgedStoreBuilder : IDisposable
 
     public void Dispose() => _engine.Dispose();
 
+    /// <summary>Returns a function that picks a free block: the age of its segment, and its position.</summary>
     private Func<(int Age, int Position)> CreatePlacement(int segments, double meanLive)
     {
+        // A bisection finds the live fraction of the oldest segment at which the exponential decay has the given mean.
         double oldestLive = 0.5;
         for (double step = 0.25; step > 1e-9; step /= 2)
         {
-            oldestLive += (oldestLive - 1) / Math.Log(oldestLive) > meanLive ? -step : step;
+            double mean = (oldestLive - 1) / Math.Log(oldestLive);
+            oldestLive += mean > meanLive ? -step : step;
         }
 
         int blocks = _engine.Segments.SegmentBytes / BlockBytes;
@@ -178,7 +181,11 @@ internal sealed class AgedStoreBuilder : IDisposable
             {
                 age = Math.Min(segments - 1, (int)(Math.Log(1 - (random.NextDouble() * (1 - oldestLive))) * scale));
             } while (taken[age] == blocks);
-            return (age, (int)(taken[age]++ * 5003L % blocks) * BlockBytes);
+
+            // Multiplying by a prime scatters consecutive blocks over the segment without repeating any.
+            int block = (int)(taken[age] * 5003L % blocks);
+            taken[age]++;
+            return (age, block * BlockBytes);
         };
     }
 

@@ -32,32 +32,39 @@ internal sealed record BenchOptions
     {
         var options = new BenchOptions();
         var cases = new List<string>();
-        for (int i = 0; i < arguments.Length; i++)
+        Queue<string> remaining = new(arguments);
+        while (remaining.Count > 0)
         {
-            string NextValue() =>
-                ++i < arguments.Length
-                    ? arguments[i]
-                    : throw new FormatException($"{arguments[i - 1]} requires a value");
-            options = arguments[i] switch
+            string argument = remaining.Dequeue();
+            if (AllCases.Contains(argument))
             {
-                "--dir" => options with { Directory = Path.GetFullPath(NextValue()) },
+                cases.Add(argument);
+                continue;
+            }
+
+            options = argument switch
+            {
+                "--dir" => options with { Directory = Path.GetFullPath(TakeValue(argument)) },
                 "--quick" => options with { Quick = true, Objects = Math.Min(options.Objects ?? 50_000, 50_000) },
-                "--json" => options with { JsonFile = NextValue() },
+                "--json" => options with { JsonFile = TakeValue(argument) },
                 "--objects" => options with
                 {
-                    Objects = int.Parse(NextValue(), NumberStyles.None, CultureInfo.InvariantCulture),
+                    Objects = int.Parse(TakeValue(argument), NumberStyles.None, CultureInfo.InvariantCulture),
                 },
-                string name when AllCases.Contains(name) => Add(name),
-                string other => throw new FormatException($"unknown option or case '{other}'"),
+                _ => throw new FormatException($"unknown option or case '{argument}'"),
             };
         }
 
         return cases.Count > 0 ? options with { Cases = cases } : options;
 
-        BenchOptions Add(string name)
+        string TakeValue(string option)
         {
-            cases.Add(name);
-            return options;
+            if (remaining.Count == 0)
+            {
+                throw new FormatException($"{option} requires a value");
+            }
+
+            return remaining.Dequeue();
         }
     }
 }

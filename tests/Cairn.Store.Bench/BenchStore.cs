@@ -106,29 +106,34 @@ internal sealed class BenchStore : IAsyncDisposable
         Directory.Delete(_directory, recursive: true);
     }
 
+    /// <summary>Repeats the work, and returns the latency of each repetition in microseconds.</summary>
+    private static async Task<List<float>> RunWorkerAsync(Func<bool> shouldContinue, Func<Task> work)
+    {
+        List<float> latencies = new(1 << 16);
+        long start = Stopwatch.GetTimestamp();
+        while (shouldContinue())
+        {
+            await work();
+            long end = Stopwatch.GetTimestamp();
+            latencies.Add((float)Stopwatch.GetElapsedTime(start, end).TotalMicroseconds);
+            start = end;
+        }
+
+        return latencies;
+    }
+
     private static async Task<BenchmarkResult> RunAsync(int workers, Func<bool> shouldContinue, Func<Task> work)
     {
-        var latencies = new List<float>[workers];
         using Process self = Process.GetCurrentProcess();
         TimeSpan cpu = self.TotalProcessorTime;
         var watch = Stopwatch.StartNew();
-        await Task.WhenAll(
-            Enumerable
-                .Range(0, workers)
-                .Select(worker =>
-                    Task.Run(async () =>
-                    {
-                        List<float> own = latencies[worker] = new(1 << 16);
-                        for (long start = Stopwatch.GetTimestamp(); shouldContinue(); )
-                        {
-                            await work();
-                            long end = Stopwatch.GetTimestamp();
-                            own.Add((float)Stopwatch.GetElapsedTime(start, end).TotalMicroseconds);
-                            start = end;
-                        }
-                    })
-                )
-        );
+        var running = new Task<List<float>>[workers];
+        for (int i = 0; i < workers; i++)
+        {
+            running[i] = Task.Run(() => RunWorkerAsync(shouldContinue, work));
+        }
+
+        List<float>[] latencies = await Task.WhenAll(running);
         double seconds = watch.Elapsed.TotalSeconds;
         self.Refresh();
         cpu = self.TotalProcessorTime - cpu;
@@ -143,6 +148,7 @@ internal sealed class BenchStore : IAsyncDisposable
     }
 }
 
+/// <summary>The rate, latency and cost of the operations of one round.</summary>
 /// <param name="P50">The median latency in microseconds.</param>
 /// <param name="Cpu">The CPU time per operation in microseconds, across all threads of the process.</param>
 internal sealed record BenchmarkResult(long Count, double PerSecond, double P50, double P99, double Cpu);

@@ -79,6 +79,7 @@ internal static class ManyObjectsBenchmark
     }
 }
 
+/// <summary>What a <see cref="ManyObjectsChild"/> reports about itself.</summary>
 /// <param name="Seconds">The duration of the requested action.</param>
 /// <param name="MiB">The resident memory afterwards.</param>
 internal sealed record ChildMeasurement(double Seconds, double CpuSeconds, double MiB, double PeakMiB);

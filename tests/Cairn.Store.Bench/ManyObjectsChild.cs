@@ -55,22 +55,22 @@ internal static class ManyObjectsChild
         );
         byte[] data = new byte[512];
         int next = 0;
-        await Task.WhenAll(
-            Enumerable
-                .Range(0, 64)
-                .Select(_ =>
-                    Task.Run(async () =>
-                    {
-                        for (int o = Interlocked.Increment(ref next); o <= count; o = Interlocked.Increment(ref next))
-                        {
-                            await store.SubmitAsync(
-                                BenchStore.Pg,
-                                new StoreTransaction().Add(new WriteData(BenchStore.CreateObjectId(o), 0, data)),
-                                CancellationToken.None
-                            );
-                        }
-                    })
-                )
-        );
+        const int Writers = 64;
+        await Task.WhenAll(Enumerable.Range(0, Writers).Select(_ => Task.Run(WriteObjectsAsync)));
+
+        async Task WriteObjectsAsync()
+        {
+            while (true)
+            {
+                int number = Interlocked.Increment(ref next);
+                if (number > count)
+                {
+                    return;
+                }
+
+                WriteData write = new(BenchStore.CreateObjectId(number), 0, data);
+                await store.SubmitAsync(BenchStore.Pg, new StoreTransaction().Add(write), CancellationToken.None);
+            }
+        }
     }
 }

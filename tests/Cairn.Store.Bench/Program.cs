@@ -26,16 +26,15 @@ catch (FormatException e)
 var report = new Report();
 foreach (string name in options.Cases)
 {
-    await (
-        name switch
-        {
-            "write4k" => SmallWriteBenchmark.RunAsync(options, report),
-            "write4m" => LargeWriteBenchmark.RunAsync(options, report),
-            "read" => ReadBenchmark.RunAsync(options, report),
-            "objects" => ManyObjectsBenchmark.RunAsync(options, report),
-            _ => WriteAmplificationBenchmark.RunAsync(options, report),
-        }
-    );
+    Func<BenchOptions, Report, Task> run = name switch
+    {
+        "write4k" => SmallWriteBenchmark.RunAsync,
+        "write4m" => LargeWriteBenchmark.RunAsync,
+        "read" => ReadBenchmark.RunAsync,
+        "objects" => ManyObjectsBenchmark.RunAsync,
+        _ => WriteAmplificationBenchmark.RunAsync,
+    };
+    await run(options, report);
 }
 
 if (options.JsonFile is { } file)

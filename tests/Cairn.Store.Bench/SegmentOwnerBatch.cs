@@ -22,7 +22,11 @@ internal sealed class SegmentOwnerBatch(EngineContext engine, int maxExtents)
         {
             if (extent.IsStored)
             {
-                Array.Resize(ref _bySlot, extent.Slot < _bySlot.Length ? _bySlot.Length : 2 * (extent.Slot + 1));
+                if (extent.Slot >= _bySlot.Length)
+                {
+                    Array.Resize(ref _bySlot, 2 * (extent.Slot + 1));
+                }
+
                 _bySlot[extent.Slot].Count++;
                 _bySlot[extent.Slot].Bytes += extent.Length;
                 _extents.Add((extent.Slot, _chunks.Count));
@@ -42,6 +46,7 @@ internal sealed class SegmentOwnerBatch(EngineContext engine, int maxExtents)
 
     public void Flush()
     {
+        // This is a counting sort. A slot's entry in 'next' moves through that slot's range in 'sorted'.
         int[] next = new int[_bySlot.Length];
         int[] sorted = new int[_extents.Count];
         for (int slot = 1; slot < next.Length; slot++)
@@ -56,7 +61,8 @@ internal sealed class SegmentOwnerBatch(EngineContext engine, int maxExtents)
 
         for (int slot = 0; slot < next.Length; slot++)
         {
-            if (_bySlot[slot] is (> 0 and var count, var bytes))
+            (int count, long bytes) = _bySlot[slot];
+            if (count > 0)
             {
                 engine.Catalog.SegmentRecords.OnUsageChanged(engine.Segments.AdjustLiveBytes(slot, bytes));
                 foreach (int chunk in sorted.AsSpan(next[slot] - count, count))

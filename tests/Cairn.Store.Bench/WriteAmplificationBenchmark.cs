@@ -13,7 +13,7 @@ internal static class WriteAmplificationBenchmark
     public static async Task RunAsync(BenchOptions options, Report report)
     {
         var store = new StoreOptions { CapacityBytes = options.Quick ? 512L << 20 : 2L << 30 };
-        double empty = 0;
+        double emptyLatency = 0;
         foreach (int percent in (int[])[5, 50, 80, 90])
         {
             await using BenchStore bench = await BenchStore.CreateAsync(options.Directory, store);
@@ -35,7 +35,12 @@ internal static class WriteAmplificationBenchmark
                 factor.Add((bench.Store.BytesWritten - before) / (benchmarkResult.Count * 4096.0));
             }
 
-            empty = percent == 5 ? latency.Order().ElementAt(latency.Count / 2) : empty;
+            // The first fill level stands for an empty store, with which the others are compared.
+            if (percent == 5)
+            {
+                emptyLatency = latency.Order().ElementAt(latency.Count / 2);
+            }
+
             report.Add(
                 $"{percent} % full: bytes written for each",
                 factor,
@@ -45,7 +50,7 @@ internal static class WriteAmplificationBenchmark
             );
             report.Add(
                 $"{percent} % full: median latency / empty",
-                latency.Select(l => l / empty),
+                latency.Select(l => l / emptyLatency),
                 "x",
                 percent == 80 ? 2 : null,
                 atMost: true

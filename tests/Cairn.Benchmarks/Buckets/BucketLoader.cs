@@ -22,7 +22,9 @@ internal static class BucketLoader
             CairnClientOptions.FromFile(conf, "client.admin")
         );
         BucketStore store = await BucketStore.OpenAsync(client, new(), default);
-        Bucket bucket = store.Open((await (await store.Catalog.GetViewAsync()).FindBucketAsync(name, default))!);
+        var catalog = await store.Catalog.GetViewAsync();
+        var record = await catalog.FindBucketAsync(name, default);
+        Bucket bucket = store.Open(record!);
         IndexEntry entry = new() { Object = await bucket.FindAsync(key, null, default) };
         ReadOnlyMemory<byte> raw = entry.ToByteArray();
         ShardMap map = bucket.Index.Map;
@@ -46,7 +48,8 @@ internal static class BucketLoader
                     ObjectOperation write = usage.AddTo(
                         shard.Guard().SetOmap(names.Select(n => KeyValuePair.Create(n, raw)))
                     );
-                    if (await map.TryAsync(shard.Id, write, default) is not null)
+                    var result = await map.TryAsync(shard.Id, write, default);
+                    if (result is not null)
                     {
                         rest = rest[names.Length..];
                     }

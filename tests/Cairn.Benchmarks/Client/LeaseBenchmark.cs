@@ -5,13 +5,13 @@ using Cairn.Testing;
 namespace Cairn.Benchmarks.Client;
 
 /// <summary>
-/// What locks and notifications cost on a real cluster, as multiples of one small write. The workloads take turns.
+/// Measures locks and notifications on a real cluster, as multiples of one small write. The workloads take turns.
 /// </summary>
 internal static class LeaseBenchmark
 {
-    private const int Watchers = 100,
-        WatchingClients = 10,
-        Rounds = 1000;
+    private const int Watchers = 100;
+    private const int WatchingClients = 10;
+    private const int Rounds = 1000;
 
     /// <returns>Whether the goals were met, within 10 %.</returns>
     public static async Task<bool> RunAsync(string executable, TextWriter output)
@@ -36,9 +36,11 @@ internal static class LeaseBenchmark
         ];
         for (int i = 0; i < Watchers; i++)
         {
-            _ = (await (await clients[i % WatchingClients].OpenPoolAsync("data")).WatchAsync("watched"))
-                .CountAsync()
-                .AsTask();
+            PoolContext watcherPool = await clients[i % WatchingClients].OpenPoolAsync("data");
+            var watch = await watcherPool.WatchAsync("watched");
+
+            // Counting consumes the notifications in the background.
+            _ = watch.CountAsync().AsTask();
         }
 
         byte[] data = new byte[4096];

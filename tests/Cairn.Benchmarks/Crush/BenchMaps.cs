@@ -15,12 +15,17 @@ public static class BenchMaps
     public const int Replicated = 0;
     public const int Erasure = 1;
 
+    // These are the IDs of the bucket types in CrushMap.DefaultTypes.
+    public const int HostType = 1;
+    private const int RackType = 3;
+    private const int RootType = 11;
+
     /// <summary>Rule 0 is replicated, rule 1 erasure-coded; the failure domain is the host.</summary>
     public static CrushMap Build(int racks, int hosts, int osds)
     {
         var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
         var devices = ImmutableSortedDictionary.CreateBuilder<int, CrushDevice>();
-        uint hostWeight = (uint)osds << 16;
+        uint hostWeight = (uint)osds * CrushWeight.One;
         uint rackWeight = hostWeight * (uint)hosts;
         var rackItems = ImmutableArray.CreateBuilder<CrushItem>();
         int bucket = -2;
@@ -38,7 +43,8 @@ public static class BenchMaps
                         device,
                         new CrushDevice(device, string.Create(CultureInfo.InvariantCulture, $"osd.{device}"))
                     );
-                    items.Add(new CrushItem(device++, 0x10000));
+                    items.Add(new CrushItem(device, CrushWeight.One));
+                    device++;
                 }
 
                 buckets.Add(
@@ -47,11 +53,12 @@ public static class BenchMaps
                     {
                         Id = bucket,
                         Name = $"host{rack}-{host}",
-                        Type = 1,
+                        Type = HostType,
                         Items = items.ToImmutable(),
                     }
                 );
-                hostItems.Add(new CrushItem(bucket--, hostWeight));
+                hostItems.Add(new CrushItem(bucket, hostWeight));
+                bucket--;
             }
 
             buckets.Add(
@@ -60,7 +67,7 @@ public static class BenchMaps
                 {
                     Id = rackId,
                     Name = $"rack{rack}",
-                    Type = 3,
+                    Type = RackType,
                     Items = hostItems.ToImmutable(),
                 }
             );
@@ -73,7 +80,7 @@ public static class BenchMaps
             {
                 Id = -1,
                 Name = "default",
-                Type = 11,
+                Type = RootType,
                 Items = rackItems.ToImmutable(),
             }
         );
@@ -103,7 +110,7 @@ public static class BenchMaps
             );
             states[i] = new OsdState
             {
-                // Random in a real cluster. These are equally incompressible, but the same in each run.
+                // These UUIDs are as incompressible as random ones, but are the same in each run.
                 Uuid = new Guid(
                     (int)CrushHash.Hash((uint)i, 1),
                     (short)i,

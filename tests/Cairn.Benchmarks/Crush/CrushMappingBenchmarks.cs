@@ -15,7 +15,7 @@ namespace Cairn.Benchmarks.Crush;
 [MemoryDiagnoser]
 public class CrushMappingBenchmarks
 {
-    private const int Inputs = 4096;
+    public const int Inputs = 4096;
     private readonly uint[] _inputs = [.. Enumerable.Range(0, Inputs).Select(x => CrushHash.Hash((uint)x, 1))];
     private readonly int[] _results = new int[Inputs * 3];
     private readonly int[] _counts = new int[Inputs];
@@ -37,7 +37,8 @@ public class CrushMappingBenchmarks
         if (Map.EndsWith("uneven", StringComparison.Ordinal))
         {
             var editor = new CrushEditor(map);
-            foreach (CrushBucket host in map.Buckets.Values.Where(b => b.Type == 1).Where((_, i) => i % 3 == 0))
+            IEnumerable<CrushBucket> hosts = map.Buckets.Values.Where(b => b.Type == BenchMaps.HostType);
+            foreach (CrushBucket host in hosts.Where((_, index) => index % 3 == 0))
             {
                 editor.ReweightSubtree(host.Name, 0x18000 + (uint)(-host.Id * 77));
             }
@@ -46,7 +47,7 @@ public class CrushMappingBenchmarks
         }
 
         _mapper = map.Mapper;
-        _weights = [.. Enumerable.Repeat(0x10000u, map.Devices.Count)];
+        _weights = [.. Enumerable.Repeat(CrushWeight.One, map.Devices.Count)];
     }
 
     private int Rule => Mode == "firstn" ? BenchMaps.Replicated : BenchMaps.Erasure;

@@ -17,10 +17,10 @@ internal static class CrushQuickBenchmark
             {
                 var benchmark = new CrushMappingBenchmarks { Map = map, Mode = mode };
                 benchmark.Setup();
-                double many = MeasureBest(() => benchmark.Many());
-                double one = MeasureBest(() => benchmark.OneByOne());
+                double batchRate = CrushMappingBenchmarks.Inputs / MeasureBest(() => benchmark.Many());
+                double singleRate = CrushMappingBenchmarks.Inputs / MeasureBest(() => benchmark.OneByOne());
                 output.WriteLine(
-                    $"  {map, -16} {mode, -7} batch {4096 / many, 12:N0}   individually {4096 / one, 12:N0}"
+                    $"  {map, -16} {mode, -7} batch {batchRate, 12:N0}   individually {singleRate, 12:N0}"
                 );
             }
         }

@@ -149,7 +149,11 @@ internal sealed class BenchLeader
 
     private PgView[] GetPgs()
     {
-        _mapping = ReferenceEquals(_mapping?.Map, Map) ? _mapping : ClusterMapping.Compute(Map, _mapping);
+        if (!ReferenceEquals(_mapping?.Map, Map))
+        {
+            _mapping = ClusterMapping.Compute(Map, _mapping);
+        }
+
         return _stats.GetPgViews(_mapping!, NowMs, StaleAfterMs);
     }
 
@@ -174,8 +178,12 @@ internal sealed class BenchLeader
 
         AppliedEntry applied = _state.Apply(LogEntry.Parser.ParseFrom(entry.ToByteArray()));
         _state = applied.State;
-        return applied.Results.FirstOrDefault(static r => r.Status != CommandStatus.Ok) is { } refused
-            ? throw new InvalidOperationException(refused.Message)
-            : true;
+        ChangeResult? refused = applied.Results.FirstOrDefault(static r => r.Status != CommandStatus.Ok);
+        if (refused is not null)
+        {
+            throw new InvalidOperationException(refused.Message);
+        }
+
+        return true;
     }
 }

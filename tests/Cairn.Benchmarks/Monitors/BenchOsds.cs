@@ -109,22 +109,22 @@ internal sealed class BenchOsds(BenchLeader leader, int count)
             FollowMap();
         }
 
-        int[] due =
-        [
-            .. Enumerable
-                .Range(0, count)
-                .Where(osd =>
-                    ((ulong)osd + _steps) % StepsPerReport == 0
-                    && _isRunning[osd]
-                    && _mapping?.Map.IsUp(new OsdId(osd)) == true
-                ),
-        ];
-        leader.Receive([
-            .. due.Select(osd =>
-                (CreateStat(osd).ToByteArray(), _primaryPgs[osd].Select(pg => CreateStat(pg).ToByteArray()).ToArray())
-            ),
-        ]);
+        int[] due = [.. Enumerable.Range(0, count).Where(IsDueToReport)];
+        leader.Receive([.. due.Select(EncodeReport)]);
         leader.Receive([.. due.SelectMany(CreateFailureReports)]);
+    }
+
+    private bool IsDueToReport(int osd)
+    {
+        bool isItsTurn = ((ulong)osd + _steps) % StepsPerReport == 0;
+        return isItsTurn && _isRunning[osd] && _mapping is not null && _mapping.Map.IsUp(new OsdId(osd));
+    }
+
+    private (byte[] Osd, byte[][] Pgs) EncodeReport(int osd)
+    {
+        byte[] osdStat = CreateStat(osd).ToByteArray();
+        byte[][] pgStats = [.. _primaryPgs[osd].Select(pg => CreateStat(pg).ToByteArray())];
+        return (osdStat, pgStats);
     }
 
     private static ByteString GetUuid(int osd) => WireGuid.Write(new Guid(osd + 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1));

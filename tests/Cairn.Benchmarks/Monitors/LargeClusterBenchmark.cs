@@ -94,9 +94,11 @@ internal sealed class LargeClusterBenchmark
     {
         int epochsBefore = _leader.IncrementalBytes.Count();
         long steps = seconds * 1000 / BenchLeader.StepMs;
-        for (int step = 1, next = 0; step <= steps; step++)
+        int next = 0;
+        for (int step = 1; step <= steps; step++)
         {
-            for (; next < Math.Min(osds, osds * step * 5L / (2 * steps)); next++)
+            long dueByNow = Math.Min(osds, osds * step * 5L / (2 * steps));
+            for (; next < dueByNow; next++)
             {
                 act(next);
             }

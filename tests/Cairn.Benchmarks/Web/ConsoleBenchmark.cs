@@ -43,8 +43,8 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
             new() { ExecutablePath = "/usr/bin/chromium" }
         );
         IPage page = await (await browser.NewContextAsync()).NewPageAsync();
-        string link = (await CairnAsync("web login")).Trim(),
-            url = link.Split('#')[0];
+        string link = (await CairnAsync("web login")).Trim();
+        string url = link.Split('#')[0];
         await page.GotoAsync(link);
         bool passed = await MeasureFailureAsync(page);
         await page.GotoAsync("about:blank");
@@ -68,7 +68,8 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
         Task reporting = osds.ReportAsync("large", stop.Token);
         await CairnAsync("wait clean");
 
-        passed &= await MeasurePagesAsync(page, url) & await MeasureTabsAsync(page, url);
+        passed &= await MeasurePagesAsync(page, url);
+        passed &= await MeasureTabsAsync(page, url);
         await stop.CancelAsync();
         await reporting;
         return passed;
@@ -148,16 +149,14 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
         Dictionary<string, int> pids = JsonNode.Parse(await CairnAsync("dev status -fjson"))!["daemons"]!
             .AsArray()
             .ToDictionary(static d => (string)d!["name"]!, static d => (int)d!["pid"]!);
-        async Task<(long Bytes, TimeSpan Cpu)> ReadAsync() =>
-            (
-                Regex
-                    .Matches(
-                        await RunAsync("ss", "-tinpOH", "dport = :23300"),
-                        $@"pid={pids["web"]},.*bytes_received:(\d+)"
-                    )
-                    .Sum(static m => long.Parse(m.Groups[1].Value)),
-                Process.GetProcessById(pids["mon.a"]).TotalProcessorTime
-            );
+        async Task<(long Bytes, TimeSpan Cpu)> ReadAsync()
+        {
+            string connections = await RunAsync("ss", "-tinpOH", "dport = :23300");
+            MatchCollection ofConsole = Regex.Matches(connections, $@"pid={pids["web"]},.*bytes_received:(\d+)");
+            long bytesReceived = ofConsole.Sum(static match => long.Parse(match.Groups[1].Value));
+            return (bytesReceived, Process.GetProcessById(pids["mon.a"]).TotalProcessorTime);
+        }
+
         async Task<double> MeasureAsync(int tabs)
         {
             await Task.Delay(Window / 12);

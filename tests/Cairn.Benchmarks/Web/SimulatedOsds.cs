@@ -17,6 +17,8 @@ namespace Cairn.Benchmarks.Web;
 /// </summary>
 internal sealed class SimulatedOsds(CairnConfig config, int first, int count)
 {
+    private const int TicksPerReport = 50;
+
     private static readonly ParallelOptions InFlight = new() { MaxDegreeOfParallelism = 50 };
 
     private readonly MonitorService.MonitorServiceClient _monitor = new(
@@ -55,7 +57,7 @@ internal sealed class SimulatedOsds(CairnConfig config, int first, int count)
             boot.Location.Add(new CrushLocation { Type = "host", Name = $"node{index / 20}" });
             boot.Location.Add(new CrushLocation { Type = "rack", Name = $"rack{index / 200}" });
             boot.Location.Add(new CrushLocation { Type = "root", Name = "simulated" });
-            await _monitor.OsdBootAsync(boot, For(osd));
+            await _monitor.OsdBootAsync(boot, OnBehalfOf(osd));
         });
 
     /// <summary>Reports every PG as clean, and then each OSD every five seconds.</summary>
@@ -64,62 +66,75 @@ internal sealed class SimulatedOsds(CairnConfig config, int first, int count)
         OsdMap map = OsdMap.Decode((await _monitor.GetMapsAsync(new GetMapsRequest())).Full.Span);
         ILookup<int, PgStat> pgs = map.EnumeratePgs()
             .Where(pg => pg.Pool == map.FindPool(pool)!.Id)
-            .Select(pg =>
-            {
-                int[] up = [.. map.MapPg(pg).Up.Select(static osd => osd.Value)];
-                long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-                return new PgStat
-                {
-                    Pool = pg.Pool,
-                    Seed = pg.Seed,
-                    State = "active+clean",
-                    Up = { up },
-                    Acting = { up },
-                    CompleteReplicas = { up },
-                    UpPrimary = up[0],
-                    ActingPrimary = up[0],
-                    ReportedEpoch = map.Epoch.Value,
-                    ReportedSequence = 1,
-                    Objects = 10_000,
-                    Bytes = 10_000UL << 22,
-                    ObjectCopies = 30_000,
-                    LastActiveUnixMs = now,
-                    LastScrubUnixMs = now,
-                    LastDeepScrubUnixMs = now,
-                };
-            })
+            .Select(pg => CreateCleanStat(map, pg))
             .ToLookup(static pg => pg.UpPrimary);
         using PeriodicTimer timer = new(TimeSpan.FromMilliseconds(100));
-        for (
-            int tick = 0;
-            await timer.WaitForNextTickAsync(CancellationToken.None) && !stop.IsCancellationRequested;
-            tick++
-        )
+        for (int tick = 0; ; tick++)
         {
-            await Task.WhenAll(
-                Enumerable
-                    .Range(first, count)
-                    .Where(osd => osd % 50 == tick % 50)
-                    .Select(osd =>
-                    {
-                        ulong used = (ulong)(1500 + (osd * 7919 % 1000)) << 30;
-                        OsdStat stat = new()
-                        {
-                            Osd = osd,
-                            UpFrom = map.Osds[osd]!.UpFrom.Value,
-                            CapacityBytes = 4UL << 40,
-                            UsedBytes = used,
-                            AvailableBytes = (4UL << 40) - used,
-                            FeatureLevel = FeatureLevel.Latest,
-                            CommitLatencyUs = (ulong)(4000 + tick),
-                        };
-                        return _monitor
-                            .ReportStatsAsync(new() { Osd = stat, Pgs = { tick < 50 ? pgs[osd] : [] } }, For(osd))
-                            .ResponseAsync;
-                    })
-            );
+            await timer.WaitForNextTickAsync(CancellationToken.None);
+            if (stop.IsCancellationRequested)
+            {
+                return;
+            }
+
+            List<Task> reports = [];
+            foreach (
+                int osd in Enumerable.Range(first, count).Where(osd => osd % TicksPerReport == tick % TicksPerReport)
+            )
+            {
+                ReportStatsRequest report = new() { Osd = CreateStat(map, osd, tick) };
+                if (tick < TicksPerReport)
+                {
+                    report.Pgs.AddRange(pgs[osd]);
+                }
+
+                reports.Add(_monitor.ReportStatsAsync(report, OnBehalfOf(osd)).ResponseAsync);
+            }
+
+            await Task.WhenAll(reports);
         }
     }
 
-    private static Metadata For(int osd) => new() { { "cairn-on-behalf-of", $"osd.{osd}" } };
+    private static PgStat CreateCleanStat(OsdMap map, PgId pg)
+    {
+        int[] up = [.. map.MapPg(pg).Up.Select(static osd => osd.Value)];
+        long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        return new PgStat
+        {
+            Pool = pg.Pool,
+            Seed = pg.Seed,
+            State = "active+clean",
+            Up = { up },
+            Acting = { up },
+            CompleteReplicas = { up },
+            UpPrimary = up[0],
+            ActingPrimary = up[0],
+            ReportedEpoch = map.Epoch.Value,
+            ReportedSequence = 1,
+            Objects = 10_000,
+            Bytes = 10_000UL << 22,
+            ObjectCopies = 30_000,
+            LastActiveUnixMs = now,
+            LastScrubUnixMs = now,
+            LastDeepScrubUnixMs = now,
+        };
+    }
+
+    private static OsdStat CreateStat(OsdMap map, int osd, int tick)
+    {
+        // The usage of the OSDs is scattered between 1,500 and 2,500 GiB.
+        ulong used = (ulong)(1500 + (osd * 7919 % 1000)) << 30;
+        return new OsdStat
+        {
+            Osd = osd,
+            UpFrom = map.Osds[osd]!.UpFrom.Value,
+            CapacityBytes = 4UL << 40,
+            UsedBytes = used,
+            AvailableBytes = (4UL << 40) - used,
+            FeatureLevel = FeatureLevel.Latest,
+            CommitLatencyUs = (ulong)(4000 + tick),
+        };
+    }
+
+    private static Metadata OnBehalfOf(int osd) => new() { { "cairn-on-behalf-of", $"osd.{osd}" } };
 }
