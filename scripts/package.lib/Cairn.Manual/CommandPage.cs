@@ -60,10 +60,21 @@ internal static class CommandPage
     }
 
     /// <summary>Returns all commands that can be run, omitting pure groups.</summary>
-    internal static IEnumerable<Command> GetRunnableCommands(Command group) =>
-        group
-            .Subcommands.Where(static c => !c.Hidden)
-            .SelectMany(static c => c.Action is null ? GetRunnableCommands(c) : GetRunnableCommands(c).Prepend(c));
+    internal static IEnumerable<Command> GetRunnableCommands(Command group)
+    {
+        foreach (Command command in group.Subcommands.Where(static c => !c.Hidden))
+        {
+            if (command.Action is not null)
+            {
+                yield return command;
+            }
+
+            foreach (Command descendant in GetRunnableCommands(command))
+            {
+                yield return descendant;
+            }
+        }
+    }
 
     internal static string GetPath(Command command) =>
         string.Join(' ', GetSelfAndAncestors(command).Reverse().Select(static c => c.Name));
@@ -76,26 +87,22 @@ internal static class CommandPage
         }
     }
 
-    private static string FormatUsage(Command command) =>
-        string.Join(
-            ' ',
-            GetVisible(command.Options)
-                .Where(static o => o.Required)
-                .Select(static o => $"{o.Name} {FormatValue(o)}")
-                .Concat(
-                    command
-                        .Arguments.Where(static a => !a.Hidden)
-                        .Select(static a =>
-                            (a.Arity.MinimumNumberOfValues, a.Arity.MaximumNumberOfValues) switch
-                            {
-                                (0, 1) => $"[{FormatName(a)}]",
-                                (0, _) => $"[{FormatName(a)}]...",
-                                (_, 1) => FormatName(a),
-                                _ => $"{FormatName(a)}...",
-                            }
-                        )
-                )
-        );
+    private static string FormatUsage(Command command)
+    {
+        IEnumerable<string> options = GetVisible(command.Options)
+            .Where(static o => o.Required)
+            .Select(static o => $"{o.Name} {FormatValue(o)}");
+        IEnumerable<string> arguments = command.Arguments.Where(static a => !a.Hidden).Select(FormatArgument);
+        return string.Join(' ', options.Concat(arguments));
+    }
+
+    private static string FormatArgument(Argument argument)
+    {
+        bool isOptional = argument.Arity.MinimumNumberOfValues == 0;
+        bool isSingle = argument.Arity.MaximumNumberOfValues == 1;
+        string name = isOptional ? $"[{FormatName(argument)}]" : FormatName(argument);
+        return isSingle ? name : $"{name}...";
+    }
 
     private static void WriteItems(RoffWriter page, IEnumerable<Argument> arguments, IEnumerable<Option> options)
     {
@@ -118,10 +125,16 @@ internal static class CommandPage
 
     private static string FormatName(Argument argument) => (argument.HelpName ?? argument.Name).ToUpperInvariant();
 
-    private static string FormatValue(Option option) =>
-        option.Arity.MaximumNumberOfValues == 0 || option.ValueType == typeof(bool)
-            ? ""
-            : option.HelpName ?? option.Name.TrimStart('-').ToUpperInvariant();
+    private static string FormatValue(Option option)
+    {
+        bool isFlag = option.Arity.MaximumNumberOfValues == 0 || option.ValueType == typeof(bool);
+        if (isFlag)
+        {
+            return "";
+        }
+
+        return option.HelpName ?? option.Name.TrimStart('-').ToUpperInvariant();
+    }
 
     private static IEnumerable<Option> GetVisible(IEnumerable<Option> options) => options.Where(static o => !o.Hidden);
 }

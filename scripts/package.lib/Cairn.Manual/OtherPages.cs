@@ -44,7 +44,8 @@ internal static class OtherPages
                 .TakeWhile(static l => l.StartsWith('#'))
                 .Select(static l => l.TrimStart('#').TrimEnd()),
         ];
-        RoffWriter page = new(name, 8, version, help[0].Trim().Split(". ")[0].TrimEnd('.'));
+        string firstSentence = help[0].Trim().Split(". ")[0].TrimEnd('.');
+        RoffWriter page = new(name, section: 8, version, firstSentence);
         page.WriteHeading("Description");
         page.WriteVerbatim(help);
         page.WriteHeading("See also");
