@@ -34,20 +34,19 @@ internal sealed class CompiledAssembly
         using FileStream file = File.OpenRead(Path.Combine(AppContext.BaseDirectory, assemblyName + ".dll"));
         using var image = new PEReader(file);
         MetadataReader reader = image.GetMetadataReader();
-        return new CompiledAssembly(
-            [.. reader.AssemblyReferences.Select(h => reader.GetString(reader.GetAssemblyReference(h).Name))],
-            [.. reader.TypeReferences.Select(h => GetFullName(reader, h))],
-            [
-                .. reader
-                    .MemberReferences.Select(h => GetFullName(reader, reader.GetMemberReference(h)))
-                    .OfType<string>(),
-            ],
-            [
-                .. reader
-                    .MethodDefinitions.Where(h => !reader.GetMethodDefinition(h).GetImport().Module.IsNil)
-                    .Select(h => reader.GetString(reader.GetMethodDefinition(h).Name)),
-            ]
-        );
+        IEnumerable<string> assemblies = reader
+            .AssemblyReferences.Select(reader.GetAssemblyReference)
+            .Select(assembly => reader.GetString(assembly.Name));
+        IEnumerable<string> types = reader.TypeReferences.Select(type => GetFullName(reader, type));
+        IEnumerable<string> members = reader
+            .MemberReferences.Select(reader.GetMemberReference)
+            .Select(member => GetFullName(reader, member))
+            .OfType<string>();
+        IEnumerable<string> nativeImports = reader
+            .MethodDefinitions.Select(reader.GetMethodDefinition)
+            .Where(static method => !method.GetImport().Module.IsNil)
+            .Select(method => reader.GetString(method.Name));
+        return new CompiledAssembly([.. assemblies], [.. types], [.. members], [.. nativeImports]);
     }
 
     private static string GetFullName(MetadataReader reader, TypeReferenceHandle handle)

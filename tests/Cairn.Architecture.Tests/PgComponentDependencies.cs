@@ -33,45 +33,77 @@ internal static partial class PgComponentDependencies
 
     public static SortedDictionary<string, string[]> Read()
     {
-        string root = GetRoot();
-        var files = Directory
-            .EnumerateFiles(root, "*.cs", SearchOption.AllDirectories)
-            .Select(path =>
-                (
-                    Component: Path.GetRelativePath(root, path).Split('/') is [var component, _, ..] ? component : "",
-                    Code: StripCommentsAndStrings(File.ReadAllText(path))
-                )
-            )
-            .Where(static f => f.Component is not ("obj" or "bin"))
-            .ToList();
-        var declaringDirectories = files
-            .SelectMany(static f =>
-                DeclarationPattern().Matches(f.Code).Select(m => (Type: m.Groups[1].Value, f.Component))
-            )
-            .DistinctBy(static t => t.Type)
-            .ToDictionary(static t => t.Type, static t => t.Component);
+        List<ComponentFile> files = ReadFiles();
+        Dictionary<string, string> componentsByType = FindDeclarations(files);
         var dependencies = new SortedDictionary<string, string[]>(StringComparer.Ordinal);
-        foreach (var component in files.GroupBy(static f => f.Component).Where(static g => Expected.ContainsKey(g.Key)))
+        foreach (IGrouping<string, ComponentFile> component in files.GroupBy(static file => file.Component))
         {
-            dependencies[component.Key] =
-            [
-                .. component
-                    .SelectMany(static f => TypeUsePattern().Matches(f.Code).Select(static m => m.Groups[1].Value))
-                    .Distinct()
-                    .Select(type =>
-                        type == "PgCore" ? "*" : declaringDirectories.GetValueOrDefault(type, component.Key)
-                    )
-                    .Where(home => home != component.Key && (home == "*" || Expected.ContainsKey(home)))
-                    .Distinct()
-                    .Order(StringComparer.Ordinal),
-            ];
+            if (!Expected.ContainsKey(component.Key))
+            {
+                continue;
+            }
+
+            SortedSet<string> used = FindUsedComponents(component, componentsByType);
+            used.Remove(component.Key);
+            dependencies[component.Key] = [.. used];
         }
 
         return dependencies;
     }
 
-    private static string GetRoot() =>
-        Path.Combine(Path.GetDirectoryName(ProjectFile.FindProjects("src")["Cairn.Pg"])!);
+    private static List<ComponentFile> ReadFiles()
+    {
+        string root = Path.GetDirectoryName(ProjectFile.FindProjects("src")["Cairn.Pg"])!;
+        List<ComponentFile> files = [];
+        foreach (string path in Directory.EnumerateFiles(root, "*.cs", SearchOption.AllDirectories))
+        {
+            string[] parts = Path.GetRelativePath(root, path).Split('/');
+            string component = parts.Length > 1 ? parts[0] : "";
+            if (component is not ("obj" or "bin"))
+            {
+                files.Add(new ComponentFile(component, StripCommentsAndStrings(File.ReadAllText(path))));
+            }
+        }
+
+        return files;
+    }
+
+    /// <summary>Returns the component that declares each type.</summary>
+    private static Dictionary<string, string> FindDeclarations(List<ComponentFile> files)
+    {
+        Dictionary<string, string> componentsByType = [];
+        foreach (ComponentFile file in files)
+        {
+            foreach (Match declaration in DeclarationPattern().Matches(file.Code))
+            {
+                componentsByType.TryAdd(declaration.Groups[1].Value, file.Component);
+            }
+        }
+
+        return componentsByType;
+    }
+
+    private static SortedSet<string> FindUsedComponents(
+        IEnumerable<ComponentFile> files,
+        Dictionary<string, string> componentsByType
+    )
+    {
+        SortedSet<string> used = new(StringComparer.Ordinal);
+        foreach (Match use in files.SelectMany(static file => TypeUsePattern().Matches(file.Code)))
+        {
+            string type = use.Groups[1].Value;
+            if (type == "PgCore")
+            {
+                used.Add("*");
+            }
+            else if (componentsByType.TryGetValue(type, out string? component) && Expected.ContainsKey(component))
+            {
+                used.Add(component);
+            }
+        }
+
+        return used;
+    }
 
     private static string StripCommentsAndStrings(string code) => CommentOrStringPattern().Replace(code, "");
 
@@ -90,4 +122,7 @@ internal static partial class PgComponentDependencies
     /// </summary>
     [GeneratedRegex(@"(?:(?<=\bnew )|(?<![\w.])(?![A-Z]\w+\s*(?:\(|=>|;|=[^=]|\{ get)))([A-Z]\w+)\b")]
     private static partial Regex TypeUsePattern();
+
+    /// <summary>The code of a file, and its top-level directory, which is empty in the project's root.</summary>
+    private sealed record ComponentFile(string Component, string Code);
 }

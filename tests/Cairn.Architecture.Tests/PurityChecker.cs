@@ -68,23 +68,33 @@ internal static class PurityChecker
         "System.Environment.get_CurrentManagedThreadId",
     };
 
-    public static IEnumerable<string> FindImpurities(CompiledAssembly assembly) =>
-        assembly
-            .Types.Where(IsImpureType)
-            .Concat(
-                assembly.Members.Where(m =>
-                    ImpureMembers.Contains(m)
-                    || (m.StartsWith("System.Environment.", StringComparison.Ordinal) && !PureEnvironment.Contains(m))
-                )
-            )
-            .Concat(assembly.NativeImports.Select(m => "native " + m))
-            .Order(StringComparer.Ordinal);
+    public static IEnumerable<string> FindImpurities(CompiledAssembly assembly)
+    {
+        IEnumerable<string> types = assembly.Types.Where(IsImpureType);
+        IEnumerable<string> members = assembly.Members.Where(IsImpureMember);
+        IEnumerable<string> imports = assembly.NativeImports.Select(static name => "native " + name);
+        return types.Concat(members).Concat(imports).Order(StringComparer.Ordinal);
+    }
 
-    private static bool IsImpureType(string type) =>
-        !PureTypes.Contains(type)
-        && (
-            ImpureTypes.Contains(type)
+    private static bool IsImpureMember(string member)
+    {
+        if (member.StartsWith("System.Environment.", StringComparison.Ordinal))
+        {
+            return !PureEnvironment.Contains(member);
+        }
+
+        return ImpureMembers.Contains(member);
+    }
+
+    private static bool IsImpureType(string type)
+    {
+        if (PureTypes.Contains(type))
+        {
+            return false;
+        }
+
+        return ImpureTypes.Contains(type)
             || type.StartsWith("System.Runtime.CompilerServices.Async", StringComparison.Ordinal)
-            || ImpureNamespaces.Any(n => type.StartsWith(n + ".", StringComparison.Ordinal))
-        );
+            || ImpureNamespaces.Any(name => type.StartsWith(name + ".", StringComparison.Ordinal));
+    }
 }

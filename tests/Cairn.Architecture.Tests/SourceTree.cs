@@ -16,12 +16,13 @@ internal static class SourceTree
             yield return Path.GetRelativePath(ProjectFile.Root, file);
         }
 
-        foreach (
-            string inner in Directory
-                .EnumerateDirectories(directory)
-                .Where(static d => !GeneratedDirectories.Contains(Path.GetFileName(d)))
-        )
+        foreach (string inner in Directory.EnumerateDirectories(directory))
         {
+            if (GeneratedDirectories.Contains(Path.GetFileName(inner)))
+            {
+                continue;
+            }
+
             foreach (string file in EnumerateFiles(inner))
             {
                 yield return file;

@@ -21,7 +21,14 @@ public sealed class BackupFixture : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        await (_client?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_client is not null)
+        {
+            await _client.DisposeAsync();
+        }
+
+        if (Cluster is not null)
+        {
+            await Cluster.DisposeAsync();
+        }
     }
 }

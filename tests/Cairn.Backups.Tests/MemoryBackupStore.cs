@@ -15,42 +15,47 @@ internal sealed class MemoryBackupStore(ConcurrentDictionary<string, byte[]> obj
     public static Func<int, Task> KillAt(int request) =>
         count => count < request ? Task.CompletedTask : throw new BackupException(ErrorCode.Interrupted, "killed");
 
-    public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
-        RunAsync(() => objects.GetValueOrDefault(path)?.ToArray());
+    public async Task<byte[]?> ReadAsync(string path, CancellationToken token)
+    {
+        await StartRequestAsync();
+        return objects.GetValueOrDefault(path)?.ToArray();
+    }
 
-    public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
-        RunAsync(() =>
+    public async Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token)
+    {
+        await StartRequestAsync();
+        if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
         {
-            if (objects.ContainsKey(path) && Path.GetFileName(path) != "inventory")
-            {
-                throw new InvalidOperationException($"{path} was overwritten");
-            }
+            throw new InvalidOperationException($"{path} was overwritten");
+        }
 
-            objects[path] = [.. content];
-            return 0;
-        });
+        objects[path] = [.. content];
+    }
 
-    public Task DeleteAsync(string path, CancellationToken token) => RunAsync(() => objects.TryRemove(path, out _));
+    public async Task DeleteAsync(string path, CancellationToken token)
+    {
+        await StartRequestAsync();
+        objects.TryRemove(path, out _);
+    }
 
-    public Task<List<string>> ListAsync(string path, CancellationToken token) =>
-        RunAsync<List<string>>(() =>
-            [
-                .. objects
-                    .Keys.Where(key => key.StartsWith($"{path}/", StringComparison.Ordinal))
-                    .Select(key => key[(path.Length + 1)..].Split('/')[0])
-                    .Distinct()
-                    .Order(StringComparer.Ordinal),
-            ]
-        );
+    public async Task<List<string>> ListAsync(string path, CancellationToken token)
+    {
+        await StartRequestAsync();
+        string prefix = $"{path}/";
+        IEnumerable<string> names = objects
+            .Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal))
+            .Select(key => key[prefix.Length..].Split('/')[0]);
+        return [.. names.Distinct().Order(StringComparer.Ordinal)];
+    }
 
     public void Dispose()
     {
         // The objects belong to the test.
     }
 
-    private async Task<T> RunAsync<T>(Func<T> request)
+    private Task StartRequestAsync()
     {
-        await BeforeRequest(Interlocked.Increment(ref _requests) - 1);
-        return request();
+        int earlierRequests = Interlocked.Increment(ref _requests) - 1;
+        return BeforeRequest(earlierRequests);
     }
 }

@@ -4,7 +4,7 @@ using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Tests;
 
-/// <summary>A target that does not show everything that it has.</summary>
+/// <summary>A backup target in memory whose listings and reads can miss objects that it stores.</summary>
 internal sealed class UnreliableStore : IBackupStore
 {
     public int Requests;

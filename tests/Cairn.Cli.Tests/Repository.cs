@@ -1,5 +1,6 @@
 namespace Cairn.Cli.Tests;
 
+/// <summary>Locates the repository, for tests that read its files.</summary>
 internal static class Repository
 {
     /// <summary>The directory that the tests were built from.</summary>

@@ -1,5 +1,6 @@
 namespace Cairn.Cli.Tests;
 
+/// <summary>A temporary directory that is deleted on disposal.</summary>
 internal sealed class TestDirectory : IDisposable
 {
     public string Path { get; } = Directory.CreateTempSubdirectory("cairn-cli-tests-").FullName;

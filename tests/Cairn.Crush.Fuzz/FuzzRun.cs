@@ -15,10 +15,9 @@ public sealed class FuzzRun(int seed)
         var random = new Random(HashCode32((uint)seed, number));
         MapFormat form = Forms[random.Next(Forms.Length)];
         IReadOnlyList<byte[]> seeds = SeedCorpus.Get(form);
-        return (
-            form,
-            new Mutator(random).Mutate(form, seeds[random.Next(seeds.Count)], seeds[random.Next(seeds.Count)])
-        );
+        byte[] original = seeds[random.Next(seeds.Count)];
+        byte[] other = seeds[random.Next(seeds.Count)];
+        return (form, new Mutator(random).Mutate(form, original, other));
     }
 
     /// <exception cref="FuzzFailureException">
@@ -29,7 +28,11 @@ public sealed class FuzzRun(int seed)
         (MapFormat form, byte[] bytes) = CreateCase(number);
         try
         {
-            Accepted += MapPropertyChecker.Run(form, bytes) ? 1 : 0;
+            bool isAccepted = MapPropertyChecker.Run(form, bytes);
+            if (isAccepted)
+            {
+                Accepted++;
+            }
         }
         catch (Exception e)
         {
@@ -39,7 +42,7 @@ public sealed class FuzzRun(int seed)
         }
     }
 
-    // HashCode is randomized per process.
+    // System.HashCode cannot derive the seed of a case, because it is randomized per process.
     private static int HashCode32(uint seed, long number) =>
         (int)CrushHash.Hash(seed, (uint)number, (uint)(number >> 32));
 }

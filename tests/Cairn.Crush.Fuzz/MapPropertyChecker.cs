@@ -18,6 +18,9 @@ public static class MapPropertyChecker
     private const int RulesMax = 4;
     private const long AllocatedMax = 256 << 20;
 
+    /// <summary>The reweight of an OSD that is fully in, in 16.16 fixed point.</summary>
+    private const uint FullWeight = 0x10000;
+
     /// <returns>Whether the input was accepted as a map.</returns>
     /// <exception cref="FuzzFailureException">A property was violated.</exception>
     public static bool Run(MapFormat form, byte[] bytes)
@@ -124,7 +127,7 @@ public static class MapPropertyChecker
     private static void CheckMappings(CrushMap map, int rule)
     {
         var weights = new uint[Math.Min(map.Mapper.MaxDevices, 4096)];
-        Array.Fill(weights, 0x10000u);
+        Array.Fill(weights, FullWeight);
         uint[] inputs = [.. Enumerable.Range(0, Inputs).Select(x => (uint)x * 0x9e3779b9)];
         var many = new int[Inputs * NumRep];
         var counts = new int[Inputs];

@@ -97,8 +97,8 @@ public sealed class Mutator(Random random)
         byte[] bytes = [.. seed];
         for (int changes = random.Next(1, 6); changes > 0; changes--)
         {
-            bytes =
-                form == MapFormat.Text && random.Next(4) > 0 ? MutateLines(bytes, other) : MutateBytes(bytes, other);
+            bool changesLine = form == MapFormat.Text && random.Next(4) > 0;
+            bytes = changesLine ? MutateLines(bytes, other) : MutateBytes(bytes, other);
         }
 
         return bytes;
@@ -129,7 +129,12 @@ public sealed class Mutator(Random random)
             case 5:
                 return [.. bytes[..at], .. bytes[Math.Min(bytes.Length, at + random.Next(1, 16))..]];
             default:
-                at = random.Next(2) == 0 ? at & ~3 : at; // Most numbers in the compiled format are aligned.
+                // Most numbers in the compiled format are aligned to four bytes.
+                if (random.Next(2) == 0)
+                {
+                    at &= ~3;
+                }
+
                 if (at + sizeof(int) <= bytes.Length)
                 {
                     BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(at), Numbers[random.Next(Numbers.Length)]);

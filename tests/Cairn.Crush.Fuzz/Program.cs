@@ -30,7 +30,7 @@ for (int i = 0; i + 1 < args.Length; i += 2)
     }
 }
 
-// In CPU time, because the host may be busy with other work.
+// The limit for one case is in CPU time, because the host may be busy with other work.
 TimeSpan caseMax = TimeSpan.FromSeconds(60);
 var run = new FuzzRun(seed);
 long running = first;
@@ -52,12 +52,15 @@ using var watchdog = new Timer(
 
 int failures = 0;
 TimeSpan slowest = TimeSpan.Zero;
-for (
-    long number = first;
-    number < first + cases && Stopwatch.GetElapsedTime(start).TotalMinutes < minutes && failures < 10;
-    number++
-)
+for (long number = first; number < first + cases; number++)
 {
+    const int FailuresMax = 10;
+    bool isTimeUp = Stopwatch.GetElapsedTime(start).TotalMinutes >= minutes;
+    if (isTimeUp || failures >= FailuresMax)
+    {
+        break;
+    }
+
     Volatile.Write(ref running, number);
     Volatile.Write(ref began, Environment.CpuUsage.TotalTime.Ticks);
     try
@@ -73,7 +76,11 @@ for (
     }
 
     TimeSpan took = Environment.CpuUsage.TotalTime - TimeSpan.FromTicks(began);
-    slowest = took > slowest ? took : slowest;
+    if (took > slowest)
+    {
+        slowest = took;
+    }
+
     if ((number + 1 - first) % 100_000 == 0)
     {
         Console.WriteLine(

@@ -23,11 +23,10 @@ public static class SeedCorpus
         List<string> texts = [];
         using Stream stream = typeof(SeedCorpus).Assembly.GetManifestResourceStream("crush-vectors.zip")!;
         using var zip = new ZipArchive(stream, ZipArchiveMode.Read);
-        foreach (
-            ZipArchiveEntry entry in zip
-                .Entries.Where(e => e.FullName.StartsWith("maps/", StringComparison.Ordinal))
-                .OrderBy(e => e.FullName, StringComparer.Ordinal)
-        )
+        IEnumerable<ZipArchiveEntry> mapEntries = zip
+            .Entries.Where(e => e.FullName.StartsWith("maps/", StringComparison.Ordinal))
+            .OrderBy(e => e.FullName, StringComparer.Ordinal);
+        foreach (ZipArchiveEntry entry in mapEntries)
         {
             using var reader = new StreamReader(entry.Open(), Encoding.UTF8);
             string text = reader.ReadToEnd();

@@ -41,7 +41,7 @@ internal sealed record VectorCase(string Map, int Number)
         uint[] weights = new uint[map.Mapper.MaxDevices];
         foreach (CrushItem item in map.Buckets.Values.SelectMany(b => b.Items).Where(i => i.Id >= 0))
         {
-            weights[item.Id] = 0x10000;
+            weights[item.Id] = CrushWeight.One;
         }
 
         foreach ((int device, uint weight) in Weights)
@@ -75,27 +75,27 @@ internal sealed record VectorCase(string Map, int Number)
                 case "map":
                     break;
                 case "case":
-                    cases.Add(new VectorCase(name, Int(1)));
+                    cases.Add(new VectorCase(name, ParseWord(1)));
                     expecting = true;
                     break;
                 case "rule":
-                    cases[^1].Rule = Int(1);
+                    cases[^1].Rule = ParseWord(1);
                     break;
                 case "num_rep":
-                    cases[^1].NumRep = Int(1);
+                    cases[^1].NumRep = ParseWord(1);
                     break;
                 case "x":
-                    cases[^1].First = Int(1);
-                    cases[^1].Last = Int(2);
+                    cases[^1].First = ParseWord(1);
+                    cases[^1].Last = ParseWord(2);
                     break;
                 case "pool_id":
-                    cases[^1].PoolId = Int(1);
+                    cases[^1].PoolId = ParseWord(1);
                     break;
                 case "set":
-                    cases[^1].Tunables.Add((words[1], Int(2)));
+                    cases[^1].Tunables.Add((words[1], ParseWord(2)));
                     break;
                 case "weight":
-                    cases[^1].Weights.Add((Int(1), (uint)Int(2)));
+                    cases[^1].Weights.Add((ParseWord(1), (uint)ParseWord(2)));
                     break;
                 case "expect":
                     expecting = true;
@@ -109,7 +109,7 @@ internal sealed record VectorCase(string Map, int Number)
                     break;
             }
 
-            int Int(int at) => int.Parse(words[at], CultureInfo.InvariantCulture);
+            int ParseWord(int at) => int.Parse(words[at], CultureInfo.InvariantCulture);
         }
 
         return cases;

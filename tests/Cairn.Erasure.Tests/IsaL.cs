@@ -12,16 +12,16 @@ internal static unsafe class IsaL
         int k = data.Length;
         int length = data[0].Length;
         byte[] shards = [.. data.SelectMany(static shard => shard), .. new byte[parityShards * length]];
-        byte* matrix = stackalloc byte[(k + parityShards) * k],
-            tables = stackalloc byte[32 * k * parityShards];
+        byte* matrix = stackalloc byte[(k + parityShards) * k];
+        byte* tables = stackalloc byte[32 * k * parityShards];
         byte** pointers = stackalloc byte*[k + parityShards];
-        ((delegate* unmanaged<byte*, int, int, void>)Find("gf_gen_cauchy1_matrix"))(matrix, k + parityShards, k);
-        ((delegate* unmanaged<int, int, byte*, byte*, void>)Find("ec_init_tables"))(
-            k,
-            parityShards,
-            matrix + (k * k),
-            tables
-        );
+        var generateMatrix = (delegate* unmanaged<byte*, int, int, void>)Find("gf_gen_cauchy1_matrix");
+        var initializeTables = (delegate* unmanaged<int, int, byte*, byte*, void>)Find("ec_init_tables");
+        var encode = (delegate* unmanaged<int, int, int, byte*, byte**, byte**, void>)Find("ec_encode_data");
+
+        // The first k rows of the matrix are the identity, and the remaining rows compute the parity shards.
+        generateMatrix(matrix, k + parityShards, k);
+        initializeTables(k, parityShards, matrix + (k * k), tables);
         fixed (byte* first = shards)
         {
             for (int i = 0; i < k + parityShards; i++)
@@ -29,14 +29,7 @@ internal static unsafe class IsaL
                 pointers[i] = first + (i * length);
             }
 
-            ((delegate* unmanaged<int, int, int, byte*, byte**, byte**, void>)Find("ec_encode_data"))(
-                length,
-                k,
-                parityShards,
-                tables,
-                pointers,
-                pointers + k
-            );
+            encode(length, k, parityShards, tables, pointers, pointers + k);
         }
 
         return [.. shards.Chunk(length).Skip(k)];

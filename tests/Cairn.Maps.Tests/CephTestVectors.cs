@@ -41,9 +41,11 @@ internal static class CephTestVectors
         var states = new OsdState?[root.GetProperty("max_osd").GetInt32()];
         foreach (JsonElement element in root.GetProperty("osds").EnumerateArray())
         {
-            states[element.GetProperty("osd").GetInt32()] = element.GetProperty("exists").GetBoolean()
-                ? ReadOsd(element)
-                : null;
+            if (element.GetProperty("exists").GetBoolean())
+            {
+                int id = element.GetProperty("osd").GetInt32();
+                states[id] = ReadOsd(element);
+            }
         }
 
         return new OsdMap

@@ -8,6 +8,9 @@ namespace Cairn.Maps.Tests;
 /// <summary>Builds small cluster maps for tests.</summary>
 internal static class TestMapBuilder
 {
+    /// <summary>The CRUSH weight 1.0, in 16.16 fixed point.</summary>
+    private const uint UnitWeight = 0x10000;
+
     /// <summary>
     /// Builds a map of equal hosts in racks, with all OSDs up and in. Rule 0 places replicas on different hosts.
     /// </summary>
@@ -20,7 +23,7 @@ internal static class TestMapBuilder
             int host = id / osdsPerHost;
             editor.SetDevice(
                 id,
-                getWeight?.Invoke(id) ?? 0x10000,
+                getWeight?.Invoke(id) ?? UnitWeight,
                 [new("host", $"h{host}"), new("rack", $"r{host / hosts}"), new("root", "default")]
             );
         }

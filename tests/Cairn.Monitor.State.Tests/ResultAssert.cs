@@ -2,6 +2,7 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Tests;
 
+/// <summary>Assertions about the results of changes to the monitor state.</summary>
 internal static class ResultAssert
 {
     /// <summary>Asserts the error code as a client receives it, and the data that the message must mention.</summary>

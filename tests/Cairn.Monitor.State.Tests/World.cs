@@ -68,14 +68,13 @@ internal sealed class World
             world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(GetUuid(i)) } });
         }
 
-        world.Apply([
-            .. Enumerable
-                .Range(0, count)
-                .Select(i => new Change
-                {
-                    OsdBooted = CreateBoot(i, host: $"host{i / perHost}", featureLevel: featureLevel),
-                }),
-        ]);
+        var boots = new Change[count];
+        for (int i = 0; i < count; i++)
+        {
+            boots[i] = new Change { OsdBooted = CreateBoot(i, host: $"host{i / perHost}", featureLevel: featureLevel) };
+        }
+
+        world.Apply(boots);
         return world;
     }
 
@@ -106,7 +105,12 @@ internal sealed class World
     public Change Change(Command command)
     {
         Command copy = command.Clone();
-        copy.Id = copy.Id.IsEmpty ? WireGuid.Write(new Guid((int)++_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)) : copy.Id;
+        if (copy.Id.IsEmpty)
+        {
+            _ids++;
+            copy.Id = WireGuid.Write(new Guid((int)_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0));
+        }
+
         Sender sender = new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, State) };
         return new Change { Command = copy, Sender = sender };
     }

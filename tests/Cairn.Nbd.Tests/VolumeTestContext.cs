@@ -102,9 +102,12 @@ internal sealed class VolumeTestContext : IAsyncDisposable
 
             Epoch before = _monitors.Map.Epoch;
             CommandResult result = _monitors.Command(command).ToWire();
-            foreach (IMapSink sink in _monitors.Map.Epoch > before ? _subscribers : [])
+            if (_monitors.Map.Epoch > before)
             {
-                sink.OnMap(_monitors.Map);
+                foreach (IMapSink sink in _subscribers)
+                {
+                    sink.OnMap(_monitors.Map);
+                }
             }
 
             return command.Volume is null

@@ -48,14 +48,17 @@ internal static class Mutations
     public static Gen<string> Pick(params string[] choices) => Gen.Int[0, choices.Length - 1].Select(i => choices[i]);
 
     /// <param name="edge">Changes are at most this far from the start or the end.</param>
-    public static Gen<string> Of(string original, int edge = int.MaxValue) =>
-        Gen.Select(Gen.Int[0, Math.Min(edge, original.Length)], Gen.Bool, Gen.Int[0, 6], Pick(Tokens))
-            .Array[1, 3]
-            .Select(edits => edits.Aggregate(original, static (text, edit) =>
-                {
-                    int at = Math.Clamp(edit.Item2 ? edit.Item1 : text.Length - edit.Item1, 0, text.Length);
-                    return text[..at] + edit.Item4 + text[Math.Min(at + edit.Item3, text.Length)..];
-                }));
+    public static Gen<string> Of(string original, int edge = int.MaxValue)
+    {
+        Gen<Edit> edit = Gen.Select(
+            Gen.Int[0, Math.Min(edge, original.Length)],
+            Gen.Bool,
+            Gen.Int[0, 6],
+            Pick(Tokens),
+            static (distance, isFromStart, removed, inserted) => new Edit(distance, isFromStart, removed, inserted)
+        );
+        return edit.Array[1, 3].Select(edits => edits.Aggregate(original, static (text, next) => next.ApplyTo(text)));
+    }
 
     /// <summary>Any exception other than an S3 error for the client fails the test.</summary>
     public static void RunUnlessRefused(Action action)
@@ -67,6 +70,18 @@ internal static class Mutations
         catch (S3Exception e)
         {
             Assert.NotEqual(500, e.HttpStatus);
+        }
+    }
+
+    /// <summary>Replaces some characters with a token, at a distance from the start or the end of a text.</summary>
+    private sealed record Edit(int Distance, bool IsFromStart, int RemovedChars, string Inserted)
+    {
+        public string ApplyTo(string text)
+        {
+            int position = IsFromStart ? Distance : text.Length - Distance;
+            int start = Math.Clamp(position, 0, text.Length);
+            int end = Math.Min(start + RemovedChars, text.Length);
+            return text[..start] + Inserted + text[end..];
         }
     }
 }

@@ -44,11 +44,13 @@ public sealed partial class MutantCore
         CSharpCompilation compilation = CreateCompilation(root, patch);
         using var stream = new MemoryStream();
         var result = compilation.Emit(stream);
-        return result.Success
-            ? new MutantCore(compilation.AssemblyName!, stream.ToArray())
-            : throw new InvalidOperationException(
-                $"mutant {patch.Name} does not compile: {result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error)}"
-            );
+        if (!result.Success)
+        {
+            Diagnostic error = result.Diagnostics.First(static d => d.Severity == DiagnosticSeverity.Error);
+            throw new InvalidOperationException($"mutant {patch.Name} does not compile: {error}");
+        }
+
+        return new MutantCore(compilation.AssemblyName!, stream.ToArray());
     }
 
     /// <summary>
@@ -68,15 +70,12 @@ public sealed partial class MutantCore
     private static CSharpCompilation CreateCompilation(string root, SourcePatch patch)
     {
         string project = Path.GetFileName(GetProjectPath(patch));
+        IEnumerable<SyntaxTree> trees = ReadSources(root, patch)
+            .Prepend((File: "", Text: Generated))
+            .Select(static source => Trees.GetOrAdd(source, Parse));
         return CSharpCompilation.Create(
             project,
-            ReadSources(root, patch)
-                .Prepend((File: "", Text: Generated))
-                .Select(static source =>
-                    Trees.GetOrAdd(source, static s =>
-                        CSharpSyntaxTree.ParseText(s.Text, new CSharpParseOptions(LanguageVersion.Latest), s.File)
-                    )
-                ),
+            trees,
             References.Where(r => Path.GetFileNameWithoutExtension(r.FilePath) != project),
             new CSharpCompilationOptions(
                 OutputKind.DynamicallyLinkedLibrary,
@@ -86,6 +85,9 @@ public sealed partial class MutantCore
             )
         );
     }
+
+    private static SyntaxTree Parse((string File, string Text) source) =>
+        CSharpSyntaxTree.ParseText(source.Text, new CSharpParseOptions(LanguageVersion.Latest), source.File);
 
     /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
     private static string GetProjectPath(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
@@ -99,34 +101,48 @@ public sealed partial class MutantCore
         var unused = patch.Files.ToHashSet(StringComparer.Ordinal);
         var sources = new List<(string, string)>();
         string project = GetProjectPath(patch);
-        foreach (
-            string path in Directory
-                .EnumerateFiles(Path.Combine(root, project), "*.cs", SearchOption.AllDirectories)
-                .Order(StringComparer.Ordinal)
-        )
+        IEnumerable<string> paths = Directory.EnumerateFiles(
+            Path.Combine(root, project),
+            "*.cs",
+            SearchOption.AllDirectories
+        );
+        foreach (string path in paths.Order(StringComparer.Ordinal))
         {
             string file = Path.GetRelativePath(root, path);
-            bool isBuilt =
-                file.StartsWith($"{project}/obj/", StringComparison.Ordinal)
-                || file.StartsWith($"{project}/bin/", StringComparison.Ordinal);
-            if (
-                !isBuilt
-                || file.StartsWith($"{project}/obj/Release/net10.0/cairn/", StringComparison.Ordinal)
-                || file == $"{project}/obj/Release/net10.0/{Path.GetFileName(project)}.GlobalUsings.g.cs"
-            )
+            if (IsCompiled(project, file))
             {
                 unused.Remove(file);
-                string text = GeneratedPattern()
-                    .Replace(patch.Apply(file, File.ReadAllText(path)), "$2 Regex $3() => new($1);");
-                sources.Add((file, LogMethodPattern().Replace(text, "static $1 { }")));
+                string patched = patch.Apply(file, File.ReadAllText(path));
+                sources.Add((file, ReplaceGeneratedMethods(patched)));
             }
         }
 
-        return unused.Count == 0
-            ? sources
-            : throw new InvalidOperationException(
+        if (unused.Count > 0)
+        {
+            throw new InvalidOperationException(
                 $"mutant {patch.Name} changes files that are not in {project}: {string.Join(", ", unused)}"
             );
+        }
+
+        return sources;
+    }
+
+    private static bool IsCompiled(string project, string file)
+    {
+        string generated = $"{project}/obj/Release/net10.0";
+        bool isProtocol = file.StartsWith($"{generated}/cairn/", StringComparison.Ordinal);
+        bool isGlobalUsings = file == $"{generated}/{Path.GetFileName(project)}.GlobalUsings.g.cs";
+        bool isBuildOutput =
+            file.StartsWith($"{project}/obj/", StringComparison.Ordinal)
+            || file.StartsWith($"{project}/bin/", StringComparison.Ordinal);
+        return !isBuildOutput || isProtocol || isGlobalUsings;
+    }
+
+    /// <summary>Gives a body to each partial method that a source generator would implement.</summary>
+    private static string ReplaceGeneratedMethods(string text)
+    {
+        string withRegexes = GeneratedPattern().Replace(text, "$2 Regex $3() => new($1);");
+        return LogMethodPattern().Replace(withRegexes, "static $1 { }");
     }
 
     /// <summary>Finds the regular expressions that need a source generator, which does not run here.</summary>

@@ -22,8 +22,8 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
     {
         MutantCore core = MutantCore.Compile(root, patch);
         object gate = new();
-        long started = 0,
-            done = 0;
+        long started = 0;
+        long done = 0;
         (ulong Seed, string What)? found = null;
         void Work()
         {
@@ -37,19 +37,24 @@ public sealed record MutantSearch(SourcePatch Patch, long Histories, ulong Seed,
                         return;
                     }
 
-                    seed = firstSeed + (ulong)started++;
+                    seed = firstSeed + (ulong)started;
+                    started++;
                 }
 
                 string? violation = core.Run(seed, patch);
                 lock (gate)
                 {
                     done++;
-                    found ??= violation is null ? null : (seed, violation.Split('\n')[0]);
+                    if (found is null && violation is not null)
+                    {
+                        found = (seed, violation.Split('\n')[0]);
+                    }
                 }
             }
         }
 
-        var workers = Enumerable.Range(0, threads).Select(_ => new Thread(Work, 16 << 20)).ToList();
+        const int StackBytes = 16 << 20;
+        var workers = Enumerable.Range(0, threads).Select(_ => new Thread(Work, StackBytes)).ToList();
         foreach (Thread worker in workers)
         {
             worker.Start();

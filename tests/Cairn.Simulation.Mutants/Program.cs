@@ -39,27 +39,23 @@ catch (Exception e) when (e is FormatException or IndexOutOfRangeException)
 }
 
 IReadOnlyList<SourcePatch> all = MutantSearch.ReadAll(root);
-if (names.FirstOrDefault(n => !all.Any(p => p.Name.StartsWith(n, StringComparison.Ordinal))) is { } unknown)
+string? unknown = names.Find(name => !all.Any(patch => HasPrefix(patch, name)));
+if (unknown is not null)
 {
     Console.Error.WriteLine($"unknown mutant {unknown}");
     return 2;
 }
 
 var knownSeeds = new KnownSeeds(root);
-int hunted = 0,
-    survived = 0,
-    failed = 0;
-foreach (
-    SourcePatch patch in all.Where(p =>
-        names.Count == 0 || names.Any(n => p.Name.StartsWith(n, StringComparison.Ordinal))
-    )
-)
+SourcePatch[] selected = [.. all.Where(IsSelected)];
+int survived = 0;
+int failed = 0;
+foreach (SourcePatch patch in selected)
 {
-    hunted++;
-    MutantSearch hunt;
+    MutantSearch search;
     try
     {
-        hunt = MutantSearch.Run(root, patch, seed ?? knownSeeds.GetFirstSeed(patch.Name), seeds, threads);
+        search = MutantSearch.Run(root, patch, seed ?? knownSeeds.GetFirstSeed(patch.Name), seeds, threads);
     }
     catch (InvalidOperationException e)
     {
@@ -68,25 +64,29 @@ foreach (
         continue;
     }
 
-    if (recordsSeeds && hunt.Found is not null)
+    if (recordsSeeds && search.Found is not null)
     {
-        knownSeeds.Record(patch.Name, hunt.Seed);
+        knownSeeds.Record(patch.Name, search.Seed);
     }
 
     FormattableString line;
-    if (hunt.Found is null)
+    if (search.Found is null)
     {
         survived++;
-        line = $"{patch.Name, -34} SURVIVED {hunt.Histories} runs: {patch.Bug}";
+        line = $"{patch.Name, -34} SURVIVED {search.Histories} runs: {patch.Bug}";
     }
     else
     {
-        string summary = hunt.Found.Length > 110 ? hunt.Found[..110] : hunt.Found;
-        line = $"{patch.Name, -34} found after {hunt.Histories, 4} runs, seed {hunt.Seed}: {summary}";
+        string summary = search.Found.Length > 110 ? search.Found[..110] : search.Found;
+        line = $"{patch.Name, -34} found after {search.Histories, 4} runs, seed {search.Seed}: {summary}";
     }
 
     Console.WriteLine(line.ToString(CultureInfo.InvariantCulture));
 }
 
-Console.WriteLine($"{hunted} mutants, {survived} survived, {failed} searches failed");
+Console.WriteLine($"{selected.Length} mutants, {survived} survived, {failed} searches failed");
 return survived + failed == 0 ? 0 : 1;
+
+bool IsSelected(SourcePatch patch) => names.Count == 0 || names.Any(name => HasPrefix(patch, name));
+
+static bool HasPrefix(SourcePatch patch, string prefix) => patch.Name.StartsWith(prefix, StringComparison.Ordinal);

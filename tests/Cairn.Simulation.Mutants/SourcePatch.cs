@@ -50,7 +50,7 @@ public sealed class SourcePatch
         {
             if (line.StartsWith("+++ b/", StringComparison.Ordinal))
             {
-                file = line[6..];
+                file = line["+++ b/".Length..];
             }
             else if (line.StartsWith("@@", StringComparison.Ordinal))
             {
@@ -95,11 +95,14 @@ public sealed class SourcePatch
         {
             string old = string.Join('\n', Old) + "\n";
             int at = text.IndexOf(old, StringComparison.Ordinal);
-            if (at < 0 || text.IndexOf(old, at + 1, StringComparison.Ordinal) >= 0)
+            if (at < 0)
             {
-                throw new InvalidOperationException(
-                    $"mutant {name} {(at < 0 ? "no longer applies to" : "matches several places in")} {File}:\n{old}"
-                );
+                throw new InvalidOperationException($"mutant {name} no longer applies to {File}:\n{old}");
+            }
+
+            if (text.IndexOf(old, at + 1, StringComparison.Ordinal) >= 0)
+            {
+                throw new InvalidOperationException($"mutant {name} matches several places in {File}:\n{old}");
             }
 
             return string.Concat(text.AsSpan(0, at), string.Join('\n', New), "\n", text.AsSpan(at + old.Length));

@@ -16,14 +16,17 @@ internal static class ErrorAssert
     /// <remarks>
     /// The exceptions of the client libraries have only the code's name, and not every test project references them.
     /// </remarks>
-    public static void Is(ErrorCode expected, Exception error, params string[] mentions) =>
-        Is(
-            expected,
-            (error as IHasErrorCode)?.Code
-                ?? ErrorCodes.FromName(error.GetType().GetProperty("Code")?.GetValue(error) as string),
-            error.Message,
-            mentions
-        );
+    public static void Is(ErrorCode expected, Exception error, params string[] mentions)
+    {
+        ErrorCode? actual = (error as IHasErrorCode)?.Code;
+        if (actual is null)
+        {
+            string? name = error.GetType().GetProperty("Code")?.GetValue(error) as string;
+            actual = ErrorCodes.FromName(name);
+        }
+
+        Is(expected, actual, error.Message, mentions);
+    }
 
     /// <summary>Asserts that the output of a program contains the error.</summary>
     public static void Printed(ErrorCode expected, string output, params string[] mentions) =>

@@ -138,9 +138,9 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 
     public static async Task<byte[]> ReadAsync(VolumePool pool, string name = "v", string? snapshot = null)
     {
-        await using Volume volume = await (
-            snapshot is null ? pool.OpenAsync(name, readOnly: true) : pool.Snapshots.OpenAsync(name, snapshot)
-        );
+        await using Volume volume = snapshot is null
+            ? await pool.OpenAsync(name, readOnly: true)
+            : await pool.Snapshots.OpenAsync(name, snapshot);
         return await ReadAllAsync(volume);
     }
 
@@ -161,9 +161,11 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
 
     public async Task UntilAsync(Func<bool> condition, [CallerArgumentExpression(nameof(condition))] string what = "")
     {
-        for (long deadline = cluster.Events.NowUs + (400 * SecondUs); !condition(); await DelayAsync(0.01))
+        long deadline = cluster.Events.NowUs + (400 * SecondUs);
+        while (!condition())
         {
             Assert.True(cluster.Events.NowUs < deadline, $"it never became true: {what}");
+            await DelayAsync(0.01);
         }
     }
 
@@ -199,9 +201,14 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
     /// </summary>
     public void InterceptReplies(Func<ObjectOp, OsdOpReply, OsdOpReply> intercept) =>
         Process.InterceptReply = reply =>
-            cluster.Requests.FindLast(r => r.Op.Id == reply.Id) is { } request
-                ? intercept(request.Op.Steps[0], reply)
-                : reply;
+        {
+            if (cluster.Requests.FindLast(r => r.Op.Id == reply.Id) is not { } request)
+            {
+                return reply;
+            }
+
+            return intercept(request.Op.Steps[0], reply);
+        };
 
     private sealed class FirstProgress(Action? action) : IProgress<long>
     {

@@ -5,8 +5,10 @@ using Cairn.Cluster.Tests.Harness;
 
 namespace Cairn.Web.Tests;
 
+/// <summary>A reply of the console's JSON API.</summary>
 internal sealed record ApiReply(HttpStatusCode Status, JsonNode Body, HttpResponseMessage Response)
 {
+    /// <summary>Asserts the status and that the body contains the text, and returns the body.</summary>
     public JsonNode Expect(HttpStatusCode status, string text = "")
     {
         Assert.True(
@@ -54,7 +56,7 @@ internal sealed class ApiClient(string url) : IDisposable
 
     public void Dispose() => Http.Dispose();
 
-    /// <summary>The console gives up on a slow cluster sooner than a test may.</summary>
+    /// <summary>Repeats a request while the console reports that the cluster did not answer in time.</summary>
     private static Task<ApiReply> SendAsync(Func<Task<HttpResponseMessage>> send) =>
         Hang.UntilAsync(
             async () =>

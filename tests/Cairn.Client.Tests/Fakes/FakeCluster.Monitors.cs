@@ -30,40 +30,38 @@ internal sealed partial class FakeCluster : IMonitorCommandClient
         lock (_commands)
         {
             ulong snapshotId = Map.NewestSnapshot + 1;
-            OsdMap next = CreateNextMap(map =>
-                command switch
-                {
-                    { SnapshotCreate: { } create } => map with
-                    {
-                        NewestSnapshot = snapshotId,
-                        Snapshots = map.Snapshots.SetItems(
-                            create
-                                .Namespaces.Select(ToNamespaceId)
-                                .Select(id =>
-                                    KeyValuePair.Create(
-                                        id,
-                                        map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty)
-                                            .With(new Snapshot(snapshotId, CreatedUnixMs))
-                                    )
-                                )
-                        ),
-                    },
-                    { SnapshotRemove: { } remove } => map with
-                    {
-                        Snapshots = map.Snapshots.SetItem(
-                            ToNamespaceId(remove.Namespace),
-                            GetLiveSnapshots(remove.Namespace).Without(remove.Snapshots.ToHashSet())
-                        ),
-                    },
-                    _ => map,
-                }
-            );
+            OsdMap next = CreateNextMap(map => Apply(map, command, snapshotId));
             Publish(next);
             return new CommandResult { Snapshot = snapshotId, Epoch = next.Epoch.Value };
         }
     }
 
-    private SnapshotSet GetLiveSnapshots(NamespaceName name) => Map.GetSnapshots(name.Pool, name.Namespace);
+    private static OsdMap Apply(OsdMap map, Command command, ulong snapshotId)
+    {
+        if (command.SnapshotCreate is { } create)
+        {
+            Snapshot snapshot = new(snapshotId, CreatedUnixMs);
+            foreach (NamespaceId id in create.Namespaces.Select(ToNamespaceId))
+            {
+                SnapshotSet existing = map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty);
+                map = map with { Snapshots = map.Snapshots.SetItem(id, existing.With(snapshot)) };
+            }
+
+            return map with
+            {
+                NewestSnapshot = snapshotId,
+            };
+        }
+
+        if (command.SnapshotRemove is { } remove)
+        {
+            SnapshotSet existing = map.GetSnapshots(remove.Namespace.Pool, remove.Namespace.Namespace);
+            SnapshotSet remaining = existing.Without(remove.Snapshots.ToHashSet());
+            return map with { Snapshots = map.Snapshots.SetItem(ToNamespaceId(remove.Namespace), remaining) };
+        }
+
+        return map;
+    }
 
     private static NamespaceId ToNamespaceId(NamespaceName name) => new(name.Pool, name.Namespace);
 }

@@ -17,6 +17,10 @@ internal sealed partial class FakeCluster : IAsyncDisposable
 {
     public const long PoolId = 1;
     public const ulong PoolIdentity = 0xfeed;
+
+    /// <summary>The CRUSH weight 1.0, in 16.16 fixed point.</summary>
+    private const uint UnitWeight = 0x10000;
+
     private readonly TestCluster _identities = new();
 
     public FakeCluster(
@@ -26,10 +30,13 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         DataPlaneMode? clientMode = null
     )
     {
-        Osds = [.. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, OptionsOf(EntityName.Osd(i), mode)))];
+        Osds =
+        [
+            .. Enumerable.Range(0, osds).Select(i => new FakeOsd(i, Objects, CreateOptions(EntityName.Osd(i), mode))),
+        ];
         Objecter = new OsdObjecter(
             options ?? new ObjecterOptions(),
-            new SystemEnvironment(OptionsOf(EntityName.Client("admin"), clientMode ?? mode)),
+            new SystemEnvironment(CreateOptions(EntityName.Client("admin"), clientMode ?? mode)),
             NullLogger.Instance
         );
         Map = CreateInitialMap();
@@ -85,12 +92,8 @@ internal sealed partial class FakeCluster : IAsyncDisposable
     public async Task RestartOsdAsync(int osd, DataPlaneMode mode)
     {
         await Osds[osd].DisposeAsync();
-        Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, OptionsOf(EntityName.Osd(osd), mode)));
-        Publish(
-            CreateNextMap(map =>
-                WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = Osds[osd].Address.ToString() })
-            )
-        );
+        Osds = Osds.SetItem(osd, new FakeOsd(osd, Objects, CreateOptions(EntityName.Osd(osd), mode)));
+        PublishRestart(osd, Osds[osd].Address.ToString());
     }
 
     /// <summary>
@@ -109,11 +112,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
                 await socket.SendAsync("CAIRN\u0001\u0001\n"u8.ToArray());
             }
         });
-        Publish(
-            CreateNextMap(map =>
-                WithOsd(map, osd, s => s with { UpFrom = map.Epoch.Next, DataAddress = $"{listener.LocalEndpoint}" })
-            )
-        );
+        PublishRestart(osd, $"{listener.LocalEndpoint}");
         return listener;
     }
 
@@ -134,7 +133,16 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         _identities.Dispose();
     }
 
-    private DataPlaneOptions OptionsOf(EntityName name, DataPlaneMode mode) =>
+    /// <summary>Publishes a map in which an OSD has booted again at another address.</summary>
+    private void PublishRestart(int osd, string address)
+    {
+        Epoch upFrom = Map.Epoch.Next;
+        Publish(
+            CreateNextMap(map => WithOsd(map, osd, state => state with { UpFrom = upFrom, DataAddress = address }))
+        );
+    }
+
+    private DataPlaneOptions CreateOptions(EntityName name, DataPlaneMode mode) =>
         _identities.CreateOptions(name, mode) with
         {
             Time = Clock,
@@ -145,7 +153,7 @@ internal sealed partial class FakeCluster : IAsyncDisposable
         CrushEditor crush = new(CrushMap.CreateDefault());
         for (int i = 0; i < Osds.Length; i++)
         {
-            crush.SetDevice(i, 0x10000, CrushLocation.ParseAll($"root=default host=h{i}"));
+            crush.SetDevice(i, UnitWeight, CrushLocation.ParseAll($"root=default host=h{i}"));
         }
 
         CrushMap map = crush.ToMap();

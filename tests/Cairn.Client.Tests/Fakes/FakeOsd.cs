@@ -10,6 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Client.Tests.Fakes;
 
+/// <summary>What a <see cref="FakeOsd"/> does with a request.</summary>
 internal enum FakeOsdAction
 {
     Reply,
@@ -62,6 +63,8 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
     private readonly DataListener _listener;
     private readonly OsdId _id;
     private readonly SemaphoreSlim _arrivals = new(0);
+
+    /// <summary>The ID of the latest backoff for each object, and for each PG under a null object.</summary>
     private readonly Dictionary<(PgId, ObjectId?), uint> _backoffs = [];
 
     public FakeOsd(int id, InMemoryPrimary objects, DataPlaneOptions options)

@@ -124,6 +124,7 @@ internal sealed class InMemoryPrimary
         {
             PauseOp or ResumeOp => StepResult.Done,
             FindObjectsOp find => ObjectLister.GetExistenceBitmap(_store, collection, find, static _ => false),
+            // The collection holds the entire pool, so the listing must skip the objects of other PGs.
             _ => ObjectLister.List(_store, collection, step, Limits, isRemoved: id =>
                 map.ObjectToPg(id.Pool, id.Hash) != pg
             ),

@@ -24,6 +24,9 @@ namespace Cairn.Messaging.Tests.ControlPlane;
 /// <summary>A monitor gRPC service on a real, mutually authenticated socket. The test controls its replies.</summary>
 internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDisposable
 {
+    /// <summary>An update with this <see cref="MapUpdate.LastEpoch"/> ends the subscription with an error.</summary>
+    private const uint BreakMarker = uint.MaxValue;
+
     private readonly WebApplication _app;
 
     public FakeMonitor(EntityIdentity identity, int port = 0)
@@ -111,7 +114,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     }
 
     public override Task<ProbeReply> Probe(ProbeRequest request, ServerCallContext context) =>
-        HistoryLoss is null ? base.Probe(request, context) : Task.FromResult(CreateProbeReply(Confirmed));
+        HistoryLoss is null ? base.Probe(request, context) : Task.FromResult(CreateProbeReply());
 
     public override Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context) =>
         Task.FromResult(new MonStatReply { Epoch = Map?.Epoch.Value ?? 0 });
@@ -177,7 +180,7 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
         await foreach (MapUpdate update in Updates.Reader.ReadAllAsync(context.CancellationToken))
         {
             await responseStream.WriteAsync(update);
-            if (update.LastEpoch == uint.MaxValue)
+            if (update.LastEpoch == BreakMarker)
             {
                 throw new RpcException(new Status(StatusCode.Unavailable, "going down"));
             }
@@ -200,16 +203,16 @@ internal sealed class FakeMonitor : MonitorService.MonitorServiceBase, IAsyncDis
     }
 
     /// <summary>Breaks the subscription, as a monitor does when it stops.</summary>
-    public void BreakSubscription() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = uint.MaxValue });
+    public void BreakSubscription() => Updates.Writer.TryWrite(new MapUpdate { LastEpoch = BreakMarker });
 
-    private ProbeReply CreateProbeReply((OsdMap? Map, bool IsMajority) confirmed) =>
+    private ProbeReply CreateProbeReply() =>
         new()
         {
             Epoch = Map?.Epoch.Value ?? 0,
             HasLeader = true,
             HistoryLoss = HistoryLoss,
-            LatestConfirmedMap = confirmed.Map.ToWire(),
-            HistoryConfirmed = confirmed.IsMajority,
+            LatestConfirmedMap = Confirmed.Map.ToWire(),
+            HistoryConfirmed = Confirmed.IsMajority,
         };
 
     private static MapUpdate ToUpdate(OsdMap full) =>

@@ -81,8 +81,14 @@ internal sealed class BlackholeRelay : IDisposable
     private static async Task ForwardAsync(Socket from, Socket to)
     {
         byte[] buffer = new byte[64 << 10];
-        while (await from.ReceiveAsync(buffer) is var count and > 0)
+        while (true)
         {
+            int count = await from.ReceiveAsync(buffer);
+            if (count == 0)
+            {
+                return;
+            }
+
             for (int sent = 0; sent < count; )
             {
                 sent += await to.SendAsync(buffer.AsMemory(sent, count - sent));
@@ -90,7 +96,7 @@ internal sealed class BlackholeRelay : IDisposable
         }
     }
 
-    /// <summary>struct sock_fprog.</summary>
+    /// <summary>The kernel's <c>struct sock_fprog</c>.</summary>
     [StructLayout(LayoutKind.Sequential)]
     private unsafe struct FilterProgram
     {

@@ -13,7 +13,9 @@ internal sealed class ChunkedChannel(byte[] bytes, Func<int> nextChunk) : IByteC
 
     public ValueTask<int> ReceiveAsync(Memory<byte> buffer, CancellationToken cancellationToken)
     {
-        int length = Math.Min(Math.Min(Math.Max(1, nextChunk()), buffer.Length), bytes.Length - _at);
+        int chunk = Math.Max(1, nextChunk());
+        int available = Math.Min(buffer.Length, bytes.Length - _at);
+        int length = Math.Min(chunk, available);
         bytes.AsMemory(_at, length).CopyTo(buffer);
         _at += length;
         return ValueTask.FromResult(length);

@@ -18,13 +18,13 @@ internal sealed class UnreadFile : IDeferredData, IDisposable
     public UnreadFile(byte[] content)
     {
         _file = File.OpenHandle(_path, FileMode.Open, FileAccess.ReadWrite);
+
+        // In the file, the second range comes first, and a gap separates the two.
+        int secondRangeBytes = content.Length - FirstRangeBytes;
+        int firstRangeOffset = secondRangeBytes + GapBytes;
         RandomAccess.Write(_file, content.AsSpan(FirstRangeBytes), 0);
-        RandomAccess.Write(_file, content.AsSpan(0, FirstRangeBytes), content.Length - FirstRangeBytes + GapBytes);
-        Ranges =
-        [
-            new FileRange(_file, content.Length - FirstRangeBytes + GapBytes, FirstRangeBytes),
-            new FileRange(_file, 0, content.Length - FirstRangeBytes),
-        ];
+        RandomAccess.Write(_file, content.AsSpan(0, FirstRangeBytes), firstRangeOffset);
+        Ranges = [new FileRange(_file, firstRangeOffset, FirstRangeBytes), new FileRange(_file, 0, secondRangeBytes)];
         _array = new byte[content.Length];
         _memory = new ChecksummedMemory(
             _array,

@@ -58,12 +58,18 @@ internal sealed class OperationWorld
     {
         Change[] changes = [.. commands.Select(World.Change)];
         ChangeResult?[] results = new ChangeResult?[changes.Length];
-        while (Array.IndexOf(results, null) >= 0)
+        while (results.Any(static result => result is null))
         {
             ClusterObservation seen = Observe();
-            results = [.. results.Select((result, i) => result ?? SafetyPolicy.Check(World.State, changes[i], seen))];
+            for (int i = 0; i < changes.Length; i++)
+            {
+                // The safety policy returns a refusal, or null if it approves the change.
+                results[i] ??= SafetyPolicy.Check(World.State, changes[i], seen);
+            }
+
             int[] approved = [.. Enumerable.Range(0, results.Length).Where(i => results[i] is null)];
-            foreach ((int i, ChangeResult result) in approved.Zip(World.Apply([.. approved.Select(i => changes[i])])))
+            IReadOnlyList<ChangeResult> applied = World.Apply([.. approved.Select(i => changes[i])]);
+            foreach ((int i, ChangeResult result) in approved.Zip(applied))
             {
                 results[i] = SafetyPolicy.MustCheckAgain(result) ? null : result;
             }

@@ -40,8 +40,15 @@ internal sealed class CatalogWorld(World world)
 
     public VolumeCatalog Catalog => world.State.Volumes;
 
-    public CatalogVolume this[string path] =>
-        Catalog.Pools[GetTarget(path).Pool].Volumes[Catalog.Pools[GetTarget(path).Pool].Names[GetTarget(path).Name]];
+    public CatalogVolume this[string path]
+    {
+        get
+        {
+            VolumeTarget target = GetTarget(path);
+            PoolCatalog pool = Catalog.Pools[target.Pool];
+            return pool.Volumes[pool.Names[target.Name]];
+        }
+    }
 
     public static World CreateCluster(uint logFeatureLevel)
     {
@@ -75,7 +82,11 @@ internal sealed class CatalogWorld(World world)
             Host = by.Host,
             Process = "test",
         };
-        command.Handle = command.Handle == 0 ? ++_handles : command.Handle;
+        if (command.Handle == 0)
+        {
+            command.Handle = ++_handles;
+        }
+
         if (VolumeService.IsQuery(command))
         {
             CommandResult answer = Service.Answer(world.State, by.Entity, command, world.NowMs);
@@ -135,17 +146,18 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Snapshot(string path, string name, Caller? by = null)
     {
         VolumeCommand create = new() { SnapshotCreate = new VolumeSnapshotCreate { Name = name } };
-        return Run(path, create, by) is { Status: not CommandStatus.Ok } refusal
-            ? refusal
-            : Run(
-                path,
-                new()
-                {
-                    Handle = create.Handle,
-                    SnapshotCommit = new VolumeSnapshotCommit { Name = name },
-                },
-                by
-            );
+        ChangeResult created = Run(path, create, by);
+        if (created.Status != CommandStatus.Ok)
+        {
+            return created;
+        }
+
+        VolumeCommand commit = new()
+        {
+            Handle = create.Handle,
+            SnapshotCommit = new VolumeSnapshotCommit { Name = name },
+        };
+        return Run(path, commit, by);
     }
 
     public ChangeResult RemoveSnapshot(string path, string snapshot, Caller? by = null) =>
@@ -154,9 +166,11 @@ internal sealed class CatalogWorld(World world)
     public ChangeResult Schedule(string path, string? rule, Caller? by = null)
     {
         VolumeSnapshotSchedule schedule = new();
-        schedule.Rules.AddRange(
-            RetentionRule.TryParse(rule ?? "", out RetentionRule parsed) ? [SnapshotScheduleCodec.ToWire(parsed)] : []
-        );
+        if (RetentionRule.TryParse(rule ?? "", out RetentionRule parsed))
+        {
+            schedule.Rules.Add(SnapshotScheduleCodec.ToWire(parsed));
+        }
+
         return Run(path, new() { SnapshotSchedule = schedule }, by);
     }
 
@@ -226,6 +240,9 @@ internal sealed class CatalogWorld(World world)
     }
 
     /// <summary>Sends the commands of a move, until one is refused or the client dies after this many steps.</summary>
+    /// <param name="steps">
+    /// The steps are: begin the move, copy the snapshots, pause the source, and commit the move.
+    /// </param>
     public ChangeResult Move(string path, string to, Caller? by = null, int steps = 4)
     {
         by ??= Caller.Admin;
@@ -349,31 +366,28 @@ internal sealed class CatalogWorld(World world)
     public void Load(params Dictionary<string, byte[]>[] directories)
     {
         Advance(2);
-        Dictionary<string, byte[]> Read(long pool) => directories.ElementAtOrDefault((int)pool - 1) ?? [];
         foreach (Pool pool in Catalog.GetPendingPools(world.Map).ToArray())
         {
-            IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool.Id, Read(pool.Id));
-            if (
-                !pool.Flags.HasFlag(PoolFlags.VolumeCatalog)
-                && (volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id))
-            )
-            {
-                Ok(world.Apply(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool.Id } })[0]);
-            }
+            Dictionary<string, byte[]> directory = directories.ElementAtOrDefault((int)pool.Id - 1) ?? [];
+            LoadPool(pool, directory);
+        }
+    }
 
-            PoolCatalog? own = Catalog.Pools.GetValueOrDefault(pool.Id);
-            CatalogLoader.DropUntrustedParents(world.Map, pool.Id, own, volumes);
-            foreach (
-                Change change in CatalogLoader.CreateChanges(
-                    pool.Id,
-                    own,
-                    volumes,
-                    Read(pool.Id).GetValueOrDefault(VolumeDirectory.VersionKey)
-                )
-            )
-            {
-                Ok(world.Apply(change)[0]);
-            }
+    private void LoadPool(Pool pool, Dictionary<string, byte[]> directory)
+    {
+        IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool.Id, directory);
+        bool hasVolumes = volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id);
+        if (hasVolumes && !pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
+        {
+            Ok(world.Apply(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool.Id } })[0]);
+        }
+
+        PoolCatalog? own = Catalog.Pools.GetValueOrDefault(pool.Id);
+        CatalogLoader.DropUntrustedParents(world.Map, pool.Id, own, volumes);
+        byte[]? version = directory.GetValueOrDefault(VolumeDirectory.VersionKey);
+        foreach (Change change in CatalogLoader.CreateChanges(pool.Id, own, volumes, version))
+        {
+            Ok(world.Apply(change)[0]);
         }
     }
 }

@@ -16,6 +16,8 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
     {
         string path = Pick(Paths);
         string snapshot = Pick(Snapshots);
+
+        // For a command that cannot be forced, this value selects one of two variants.
         bool force = random.Next(2) == 0;
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");

@@ -53,7 +53,11 @@ internal sealed class FakeDeviceVolumeProvider(Volume volume) : IDeviceVolumePro
 
     public Task<string?> AcquireLockOrGetConflictAsync(Export export, bool force, CancellationToken cancellationToken)
     {
-        LockConflict = force ? null : LockConflict;
+        if (force)
+        {
+            LockConflict = null;
+        }
+
         return Outage is { } outage ? Task.FromException<string?>(outage) : Task.FromResult(LockConflict);
     }
 

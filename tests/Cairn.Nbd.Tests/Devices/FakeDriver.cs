@@ -14,6 +14,9 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 {
     public const int Device = 7;
 
+    private const uint RequestMagic = 0x25609513;
+    private const int ReplyHeaderBytes = 16;
+
     private readonly Lock _lock = new();
     private TaskCompletionSource<Socket> _socket = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? _backend;
@@ -60,7 +63,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     )
     {
         byte[] request = new byte[NbdRequest.Bytes + (payload?.Length ?? 0)];
-        BinaryPrimitives.WriteUInt32BigEndian(request, 0x25609513);
+        BinaryPrimitives.WriteUInt32BigEndian(request, RequestMagic);
         BinaryPrimitives.WriteUInt16BigEndian(request.AsSpan(6), (ushort)command);
         BinaryPrimitives.WriteUInt64BigEndian(request.AsSpan(8), ++_cookie);
         BinaryPrimitives.WriteInt64BigEndian(request.AsSpan(16), offset);
@@ -68,7 +71,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
         payload?.CopyTo(request, NbdRequest.Bytes);
         using NetworkStream stream = new(await _socket.Task);
         await stream.WriteAsync(request);
-        byte[] header = new byte[16];
+        byte[] header = new byte[ReplyHeaderBytes];
         await stream.ReadExactlyAsync(header);
         Assert.Equal(_cookie, BinaryPrimitives.ReadUInt64BigEndian(header.AsSpan(8)));
         NbdError error = (NbdError)BinaryPrimitives.ReadUInt32BigEndian(header.AsSpan(4));
@@ -102,7 +105,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     public void Reconnect(int device, string backend, Socket socket)
     {
         // The device may have been disconnected since the caller looked it up.
-        if ((device, backend) != (Device, _backend))
+        if (device != Device || backend != _backend)
         {
             throw new IOException($"the kernel has no such device: {backend}");
         }
@@ -119,7 +122,10 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     public void Disconnect(int device)
     {
         IsDisconnected = true;
-        _backend = IsInUse ? _backend : null;
+        if (!IsInUse)
+        {
+            _backend = null;
+        }
     }
 
     public IDisposable? OpenExclusive(int device, bool flush) => IsInUse ? null : new MemoryStream();

@@ -8,6 +8,9 @@ namespace Cairn.Nbd.Tests.Protocol;
 /// </summary>
 internal sealed class HandshakeClient(bool requiresTls = false)
 {
+    private const ulong ReplyMagic = 0x0003E889045565A9;
+    private const int ReplyHeaderBytes = 20;
+
     public static readonly ExportInfo Export = new("vms/db", 1 << 20, IsReadOnly: false)
     {
         Snapshots = [new("monday", 11), new("tuesday", 12)],
@@ -54,6 +57,7 @@ internal sealed class HandshakeClient(bool requiresTls = false)
         return output.ToArray();
     }
 
+    /// <param name="flags">The default is NBD_FLAG_C_FIXED_NEWSTYLE and NBD_FLAG_C_NO_ZEROES.</param>
     public byte[] SendFlags(uint flags = 3)
     {
         byte[] bytes = new byte[4];
@@ -108,13 +112,13 @@ internal sealed class HandshakeClient(bool requiresTls = false)
         List<(OptionReplyType, byte[])> replies = [];
         while (!bytes.IsEmpty)
         {
-            Assert.Equal(0x0003E889045565A9UL, BinaryPrimitives.ReadUInt64BigEndian(bytes));
+            Assert.Equal(ReplyMagic, BinaryPrimitives.ReadUInt64BigEndian(bytes));
             Assert.Equal((uint)option, BinaryPrimitives.ReadUInt32BigEndian(bytes[8..]));
             int length = (int)BinaryPrimitives.ReadUInt32BigEndian(bytes[16..]);
-            replies.Add(
-                ((OptionReplyType)BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]), bytes.Slice(20, length).ToArray())
-            );
-            bytes = bytes[(20 + length)..];
+            var type = (OptionReplyType)BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]);
+            byte[] data = bytes.Slice(ReplyHeaderBytes, length).ToArray();
+            replies.Add((type, data));
+            bytes = bytes[(ReplyHeaderBytes + length)..];
         }
 
         return [.. replies];

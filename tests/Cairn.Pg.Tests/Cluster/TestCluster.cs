@@ -21,14 +21,17 @@ namespace Cairn.Pg.Tests.Cluster;
 internal sealed class TestCluster
 {
     private const long PoolId = 1;
+    private const ulong ClientId = 7;
 
     private readonly Queue<(OsdId From, OsdId To, PgMessage Message)> _network = new();
-    private readonly Queue<Action> _later = new();
+    private readonly Queue<Action> _deferred = new();
     private readonly SortedDictionary<(long AtMs, int Order), Action> _timers = [];
     private readonly List<OsdMap> _maps = [];
+
+    /// <summary>The PG's up and acting sets in each epoch, at the same index as the epoch's map.</summary>
     private readonly List<(ImmutableArray<int> Up, ImmutableArray<int> Acting)> _sets = [];
     private int _timerCount;
-    private readonly Queue<string> _recent = new();
+    private readonly Queue<string> _recentMessages = new();
     private long _nowMs = 1_000_000;
     private bool _mapWanted;
     private ImmutableArray<int>? _wantedTemp;
@@ -56,35 +59,32 @@ internal sealed class TestCluster
             CrushRule = 0,
             CreatedIn = new Epoch(2),
         };
-        pool =
-            dataShards == 0
-                ? pool
-                : pool with
-                {
-                    Type = PoolType.Erasure,
-                    Size = up.Length,
-                    DataShards = dataShards,
-                    StripeUnitBytes = 4,
-                };
-        var states = Enumerable
-            .Range(0, osds)
-            .Select(_ =>
-                (OsdState?)
-                    new OsdState
-                    {
-                        Uuid = Guid.Empty,
-                        Up = true,
-                        UpFrom = new Epoch(1),
-                        Weight = OsdState.FullWeight,
-                    }
-            );
+        if (dataShards != 0)
+        {
+            pool = pool with
+            {
+                Type = PoolType.Erasure,
+                Size = up.Length,
+                DataShards = dataShards,
+                StripeUnitBytes = 4,
+            };
+        }
+
+        // The first epoch has only the OSDs, and the second adds the pool.
+        OsdState state = new()
+        {
+            Uuid = Guid.Empty,
+            Up = true,
+            UpFrom = new Epoch(1),
+            Weight = OsdState.FullWeight,
+        };
         _maps.Add(
             new OsdMap
             {
                 Fsid = Guid.Empty,
                 Crush = new CrushMap(),
                 Epoch = new Epoch(1),
-                Osds = [.. states],
+                Osds = [.. Enumerable.Repeat(state, osds)],
             }
         );
         _sets.Add(([], []));
@@ -140,14 +140,20 @@ internal sealed class TestCluster
     public TestOsd Primary => Osds[GetMapping(Map, Pg).ActingPrimary.Value];
 
     /// <summary>Adds the shard that an OSD has in the acting set, if the pool is erasure-coded.</summary>
-    public PgId GetCopy(PgId pg, int osd) =>
-        Map.Pools.GetValueOrDefault(PoolId) is { Type: PoolType.Erasure }
-        && _sets[^1].Acting.IndexOf(osd) is >= 0 and var shard
-            ? pg with
-            {
-                Shard = new ShardId(shard),
-            }
-            : pg;
+    public PgId GetCopy(PgId pg, int osd)
+    {
+        bool isErasureCoded = Map.Pools.GetValueOrDefault(PoolId)?.Type == PoolType.Erasure;
+        int shard = _sets[^1].Acting.IndexOf(osd);
+        if (!isErasureCoded || shard < 0)
+        {
+            return pg;
+        }
+
+        return pg with
+        {
+            Shard = new ShardId(shard),
+        };
+    }
 
     public OsdMap GetMap(Epoch epoch) => _maps[(int)epoch.Value - 1];
 
@@ -168,7 +174,7 @@ internal sealed class TestCluster
         _network.Enqueue((from, to, PgMessageCodec.Decode(header.WrittenSpan, data)));
     }
 
-    public void Defer(Action action) => _later.Enqueue(action);
+    public void Defer(Action action) => _deferred.Enqueue(action);
 
     public void ScheduleAt(long atMs, Action action) => _timers[(Math.Max(atMs, _nowMs), _timerCount++)] = action;
 
@@ -200,16 +206,10 @@ internal sealed class TestCluster
         foreach (var (osd, epoch) in _wantedUpThru)
         {
             OsdState state = next.GetOsd(osd)!;
-            next = next with
+            if (epoch > state.UpThru)
             {
-                Osds = next.Osds.SetItem(
-                    osd.Value,
-                    state with
-                    {
-                        UpThru = epoch > state.UpThru ? epoch : state.UpThru,
-                    }
-                ),
-            };
+                next = WithOsd(next, osd.Value, state with { UpThru = epoch });
+            }
         }
 
         _wantedTemp = null;
@@ -237,22 +237,20 @@ internal sealed class TestCluster
             Osds[osd].Kill();
         }
 
-        AdvanceMap(up, m =>
-            m with
+        AdvanceMap(up, map =>
+        {
+            foreach (int osd in osds)
             {
-                Osds =
-                [
-                    .. m.Osds.Select(
-                        (state, osd) => osds.Contains(osd) ? state! with { Up = false, DownAt = m.Epoch } : state
-                    ),
-                ],
+                map = WithOsd(map, osd, map.Osds[osd]! with { Up = false, DownAt = map.Epoch });
             }
-        );
+
+            return map;
+        });
     }
 
     public void Up(int osd, params int[] up)
     {
-        AdvanceMap(up, m => m with { Osds = m.Osds.SetItem(osd, m.Osds[osd]! with { Up = true, UpFrom = m.Epoch }) });
+        AdvanceMap(up, map => WithOsd(map, osd, map.Osds[osd]! with { Up = true, UpFrom = map.Epoch }));
         Osds[osd].Start();
     }
 
@@ -268,7 +266,7 @@ internal sealed class TestCluster
         }
 
         throw new InvalidOperationException(
-            "the cluster did not become idle: " + string.Join(Environment.NewLine, _recent)
+            "the cluster did not become idle: " + string.Join(Environment.NewLine, _recentMessages)
         );
     }
 
@@ -281,7 +279,7 @@ internal sealed class TestCluster
             return true;
         }
 
-        if (_later.TryDequeue(out Action? action))
+        if (_deferred.TryDequeue(out Action? action))
         {
             action();
             return true;
@@ -314,10 +312,10 @@ internal sealed class TestCluster
 
     private void Deliver(OsdId from, OsdId to, PgMessage message)
     {
-        _recent.Enqueue($"{from} to {to}: {message}");
-        if (_recent.Count > 20)
+        _recentMessages.Enqueue($"{from} to {to}: {message}");
+        if (_recentMessages.Count > 20)
         {
-            _recent.Dequeue();
+            _recentMessages.Dequeue();
         }
 
         if (MessageFilter(from, to, message))
@@ -347,15 +345,14 @@ internal sealed class TestCluster
     public ulong CreateSnapshot()
     {
         var id = new NamespaceId(Pg.Pool, "");
-        AdvanceMap(null, m =>
-            m with
+        ulong snapshot = Map.NewestSnapshot + 1;
+        SnapshotSet snapshots = Map.GetSnapshots(id.Pool, "").With(new Snapshot(snapshot, 0));
+        AdvanceMap(null, map =>
+            map with
             {
-                Snapshots = m.Snapshots.SetItem(
-                    id,
-                    m.GetSnapshots(id.Pool, "").With(new Snapshot(m.NewestSnapshot + 1, 0))
-                ),
-                NewestSnapshot = m.NewestSnapshot + 1,
-                LastSnapshotEpoch = m.Epoch,
+                Snapshots = map.Snapshots.SetItem(id, snapshots),
+                NewestSnapshot = snapshot,
+                LastSnapshotEpoch = map.Epoch,
             }
         );
         Run();
@@ -388,11 +385,9 @@ internal sealed class TestCluster
     public ulong Resend(ulong sequence, uint ageMs, string name, params ObjectOp[] steps)
     {
         ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
-        PgId pg = new(
-            PoolId,
-            ObjectHash.StableMod(id.Hash, Map.Pools[PoolId].PgNum, ObjectHash.GetPgNumMask(Map.Pools[PoolId].PgNum))
-        );
-        var op = new OsdOp(new RequestId(7, sequence), pg, id, Map.Epoch, steps)
+        uint pgNum = Map.Pools[PoolId].PgNum;
+        PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum)));
+        var op = new OsdOp(new RequestId(ClientId, sequence), pg, id, Map.Epoch, steps)
         {
             AgeMs = ageMs,
             PoolIdentity = PoolIdentity,
@@ -404,7 +399,7 @@ internal sealed class TestCluster
     /// <summary>Submits an operation on the PG rather than on an object.</summary>
     public ulong SubmitPgOp(ObjectOp step)
     {
-        var op = new OsdOp(new RequestId(7, ++_sequence), Pg, null, Map.Epoch, [step]);
+        var op = new OsdOp(new RequestId(ClientId, ++_sequence), Pg, null, Map.Epoch, [step]);
         Primary.Handle(Pg, new ClientOp(op, (long)_sequence, Client));
         return _sequence;
     }
@@ -430,16 +425,26 @@ internal sealed class TestCluster
     }
 
     /// <summary>Returns the objects of a replica as "name=text ...".</summary>
-    public string GetContent(int osd, PgId? pg = null) =>
-        string.Join(
-            ' ',
-            Osds[osd]
-                .Store.ListObjects(pg ?? Pg, null, 1000)
-                .OrderBy(static o => o.Id.Name, StringComparer.Ordinal)
-                .Select(o =>
-                    $"{o.Id.Name}={Encoding.UTF8.GetString(Osds[osd].Store.Read(pg ?? Pg, o.Id, 0, o.Stat.Size)!.Value.Span)}"
-                )
-        );
+    public string GetContent(int osd, PgId? pg = null)
+    {
+        var store = Osds[osd].Store;
+        PgId collection = pg ?? Pg;
+        var objects = store.ListObjects(collection, null, 1000).OrderBy(static o => o.Id.Name, StringComparer.Ordinal);
+        List<string> entries = [];
+        foreach ((ObjectId id, ObjectStat stat) in objects)
+        {
+            ReadOnlyMemory<byte> data = store.Read(collection, id, 0, stat.Size)!.Value;
+            entries.Add($"{id.Name}={Encoding.UTF8.GetString(data.Span)}");
+        }
+
+        return string.Join(' ', entries);
+    }
+
+    private static OsdMap WithOsd(OsdMap map, int osd, OsdState state) =>
+        map with
+        {
+            Osds = map.Osds.SetItem(osd, state),
+        };
 
     private static OsdId GetPrimary(ImmutableArray<OsdId> set) =>
         set.FirstOrDefault(static o => o.IsValid, OsdId.NoPrimary);

@@ -170,7 +170,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
             CatchUp(message.Pg); // The PG was just split from its parent.
         }
 
-        BadOffset = message is Push ? null : BadOffset;
+        if (message is Push)
+        {
+            BadOffset = null;
+        }
+
         Handle(message.Pg, new MessageReceived(from, message));
     }
 
@@ -217,13 +221,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         {
             if (PlacementGroup.GetStoredEpoch(Store, pg) is { } epoch)
             {
-                Pgs[pg] = PlacementGroup.Load(
-                    pg,
-                    cluster.GetMap(epoch < cluster.OldestEpoch ? cluster.OldestEpoch : epoch),
-                    Environment,
-                    Now,
-                    _effects
-                );
+                Epoch available = epoch < cluster.OldestEpoch ? cluster.OldestEpoch : epoch;
+                Pgs[pg] = PlacementGroup.Load(pg, cluster.GetMap(available), Environment, Now, _effects);
                 ExecuteEffects(pg);
             }
         }
@@ -234,6 +233,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         }
     }
 
+    /// <summary>Makes the oldest pending transaction durable, if possible, and returns whether it did.</summary>
     public bool Flush()
     {
         if (DiskStalled || !IsAlive || !_unflushed.TryDequeue(out var next))
@@ -252,12 +252,12 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         _effects.Clear();
         foreach (PgEffect effect in effects)
         {
-            ExecuteEffects(pg, effect);
+            ExecuteEffect(pg, effect);
             _buffers.OnExecuted(effect);
         }
     }
 
-    private void ExecuteEffects(PgId pg, PgEffect effect)
+    private void ExecuteEffect(PgId pg, PgEffect effect)
     {
         switch (effect)
         {
@@ -266,13 +266,8 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
                 break;
             case PersistTransaction persistTransaction:
                 LargestTransaction = Math.Max(LargestTransaction, persistTransaction.Transaction.Ops.Count);
-                _unflushed.Enqueue(
-                    (
-                        pg,
-                        persistTransaction.Token,
-                        Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction)
-                    )
-                );
+                ulong ticket = Store.Submit(persistTransaction.Collection ?? pg, persistTransaction.Transaction);
+                _unflushed.Enqueue((pg, persistTransaction.Token, ticket));
                 break;
             case ReadData read when ReadLatencyMs > 0:
                 cluster.ScheduleAt(cluster.Now.MonotonicMs + ReadLatencyMs, () => Handle(pg, Read(pg, read)));
@@ -338,7 +333,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     {
         OnRead?.Invoke(read.Object);
         LastReadPurpose = read.Purpose;
-        bool isBad = BadOffset - read.Offset < (ulong)read.Length;
+        bool isBad = BadOffset >= read.Offset && BadOffset < read.Offset + (ulong)read.Length;
         if (isBad && DefersReads && read.Purpose == ReadPurpose.ClientReply)
         {
             uint[] checksums = new uint[read.Length / Crc32CCombiner.BlockBytes];

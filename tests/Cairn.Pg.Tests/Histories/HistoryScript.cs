@@ -16,10 +16,10 @@ internal sealed class HistoryScript
     private readonly StringBuilder _text = new();
     private readonly Dictionary<(OsdId, PgId), string> _states = [];
     private TestCluster _cluster = new(3, 0, 1, 2);
-    private string _lost = "";
-    private Epoch _shown;
-    private int _events;
-    private int _replies;
+    private string _lostMessageType = "";
+    private Epoch _shownEpoch;
+    private int _shownEvents;
+    private int _shownReplies;
 
     public static string Run(string transcript)
     {
@@ -32,18 +32,29 @@ internal sealed class HistoryScript
             }
             else if (line.StartsWith("> ", StringComparison.Ordinal))
             {
-                script._text.Append(line).Append('\n');
-                int before = script._text.Length;
-                string[] words = line[2..].Split(' ');
-                bool isHidden = words[0] == "hidden"; // Already shown in another history.
-                script.Execute(isHidden ? words[1..] : words);
-                script.RecordChanges();
-                script._text.Length = isHidden ? before : script._text.Length;
-                script._text.Append('\n');
+                script.RunCommand(line);
             }
         }
 
         return script._text.ToString().TrimEnd('\n') + "\n";
+    }
+
+    private void RunCommand(string line)
+    {
+        _text.Append(line).Append('\n');
+        int outputStart = _text.Length;
+        string[] words = line[2..].Split(' ');
+
+        // The output of a hidden command is discarded, because another history already shows it.
+        bool isHidden = words[0] == "hidden";
+        Execute(isHidden ? words[1..] : words);
+        RecordChanges();
+        if (isHidden)
+        {
+            _text.Length = outputStart;
+        }
+
+        _text.Append('\n');
     }
 
     private void Execute(string[] words)
@@ -84,7 +95,7 @@ internal sealed class HistoryScript
                 );
                 break;
             case "lose": // lose RepOp: messages of this type are dropped from now on
-                _lost = words[1];
+                _lostMessageType = words[1];
                 break;
             case "wait": // wait 700 ms
                 _cluster.RunFor(numbers[0]);
@@ -112,7 +123,7 @@ internal sealed class HistoryScript
         _cluster.MessageFilter = (from, to, message) =>
         {
             RecordChanges();
-            bool isLost = message.GetType().Name == _lost;
+            bool isLost = message.GetType().Name == _lostMessageType;
             Write($"{from} > {to}", PgMessageFormatter.Format(message) + (isLost ? "   (lost)" : ""));
             return !isLost;
         };
@@ -121,11 +132,14 @@ internal sealed class HistoryScript
     /// <summary>Records everything that has changed since the last call, except messages.</summary>
     private void RecordChanges()
     {
-        if (_cluster.Map.Epoch > _shown)
+        if (_cluster.Map.Epoch > _shownEpoch)
         {
-            _shown = _cluster.Map.Epoch;
+            _shownEpoch = _cluster.Map.Epoch;
             PgMapping mapping = _cluster.GetMapping(_cluster.Map, _cluster.Pg);
-            Write("map", $"{_shown}: up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]");
+            Write(
+                "map",
+                $"{_shownEpoch}: up [{string.Join(' ', mapping.Up)}] acting [{string.Join(' ', mapping.Acting)}]"
+            );
         }
 
         foreach (TestOsd osd in _cluster.Osds)
@@ -141,16 +155,17 @@ internal sealed class HistoryScript
             }
         }
 
-        for (; _events < _cluster.Transcript.Count; _events++)
+        for (; _shownEvents < _cluster.Transcript.Count; _shownEvents++)
         {
-            _text.Append("           ").Append(_cluster.Transcript[_events]).Append('\n');
+            _text.Append("           ").Append(_cluster.Transcript[_shownEvents]).Append('\n');
         }
 
-        for (; _replies < _cluster.Replies.Count; _replies++)
+        for (; _shownReplies < _cluster.Replies.Count; _shownReplies++)
         {
-            OsdOpReply reply = _cluster.Replies[_replies].Reply;
+            OsdOpReply reply = _cluster.Replies[_shownReplies].Reply;
             string data = reply.Results.Count > 0 ? Encoding.UTF8.GetString(reply.Results[0].Data.Span) : "";
-            Write("client", $"receives {reply.Status}{(data.Length > 0 ? $": {data}" : $" at {reply.Version}")}");
+            string detail = data.Length > 0 ? $": {data}" : $" at {reply.Version}";
+            Write("client", $"receives {reply.Status}{detail}");
         }
     }
 
@@ -160,10 +175,9 @@ internal sealed class HistoryScript
         {
             foreach (PgId pg in osd.Pgs.Keys)
             {
-                Write(
-                    osd.Id.ToString(),
-                    $"pg {pg} holds {(_cluster.GetContent(osd.Id.Value, pg) is { Length: > 0 } objects ? objects : "nothing")}"
-                );
+                string content = _cluster.GetContent(osd.Id.Value, pg);
+                string objects = content.Length > 0 ? content : "nothing";
+                Write(osd.Id.ToString(), $"pg {pg} holds {objects}");
             }
         }
     }

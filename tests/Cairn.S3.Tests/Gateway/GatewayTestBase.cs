@@ -38,8 +38,12 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         return ValueTask.CompletedTask;
     }
 
-    private protected static async Task<string?> GetErrorAsync(Task request) =>
-        ((AmazonS3Exception?)await Record.ExceptionAsync(() => request))?.ErrorCode;
+    /// <summary>Returns the S3 error code with which a request fails, or null if it succeeds.</summary>
+    private protected static async Task<string?> GetErrorAsync(Task request)
+    {
+        var error = (AmazonS3Exception?)await Record.ExceptionAsync(() => request);
+        return error?.ErrorCode;
+    }
 
     private protected Task<PutObjectResponse> PutAsync(string key, string body, int gateway = 0) =>
         Clients[gateway]
@@ -97,13 +101,9 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
         params string[] headers
     )
     {
-        using HttpRequestMessage request = new(
-            new(method),
-            S3.Gateways[0].GetUrl(isHttps: false) + (path[0] == '/' ? path : $"/{Name}/{path}")
-        )
-        {
-            Content = body,
-        };
+        string absolutePath = path[0] == '/' ? path : $"/{Name}/{path}";
+        string url = S3.Gateways[0].GetUrl(isHttps: false) + absolutePath;
+        using HttpRequestMessage request = new(new HttpMethod(method), url) { Content = body };
         foreach (string header in headers)
         {
             string[] field = header.Split(": ");
@@ -151,21 +151,28 @@ public abstract class GatewayTestBase(GatewayFixture s3) : IAsyncLifetime
     private protected async Task<Bucket> OpenBucketAsync(CairnClient cluster, BucketOptions options)
     {
         BucketStore store = await BucketStore.OpenAsync(cluster, options, default);
-        return store.Open((await (await store.Catalog.GetViewAsync()).FindBucketAsync(Name, default))!);
+        var catalog = await store.Catalog.GetViewAsync();
+        var record = await catalog.FindBucketAsync(Name, default);
+        return store.Open(record!);
     }
 
     private protected async Task<string[]> ListPiecesAsync(CairnClient cluster)
     {
-        string id = (await OpenBucketAsync(cluster, new())).Record.Id;
-        return await (await OpenDataPoolAsync(cluster))
-            .ListObjectsAsync()
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        string id = bucket.Record.Id;
+        PoolContext pool = await OpenDataPoolAsync(cluster);
+        return await pool.ListObjectsAsync()
             .Select(static piece => piece.Name)
             .Where(name => name.StartsWith(id, StringComparison.Ordinal))
             .ToArrayAsync();
     }
 
-    private protected async Task<string[]> ListKeysAsync() =>
-        [.. (await Client.ListObjectsAsync(Name)).S3Objects?.Select(static o => o.Key) ?? []];
+    private protected async Task<string[]> ListKeysAsync()
+    {
+        ListObjectsResponse listing = await Client.ListObjectsAsync(Name);
+        List<S3Object> objects = listing.S3Objects ?? [];
+        return [.. objects.Select(static o => o.Key)];
+    }
 
     private protected async Task<CompleteMultipartUploadRequest> UploadPartAsync(string key)
     {

@@ -5,7 +5,8 @@ using Google.Protobuf;
 namespace Cairn.S3.Tests.Gateway;
 
 /// <summary>
-/// The monitors store the key for SSE-S3 only if they have a recovery key. Generating one takes seconds of CPU time.
+/// Installs a fixed recovery key, without which the monitors do not store the key for SSE-S3. Generating a new one
+/// would take seconds of CPU time.
 /// </summary>
 internal static class TestRecoveryKey
 {
