@@ -3,6 +3,7 @@ namespace Cairn.Pg;
 /// <summary>
 /// Limits the memory that each entity's locks, watches and notifications take in the PGs of one shard.
 /// </summary>
+/// <remarks>The framework's rate limiters use locks and clocks, which the core must not.</remarks>
 public sealed class LeaseBudget
 {
     /// <summary>The charge for a lease, which covers the longest object name. An entity can thus have 8,192.</summary>

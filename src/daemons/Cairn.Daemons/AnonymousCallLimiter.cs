@@ -8,6 +8,9 @@ namespace Cairn.Daemons;
 /// neither group can lock out the other. Each connection may have one call at a time, and
 /// <see cref="GrpcConnectionManager"/> limits the number of connections.
 /// </summary>
+/// <remarks>
+/// The framework's token bucket would reject calls when its queue is full, whereas this type only caps their wait.
+/// </remarks>
 internal sealed class AnonymousCallLimiter(TimeProvider time)
 {
     /// <summary>Several times the size of a certificate, or of a token with a key.</summary>

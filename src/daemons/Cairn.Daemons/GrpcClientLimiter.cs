@@ -14,6 +14,9 @@ namespace Cairn.Daemons;
 /// Limits clients' use of a daemon's gRPC port: connections, calls in flight, and streams. Each of these uses memory
 /// before any method can authorize the caller. The cluster's daemons are exempt, so clients cannot lock them out.
 /// </summary>
+/// <remarks>
+/// The framework's rate limiting middleware cannot evict one client's call to make room for another client.
+/// </remarks>
 public sealed class GrpcClientLimiter
 {
     /// <summary>Each call can hold a partially received request of up to 256 KiB.</summary>

@@ -7,6 +7,9 @@ namespace Cairn.Volumes.Writing;
 /// </summary>
 /// <remarks>
 /// Source: the generic cell rate algorithm of ATM networks (ITU-T I.371), extended to count bytes as well as cells.
+/// <para>
+/// The framework's token bucket cannot be overdrawn, and reads the real clock, which the simulator cannot control.
+/// </para>
 /// </remarks>
 internal sealed class RateLimiter(VolumeLimits limits)
 {

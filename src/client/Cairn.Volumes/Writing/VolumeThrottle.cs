@@ -4,6 +4,9 @@ namespace Cairn.Volumes.Writing;
 /// Delays operations, in FIFO order, to keep within the volume's limits. The limits may change while operations are
 /// waiting.
 /// </summary>
+/// <remarks>
+/// The framework's rate limiters cannot change their limits, and do not follow a <see cref="TimeProvider"/>.
+/// </remarks>
 internal sealed class VolumeThrottle(TimeProvider time)
 {
     private readonly SemaphoreSlim _queue = new(1, 1);

@@ -7,6 +7,9 @@ namespace Cairn.Monitor.Service;
 /// <summary>
 /// Bounds the memory of the large replies that are being sent to each entity. A small request can cause one of 32 MiB.
 /// </summary>
+/// <remarks>
+/// The framework's concurrency limiter cannot be overdrawn, so it would never admit a reply that exceeds the limit.
+/// </remarks>
 internal sealed class LargeReplyLimiter
 {
     /// <summary>Replies up to this size, such as a page of a listing, are not counted.</summary>

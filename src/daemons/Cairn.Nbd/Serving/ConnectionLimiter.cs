@@ -10,6 +10,9 @@ namespace Cairn.Nbd.Serving;
 /// I/O errors. Instead, a client may have at most as many as it leaves free, and further ones wait at the end of their
 /// handshake. Thread-safe.
 /// </summary>
+/// <remarks>
+/// The framework's rate limiters can neither evict a handshake nor derive a client's limit from what is free.
+/// </remarks>
 internal sealed class ConnectionLimiter(
     Func<int> maxConnections,
     Func<int> maxHandshakes,

@@ -7,6 +7,7 @@ namespace Cairn.Nbd.Serving;
 /// that is not enough for a single request, the request is charged to a reserve, of which a client also gets at most as
 /// much as it leaves free. Thread-safe.
 /// </summary>
+/// <remarks>The framework's rate limiters cannot derive a client's limit from what is free.</remarks>
 /// <param name="maxBytes">The total limit, excluding the reserve.</param>
 internal sealed class RequestBudget(long maxBytes)
 {

@@ -15,6 +15,7 @@ namespace Cairn.Osd.Scheduling;
 /// An administrator may set a latency target instead (<see cref="TargetUs"/>). Then 99% of small operations, including
 /// reads, should meet it, and recovery may exceed its limit as long as they do.
 /// </para>
+/// <para>The framework's rate limiters have fixed limits, and take no feedback.</para>
 /// </remarks>
 internal sealed class RecoveryThrottle
 {

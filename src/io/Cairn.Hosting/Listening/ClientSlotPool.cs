@@ -8,6 +8,7 @@ namespace Cairn.Hosting.Listening;
 /// have any number. When all are in use, the client with the most loses one to a client with fewer, so a greedy client
 /// only locks itself out.
 /// </summary>
+/// <remarks>The framework's rate limiters cannot take a permit back from its holder.</remarks>
 /// <param name="max">The number of slots.</param>
 /// <param name="resourceName">What the slots are used for, such as "connections". Shown in health messages.</param>
 /// <param name="hasCapabilities">

@@ -6,6 +6,9 @@ namespace Cairn.Hosting.Listening;
 /// Limits the log messages that unauthenticated peers can trigger, so that they cannot fill a disk or push everything
 /// else out of the journal.
 /// </summary>
+/// <remarks>
+/// The framework's fixed window limiter does not follow a <see cref="TimeProvider"/>, and needs a timer.
+/// </remarks>
 public sealed class LogRateLimiter
 {
     private const int LinesPerMinute = 60;

@@ -1,6 +1,9 @@
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>Rate-limits a repeated log message to once a minute. The state that it reports may last for days.</summary>
+/// <remarks>
+/// The framework's rate limiters do not follow a <see cref="TimeProvider"/>, and would add a package to every client.
+/// </remarks>
 public sealed class LogThrottle
 {
     private const long IntervalMs = 60_000;

@@ -13,6 +13,9 @@ namespace Cairn.Messaging.DataPlane;
 /// rule is from Choudhury and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998. A
 /// client is an entity, with any number of connections. Bytes that it has announced but not yet sent count against
 /// itself but not against others.
+/// <para>
+/// The framework's rate limiters cannot share a limit in this way, and would allocate a lease for every message.
+/// </para>
 /// </remarks>
 public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time)
 {

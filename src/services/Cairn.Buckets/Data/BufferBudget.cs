@@ -7,6 +7,7 @@ namespace Cairn.Buckets.Data;
 /// The large buffers that all transfers share. No transfer waits for one: a transfer that gets none uses a single small
 /// buffer, so slow clients can slow others down but never block them.
 /// </summary>
+/// <remarks>The framework's concurrency limiter would take a lock and allocate a lease for every buffer.</remarks>
 internal sealed class BufferBudget(int buffers)
 {
     public const int SmallBytes = SegmentCipher.StoredBytes;
