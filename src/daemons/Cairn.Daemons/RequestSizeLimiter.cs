@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.IO.Pipelines;
+using System.Threading.RateLimiting;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Security;
@@ -25,12 +26,16 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     public const int MaxLargeBytes = GrpcChannelFactory.MaxMessageBytes + 64;
 
     /// <summary>The maximum total size of one client's large requests.</summary>
-    private const long MaxBytesPerClient = 2L * GrpcChannelFactory.MaxMessageBytes;
+    private const int MaxBytesPerClient = 2 * GrpcChannelFactory.MaxMessageBytes;
 
     /// <summary>A gRPC message begins with a flag byte and a big-endian length.</summary>
     private const int PrefixBytes = 5;
 
-    private readonly ConcurrentDictionary<Credential, long> _bytesInFlight = [];
+    /// <summary>
+    /// The limiter of each client that has sent a large request, with one permit for each byte. A partitioned limiter
+    /// would wake an idle daemon ten times a second.
+    /// </summary>
+    private readonly ConcurrentDictionary<Credential, ConcurrencyLimiter> _limiters = [];
 
     public static void SetRequestSizeLimit(HttpContext call, int bytes) =>
         call.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = bytes;
@@ -46,27 +51,29 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
 
         // Small requests do not count toward the client's limit, and are never rejected.
         long announcedBytes = await PeekLengthAsync(call.Request.BodyReader);
-        bool isLarge = announcedBytes > MaxSmallBytes;
-        long countedBytes = isLarge ? Math.Min(announcedBytes, GrpcChannelFactory.MaxMessageBytes) : 0;
-        try
+        if (announcedBytes <= MaxSmallBytes)
         {
-            long bytesInFlight = AddBytesInFlight(client, countedBytes);
-            if (isLarge && bytesInFlight > MaxBytesPerClient)
-            {
-                rejectionLog.Record(
-                    $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
-                );
-                GrpcClientLimiter.Reject(call);
-                return;
-            }
-
             await serve(call);
+            return;
         }
-        finally
+
+        int countedBytes = (int)Math.Min(announcedBytes, GrpcChannelFactory.MaxMessageBytes);
+        ConcurrencyLimiter limiter = _limiters.GetOrAdd(client, static _ => CreateLimiter());
+        using RateLimitLease lease = limiter.AttemptAcquire(countedBytes);
+        if (!lease.IsAcquired)
         {
-            AddBytesInFlight(client, -countedBytes);
+            rejectionLog.Record(
+                $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
+            );
+            GrpcClientLimiter.Reject(call);
+            return;
         }
+
+        await serve(call);
     }
+
+    private static ConcurrencyLimiter CreateLimiter() =>
+        new(new ConcurrencyLimiterOptions { PermitLimit = MaxBytesPerClient });
 
     /// <summary>Reads the length from the prefix of the request's message, without consuming any data.</summary>
     /// <returns>
@@ -93,8 +100,4 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
             return 0;
         }
     }
-
-    /// <returns>The client's new total.</returns>
-    private long AddBytesInFlight(Credential client, long bytes) =>
-        _bytesInFlight.AddOrUpdate(client, bytes, (_, before) => before + bytes);
 }
