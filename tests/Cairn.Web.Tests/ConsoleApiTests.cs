@@ -6,7 +6,8 @@ using static System.Net.HttpStatusCode;
 namespace Cairn.Web.Tests;
 
 /// <summary>Tests who can log in to the console, and what they can do through its API.</summary>
-public sealed class ConsoleApiTests(ConsoleFixture fixture) : IClassFixture<ConsoleFixture>
+[Collection(nameof(ConsoleCollection))]
+public sealed class ConsoleApiTests(ConsoleFixture fixture)
 {
     private InProcessCluster Cluster => fixture.Cluster;
 

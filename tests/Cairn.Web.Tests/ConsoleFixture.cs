@@ -5,6 +5,10 @@ using Cairn.Client;
 
 namespace Cairn.Web.Tests;
 
+/// <summary>The test classes that share one <see cref="ConsoleFixture"/>.</summary>
+[CollectionDefinition(nameof(ConsoleCollection))]
+public sealed class ConsoleCollection : ICollectionFixture<ConsoleFixture>;
+
 /// <summary>A cluster with a console, and with something for each action to apply to.</summary>
 public sealed class ConsoleFixture : IAsyncLifetime
 {

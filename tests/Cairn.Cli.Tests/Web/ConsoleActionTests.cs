@@ -17,7 +17,7 @@ public sealed class ConsoleActionTests
     [MemberData(nameof(Actions))]
     public async Task The_equivalent_command_is_valid(string id)
     {
-        ConsoleAction action = ActionCatalog.Find(id)!;
+        ConsoleAction action = GetAction(id);
         string GetValue(string key) =>
             key switch
             {
@@ -42,7 +42,7 @@ public sealed class ConsoleActionTests
     {
         ParseResult parsed = CommandLine
             .CreateRootCommand()
-            .Parse(await SplitAsync(ActionCatalog.Find("s3-user-create")!, key => key == "user" ? name : "-x y"));
+            .Parse(await SplitAsync(GetAction("s3-user-create"), key => key == "user" ? name : "-x y"));
         Assert.Equal(
             (name, "-x y", false),
             (parsed.GetValue<string>("user"), parsed.GetValue<string>("--email"), parsed.GetValue<bool>("--reuse-name"))
@@ -72,4 +72,6 @@ public sealed class ConsoleActionTests
         )!;
         return (await shell.StandardOutput.ReadToEndAsync()).TrimEnd('\n').Split('\n');
     }
+
+    private static ConsoleAction GetAction(string id) => ActionCatalog.All.Single(action => action.Id == id);
 }

@@ -81,6 +81,4 @@ internal static class ActionCatalog
 {
     public static IReadOnlyList<ConsoleAction> All { get; } =
     [.. OsdActions.All, .. ClusterActions.All, .. VolumeActions.All, .. BackupActions.All, .. S3Actions.All];
-
-    public static ConsoleAction? Find(string id) => All.FirstOrDefault(action => action.Id == id);
 }

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Client;
@@ -11,7 +10,8 @@ using Microsoft.Extensions.Primitives;
 namespace Cairn.Web.Api;
 
 /// <summary>
-/// Serves the JSON API. It authenticates the caller, and leaves authorization to the monitors and the OSDs.
+/// Serves the routes of <see cref="ApiEndpoints"/>. It authenticates the caller, and leaves authorization to the
+/// monitors and the OSDs.
 /// </summary>
 internal sealed class ApiHandler(
     CairnAdmin console,
@@ -40,15 +40,16 @@ internal sealed class ApiHandler(
     /// <summary>How long a request waits for an action that is expected to take long.</summary>
     private static readonly TimeSpan LongActionWait = TimeSpan.FromSeconds(2);
 
-    private static readonly Lazy<ResponseBody> Description = new(static () =>
-        new ResponseBody(Encoding.UTF8.GetBytes(OpenApiDocument.Text))
-    );
-
-    public async Task ServeAsync(HttpContext context)
+    /// <summary>
+    /// The middleware between the router and the endpoints. It makes the checks that apply to every request, and turns
+    /// any exception into an error response.
+    /// </summary>
+    public async Task ServeAsync(HttpContext context, RequestDelegate endpoint)
     {
         try
         {
-            await RouteAsync(context);
+            CheckRequest(context);
+            await endpoint(context);
         }
         catch (Exception e) when (!context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested)
         {
@@ -107,9 +108,9 @@ internal sealed class ApiHandler(
         ?? throw new JsonException("the request must be a JSON object");
 
     /// <summary>
-    /// Refuses cross-site changes, and requests that cannot be authenticated safely, and dispatches all others.
+    /// Refuses cross-site changes, requests that cannot be authenticated safely, and requests without a route.
     /// </summary>
-    private async Task RouteAsync(HttpContext context)
+    private void CheckRequest(HttpContext context)
     {
         HttpRequest request = context.Request;
         if (!HttpMethods.IsGet(request.Method) && !IsFromConsole(request))
@@ -122,7 +123,7 @@ internal sealed class ApiHandler(
 
         // If the monitors refuse the console's own client, it receives no more maps, so it would never learn that a
         // user has been removed. Only the description of the API is still served.
-        if (sampler.IsRefused && request.Path != "/api/openapi.json")
+        if (sampler.IsRefused && request.Path != ApiEndpoints.DescriptionPath)
         {
             throw new AdminException(
                 ErrorCode.Unavailable,
@@ -130,7 +131,13 @@ internal sealed class ApiHandler(
             );
         }
 
-        await DispatchAsync(context);
+        if (!ApiEndpoints.HasExactMatch(context))
+        {
+            throw new AdminException(
+                ErrorCode.NotFound,
+                $"there is no such resource; {ApiEndpoints.DescriptionPath} describes the API"
+            );
+        }
     }
 
     /// <summary>
@@ -147,34 +154,16 @@ internal sealed class ApiHandler(
         return site.Count == 0 || site[0] == "same-origin";
     }
 
-    private Task DispatchAsync(HttpContext context)
-    {
-        string[] path = (context.Request.Path.Value ?? "").Split('/');
-        return (context.Request.Method, path) switch
-        {
-            ("GET", ["", "api", "openapi.json"]) => Description.Value.WriteAsync(context),
-            ("GET", ["", "api", "session"]) => WriteSessionAsync(context, sessions.Find(context)?.User),
-            ("POST", ["", "api", "session"]) => LogInAsync(context),
-            ("DELETE", ["", "api", "session"]) => LogOutAsync(context),
-            ("GET", ["", "api", "jobs"]) => ListJobsAsync(context),
-            ("GET", ["", "api", string name]) => QueryAsync(context, name),
-            ("POST", ["", "api", "actions", string id]) => ActAsync(context, id, isPreview: false),
-            ("POST", ["", "api", "actions", string id, "preview"]) => ActAsync(context, id, isPreview: true),
-            _ => throw NoSuchResource(),
-        };
-    }
+    public Task ShowSessionAsync(HttpContext context) => WriteSessionAsync(context, sessions.Find(context)?.User);
 
-    private static AdminException NoSuchResource() =>
-        new(ErrorCode.NotFound, "there is no such resource; /api/openapi.json describes the API");
-
-    private async Task LogInAsync(HttpContext context)
+    public async Task LogInAsync(HttpContext context)
     {
         LoginRequest request = await ReadAsync(context, WebJsonContext.Default.LoginRequest);
         WebUser user = await sessions.LogInAsync(context, request.Token);
         await WriteSessionAsync(context, user);
     }
 
-    private Task LogOutAsync(HttpContext context)
+    public Task LogOutAsync(HttpContext context)
     {
         sessions.LogOut(context);
         return WriteSessionAsync(context, user: null);
@@ -187,16 +176,15 @@ internal sealed class ApiHandler(
         return ResponseBody.From(info).WriteAsync(context);
     }
 
-    private Task ListJobsAsync(HttpContext context)
+    public Task ListJobsAsync(HttpContext context)
     {
         Session session = sessions.Require(context);
         IReadOnlyList<JobInfo> jobs = session.Account.ListJobs();
         return ResponseBody.From(jobs).WriteAsync(context);
     }
 
-    private async Task QueryAsync(HttpContext context, string name)
+    public async Task QueryAsync(HttpContext context, ConsoleQuery query)
     {
-        ConsoleQuery query = QueryCatalog.Find(name) ?? throw NoSuchResource();
         Session session = sessions.Require(context);
         string[] values = ReadParameters(context.Request.Query, query);
 
@@ -252,32 +240,31 @@ internal sealed class ApiHandler(
             query.FetchAsync(new QueryContext(admin, sampler, CanReadStatus: isShared, values, time, token));
     }
 
-    /// <summary>Plans an action as the user, and then either shows the plan or runs it.</summary>
-    private async Task ActAsync(HttpContext context, string id, bool isPreview)
+    /// <summary>Plans an action as the user, and shows the plan.</summary>
+    public async Task PreviewActionAsync(HttpContext context, ConsoleAction action)
     {
-        ConsoleAction action = ActionCatalog.Find(id) ?? throw NoSuchResource();
         Session session = sessions.Require(context);
         ActionRequest request = await ReadAsync(context, WebJsonContext.Default.ActionRequest);
         ActionArguments arguments = new(action, request.Arguments);
         string command = FormatCommandForLog(action, arguments);
 
-        // Planning only reads the cluster. It is done for the preview, and again before the action runs.
         using CancellationTokenSource planDeadline = new(PlanTimeout, time);
-        string? outage = sampler.Outage;
-        if (outage is not null)
-        {
-            throw new AdminException(ErrorCode.MonitorUnreachable, $"nothing can be changed now: {outage}");
-        }
+        ActionPlan plan = await PlanAsync(session, action, arguments, planDeadline.Token);
 
-        ActionPlan plan = await session.Account.UseAsync(admin =>
-            action.Plan(new PlanContext(admin, arguments, planDeadline.Token))
-        );
-        if (isPreview)
-        {
-            ActionPreview preview = new($"cairn {command}", plan.Effects, plan.Verdict, plan.Confirm, plan.Identity);
-            await ResponseBody.From(preview).WriteAsync(context);
-            return;
-        }
+        ActionPreview preview = new($"cairn {command}", plan.Effects, plan.Verdict, plan.Confirm, plan.Identity);
+        await ResponseBody.From(preview).WriteAsync(context);
+    }
+
+    /// <summary>Plans an action as the user, and runs it.</summary>
+    public async Task RunActionAsync(HttpContext context, ConsoleAction action)
+    {
+        Session session = sessions.Require(context);
+        ActionRequest request = await ReadAsync(context, WebJsonContext.Default.ActionRequest);
+        ActionArguments arguments = new(action, request.Arguments);
+        string command = FormatCommandForLog(action, arguments);
+
+        using CancellationTokenSource planDeadline = new(PlanTimeout, time);
+        ActionPlan plan = await PlanAsync(session, action, arguments, planDeadline.Token);
 
         // The session is checked again, because the caller decides how long the body of its request takes to arrive.
         sessions.Require(context);
@@ -286,6 +273,23 @@ internal sealed class ApiHandler(
         logger.ActionStarted(session.User.Name, context.Connection.RemoteIpAddress?.ToString(), command);
         Job job = StartJob(session, action, plan, command);
         await WriteJobAsync(context, session, job, action.IsLong ? LongActionWait : ActionWait);
+    }
+
+    /// <summary>Planning only reads the cluster. It is done for a preview, and again before the action runs.</summary>
+    private Task<ActionPlan> PlanAsync(
+        Session session,
+        ConsoleAction action,
+        ActionArguments arguments,
+        CancellationToken deadline
+    )
+    {
+        string? outage = sampler.Outage;
+        if (outage is not null)
+        {
+            throw new AdminException(ErrorCode.MonitorUnreachable, $"nothing can be changed now: {outage}");
+        }
+
+        return session.Account.UseAsync(admin => action.Plan(new PlanContext(admin, arguments, deadline)));
     }
 
     private static string FormatCommandForLog(ConsoleAction action, ActionArguments arguments)

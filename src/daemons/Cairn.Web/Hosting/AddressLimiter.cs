@@ -1,49 +1,32 @@
 using System.Net;
+using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.Connections;
 
 namespace Cairn.Web.Hosting;
 
 /// <summary>Keeps one host from taking all connections, which it could do without logging in.</summary>
-internal sealed class AddressLimiter
+internal sealed class AddressLimiter : IDisposable
 {
     /// <summary>The limit for one address. It is high enough for a reverse proxy.</summary>
     private const int MaxConnections = 256;
 
-    private readonly Dictionary<IPAddress, int> _open = [];
+    private readonly PartitionedRateLimiter<IPAddress> _limiter = PartitionedRateLimiter.Create<IPAddress, IPAddress>(
+        GetPartition
+    );
 
+    /// <summary>Serves a connection, or closes it at once if its address has reached the limit.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         IPAddress address = ((IPEndPoint)connection.RemoteEndPoint!).Address;
-        try
+        using RateLimitLease lease = _limiter.AttemptAcquire(address);
+        if (lease.IsAcquired)
         {
-            int connections = Add(address, 1);
-            if (connections <= MaxConnections)
-            {
-                await next(connection);
-            }
-        }
-        finally
-        {
-            Add(address, -1);
+            await next(connection);
         }
     }
 
-    /// <returns>The number of connections that the address has after the change.</returns>
-    private int Add(IPAddress address, int change)
-    {
-        lock (_open)
-        {
-            int count = _open.GetValueOrDefault(address) + change;
-            if (count == 0)
-            {
-                _open.Remove(address);
-            }
-            else
-            {
-                _open[address] = count;
-            }
+    public void Dispose() => _limiter.Dispose();
 
-            return count;
-        }
-    }
+    private static RateLimitPartition<IPAddress> GetPartition(IPAddress address) =>
+        RateLimitPartition.GetConcurrencyLimiter(address, static _ => new() { PermitLimit = MaxConnections });
 }

@@ -83,7 +83,8 @@ internal static class WebCommandLine
     {
         if (parsed.GetValue(OpenApi))
         {
-            await parsed.InvocationConfiguration.Output.WriteLineAsync(OpenApiDocument.Text);
+            string description = await ApiDescription.GenerateAsync();
+            await parsed.InvocationConfiguration.Output.WriteLineAsync(description);
             return;
         }
 
@@ -99,16 +100,19 @@ internal static class WebCommandLine
         ClusterSampler sampler = new(admin, cache, stateDirectory: parsed.GetValue(State), time, logger);
         string? oidcPath = parsed.GetValue(Oidc);
         OidcLogin? oidc = oidcPath is null ? null : new OidcLogin(oidcPath, sessions, time, logger);
+        ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
 
-        await using WebApplication server = CreateServer(parsed, admin.Auth.TlsDirectory, oidc, time, logger);
+        await using WebApplication server = CreateServer(parsed, admin.Auth.TlsDirectory, api, oidc, time, logger);
         server.Use(StaticAssets.ServeAsync);
         if (oidc is not null)
         {
             OidcLogin.AddTo(server);
         }
 
-        ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
-        server.Run(api.ServeAsync);
+        server.UseRouting();
+        server.Use(api.ServeAsync);
+        ApiEndpoints.Map(server);
+
         await server.StartAsync(stopping);
         foreach (string url in server.Urls.ToList())
         {
@@ -149,6 +153,7 @@ internal static class WebCommandLine
     private static WebApplication CreateServer(
         ParseResult parsed,
         string tlsDirectory,
+        ApiHandler api,
         OidcLogin? oidc,
         TimeProvider time,
         ILogger logger
@@ -174,16 +179,18 @@ internal static class WebCommandLine
         DaemonHost.AddLogging(builder.Logging, time);
         builder.Services.AddSystemdNotifications();
         builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(3));
+        builder.Services.AddRoutingCore();
+        builder.Services.AddSingleton(api);
+        builder.Services.AddSingleton<AddressLimiter>();
         oidc?.Register(builder);
 
         builder.WebHost.UseKestrelCore();
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.WebHost.UseSockets(static sockets => sockets.MaxReadBufferSize = MaxReadBufferBytes);
-        AddressLimiter limiter = new();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            SetLimits(kestrel, limiter);
+            SetLimits(kestrel);
             Listen(kestrel, http, https, certificate);
         });
         return builder.Build();
@@ -203,12 +210,14 @@ internal static class WebCommandLine
         return new ServerCertificate($"{clientPath}.crt", $"{clientPath}.key", logger);
     }
 
-    private static void SetLimits(KestrelServerOptions kestrel, AddressLimiter limiter)
+    private static void SetLimits(KestrelServerOptions kestrel)
     {
         kestrel.Limits.MaxRequestBodySize = MaxRequestBodyBytes;
         kestrel.Limits.MaxConcurrentConnections = MaxConnections;
         kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
         kestrel.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(20);
+
+        AddressLimiter limiter = kestrel.ApplicationServices.GetRequiredService<AddressLimiter>();
         kestrel.ConfigureEndpointDefaults(listen =>
             listen.Use(next => connection => limiter.ServeAsync(connection, next))
         );

@@ -62,8 +62,6 @@ internal static class QueryCatalog
         Define("objects bucket prefix after", "List a page of a bucket's objects", ListObjectsAsync, isShared: false),
     ];
 
-    public static ConsoleQuery? Find(string name) => All.FirstOrDefault(query => query.Name == name);
-
     /// <summary>
     /// Parses a path, which must name a snapshot if and only if <paramref name="hasSnapshot"/> is set.
     /// </summary>
