@@ -8,6 +8,10 @@ namespace Cairn.Client.DependencyInjection;
 /// </summary>
 internal sealed class CairnHealthCheck(Func<ICairnClient> getClient, string? pool) : IHealthCheck
 {
+    /// <summary>
+    /// Checks that the monitors respond and, if a pool is configured, that it serves a read. A failure is thrown, and
+    /// the health check service reports it.
+    /// </summary>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
         CancellationToken cancellationToken = default

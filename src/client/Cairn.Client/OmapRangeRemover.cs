@@ -12,8 +12,12 @@ internal static class OmapRangeRemover
 {
     private const int PageKeys = 1000;
 
-    /// <summary>Removes a range of an object's omap keys, and returns the object's new version.</summary>
+    /// <summary>
+    /// Removes a range of keys from an object's omap (its key-value map), and returns the object's new version. A range
+    /// that is too large for one operation is removed in several.
+    /// </summary>
     /// <param name="to">The end of the range, or null for the end of the omap.</param>
+    /// <param name="from">The first key of the range, inclusive.</param>
     public static async Task<ObjectVersion> RemoveAsync(
         PoolContext pool,
         string name,

@@ -241,8 +241,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     {
         while (true)
         {
-            // The first underlying object is removed only if its layout is still the one read here. A plain object has
-            // none.
+            // The first underlying object holds the layout, which locates the others. It is removed only if the layout
+            // is still the one read here. A plain object has no layout.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
             ObjectOperation remove = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove();
 

@@ -163,13 +163,16 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
         return found;
     }
 
-    /// <summary>Starts the supervisor, and waits until it has started the cluster.</summary>
+    /// <summary>
+    /// Starts the supervisor, a shell script that runs <c>cairn dev up</c>, and waits until the cluster has started.
+    /// </summary>
     private async Task LaunchAsync(
         string executable,
         EmbeddedClusterOptions options,
         CancellationToken cancellationToken
     )
     {
+        // One executable serves as the command and as both daemons.
         File.CreateSymbolicLink(Path.Combine(_directory, "cairn"), executable);
         File.CreateSymbolicLink(Path.Combine(_directory, "cairn-mon"), "cairn");
         File.CreateSymbolicLink(Path.Combine(_directory, "cairn-osd"), "cairn");

@@ -55,8 +55,14 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
         return mayBeFlattened || error is PoolNotFoundException;
     }
 
-    /// <summary>Returns when a failed read should be tried again, or rethrows its error if that cannot help.</summary>
-    public async Task RecoverAsync(ReadView view, CairnException error)
+    /// <summary>
+    /// Prepares the retry of a failed read, by waiting or by refreshing the volume's handle. It rethrows the error if a
+    /// retry cannot help.
+    /// </summary>
+    /// <param name="failedView">
+    /// The location and parent of the volume that the read has used. A refresh may replace it.
+    /// </param>
+    public async Task RecoverAsync(ReadView failedView, CairnException error)
     {
         // A transient error only needs a wait. Without a handle, there is nothing to refresh either.
         if (handle is null || RetryPolicy.IsRetryable(error))
@@ -65,13 +71,13 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             return;
         }
 
-        // The view may be outdated, so the handle is refreshed. Many reads are fenced at the same time, and one refresh
-        // serves all of them: it is skipped if another read has already replaced the view.
+        // A read is fenced if the OSDs reject it as outdated. That happens to many reads at once, and one refresh
+        // serves all of them, so it is skipped if the view has already been replaced.
         bool isFenced = error is FencedException;
         await _refreshGate.WaitAsync().NoContext();
         try
         {
-            bool isAlreadyRefreshed = !ReferenceEquals(view, _view) && isFenced;
+            bool isAlreadyRefreshed = !ReferenceEquals(failedView, _view) && isFenced;
             if (!isAlreadyRefreshed)
             {
                 await retryPolicy.RunAsync(() => handle.RefreshAsync()).NoContext();
@@ -89,7 +95,7 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
 
         // A missing pool or snapshot is final, unless the volume has been flattened or moved and no longer needs it.
         bool readsSameSources =
-            ReferenceEquals(view.Parent, _view.Parent) && view.Objects.PoolId == _view.Objects.PoolId;
+            ReferenceEquals(failedView.Parent, _view.Parent) && failedView.Objects.PoolId == _view.Objects.PoolId;
         if (readsSameSources)
         {
             ExceptionDispatchInfo.Throw(error);

@@ -50,8 +50,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         }
         catch (Exception e) when (isNewDevice && e is (IOException or VolumeException))
         {
-            // The volume is detached again, because a wrong key would otherwise leave it locked by this host. WhenAny
-            // ignores a failure to detach it, because the original error is the one that helps the user.
+            // This call has attached the volume, and would leave it locked by this host, so it is detached again.
+            // WhenAny swallows a failure to detach it, so that the original error is reported.
             DetachRequest detach = new() { Volume = attached.Volume, Id = attached.Id };
             await Task.WhenAny(DetachAsync(detach, cancellationToken)).NoContext();
             throw;
@@ -371,12 +371,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
                 }
             }
 
-            throw new VolumeException(
-                ErrorCode.Unavailable,
-                "cairn-nbd is not running on this host; "
-                    + $"start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
-                    + $"If it fails to start, run 'journalctl -u {Unit}' for details"
-            );
+            throw CreateNotRunningError();
         }
         catch (RpcException e)
         {
@@ -384,6 +379,14 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             throw VolumeException.Create(RpcErrors.GetErrorCode(e), e.Status.Detail);
         }
     }
+
+    private static VolumeException CreateNotRunningError() =>
+        new(
+            ErrorCode.Unavailable,
+            "cairn-nbd is not running on this host; "
+                + $"start it with 'systemctl start {Unit}' or 'cairn-nbd --attach'. "
+                + $"If it fails to start, run 'journalctl -u {Unit}' for details"
+        );
 }
 
 /// <summary>Options for attaching a volume.</summary>

@@ -40,15 +40,7 @@ public static class VolumeEncryption
             return false;
         }
 
-        // The header must leave room for data, and its used part must fit in one object, to be written atomically.
-        if (volume.Size <= HeaderBytes || info.ObjectSize < UsedHeaderBytes)
-        {
-            throw new VolumeException(
-                ErrorCode.InvalidArgument,
-                $"cannot encrypt volume {info}: it must exceed 16 MiB, and have objects of at least 512 KiB"
-            );
-        }
-
+        RequireRoomForHeader(volume, info);
         byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
 
         // The lock keeps others from writing between the check below and the write. It is never taken from an owner.
@@ -66,19 +58,34 @@ public static class VolumeEncryption
                 return false;
             }
 
-            throw new VolumeException(
-                ErrorCode.NotEmpty,
-                $"volume {info} contains data but no LUKS header, and was not changed. "
-                    + "To encrypt plain data, copy it to a new volume; "
-                    + "if the header is damaged, restore a snapshot, "
-                    + "or attach the volume without a key and run 'cryptsetup repair'"
-            );
+            throw CreateNotEmptyError(info);
         }
 
         // A write within one object is atomic, so the volume is either still empty or complete.
         await volume.WriteAsync(0, header, cancellationToken).NoContext();
         return true;
     }
+
+    private static void RequireRoomForHeader(Volume volume, VolumeInfo info)
+    {
+        // The header must leave room for data, and its used part must fit in one object, to be written atomically.
+        if (volume.Size <= HeaderBytes || info.ObjectSize < UsedHeaderBytes)
+        {
+            throw new VolumeException(
+                ErrorCode.InvalidArgument,
+                $"cannot encrypt volume {info}: it must exceed 16 MiB, and have objects of at least 512 KiB"
+            );
+        }
+    }
+
+    private static VolumeException CreateNotEmptyError(VolumeInfo info) =>
+        new(
+            ErrorCode.NotEmpty,
+            $"volume {info} contains data but no LUKS header, and was not changed. "
+                + "To encrypt plain data, copy it to a new volume; "
+                + "if the header is damaged, restore a snapshot, "
+                + "or attach the volume without a key and run 'cryptsetup repair'"
+        );
 
     internal static void ValidatePassphrase(ReadOnlyMemory<byte> passphrase)
     {

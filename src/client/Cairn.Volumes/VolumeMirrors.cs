@@ -80,7 +80,7 @@ public sealed class VolumeMirrors
     )
     {
         MirrorCopy copy = await GetAsync(volume, cancellationToken).NoContext();
-        if (copy.HasRight)
+        if (copy.HasRightToWrite)
         {
             await copy.SetRoleAsync(VolumeMirrorRole.Demoted, force).NoContext();
         }
@@ -112,7 +112,8 @@ public sealed class VolumeMirrors
             );
         }
 
-        if (!copy.HasRight && !force)
+        // Only one of the two copies has the right to write. The other one may lack the latest data.
+        if (!copy.HasRightToWrite && !force)
         {
             throw new VolumeException(
                 ErrorCode.ConfirmationRequired,

@@ -75,7 +75,8 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
             }
             catch (CairnException error) when (volume.Views.IsRecoverable(view, error))
             {
-                // After a wait, or a refresh of the view, the loop repeats the read.
+                // The error is transient, or the view of the volume's location and parent is outdated. The recovery
+                // waits or refreshes the view, and the loop repeats the read.
                 await volume.Views.RecoverAsync(view, error).NoContext();
             }
         }

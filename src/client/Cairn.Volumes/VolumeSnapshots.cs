@@ -395,7 +395,10 @@ public sealed class VolumeSnapshots
         return [.. snapshots];
     }
 
-    /// <summary>Creates a temporary snapshot that is consistent across all writers.</summary>
+    /// <summary>
+    /// Creates a snapshot of the volumes that is consistent across all writers. It is temporary: closing its handle
+    /// removes it.
+    /// </summary>
     /// <returns>The handle that owns it.</returns>
     internal static async Task<OpenHandle> CreateTemporaryAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
@@ -407,8 +410,8 @@ public sealed class VolumeSnapshots
         (VolumeTarget[] targets, PoolContext[] namespaces) = await ResolveAsync(catalog, volumes, cancellationToken)
             .NoContext();
 
-        // The coordinator calls the two functions below, and repeats the attempt until a snapshot is consistent. The
-        // handle is that of the latest attempt.
+        // The coordinator calls CreateSnapshotAsync, which sets this handle. If that snapshot is inconsistent, it calls
+        // DiscardSnapshotAsync and tries again.
         OpenHandle? handle = null;
         try
         {

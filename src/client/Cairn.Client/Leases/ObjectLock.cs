@@ -94,10 +94,12 @@ internal sealed class ObjectLock : IObjectLock
 
     /// <summary>Acquires a lock, or returns null if a conflicting one is held.</summary>
     /// <remarks>
-    /// If anything fails after the OSD has granted the lease, the lease is released in the background.
+    /// A lock is a lease that the OSD grants for a limited time. If anything fails after the grant, the lease is
+    /// released in the background.
     /// </remarks>
     /// <param name="expiresLocally">
-    /// False if the holder relies only on the OSD's answers, and so can wait out any outage.
+    /// Whether the lock counts as lost once its lease runs out on the local clock. If not, only the OSD can report the
+    /// loss.
     /// </param>
     public static async Task<ObjectLock?> TryAcquireAsync(
         PoolContext pool,

@@ -52,7 +52,7 @@ internal sealed class ObjectWatch : IObjectWatch
     private readonly Queue<KeyValuePair<string, ReadOnlyMemory<byte>>> _acknowledgements = [];
 
     /// <summary>The reply to each recent notification, or null if it has none yet.</summary>
-    private readonly OrderedDictionary<string, byte[]?> _replies = [];
+    private readonly OrderedDictionary<string, byte[]?> _recentReplies = [];
 
     private ITimer? _timer;
     private Registration _current;
@@ -104,7 +104,7 @@ internal sealed class ObjectWatch : IObjectWatch
         ObjectWatch watch = new(pool, name, lease, submittedAt);
         TimeSpan tick = watch.TickInterval;
         watch._timer = pool.Time.CreateTimer(static state => ((ObjectWatch)state!).OnTick(), watch, tick, tick);
-        watch.Poll();
+        watch.SendPollIfNeeded();
         return watch;
     }
 
@@ -118,40 +118,12 @@ internal sealed class ObjectWatch : IObjectWatch
             _ => WakeEnumerator(),
             null
         );
-        while (true)
+        while (ContinueEnumeration(out WatchEvent? next, out Task wakeUp, cancellationToken))
         {
-            WatchEvent? next;
-            Task? arrival = null;
-            lock (_lock)
-            {
-                cancellationToken.ThrowIfCancellationRequested();
-                if (_isDisposed)
-                {
-                    break;
-                }
-
-                bool hasEvent = _events.TryDequeue(out next);
-                if (!hasEvent && _isEnded)
-                {
-                    break;
-                }
-
-                // A Missed event is omitted only while another is last in the queue, and now none is.
-                if (_events.Count == 0)
-                {
-                    _queueEndsWithMissed = false;
-                }
-
-                if (!hasEvent)
-                {
-                    arrival = RegisterWaiter();
-                }
-            }
-
             // The queue was empty, so the loop waits for an event, a cancellation or the end of the watch.
             if (next is null)
             {
-                await arrival!.NoContext();
+                await wakeUp.NoContext();
                 continue;
             }
 
@@ -174,10 +146,41 @@ internal sealed class ObjectWatch : IObjectWatch
         }
 
         // A last poll sends the remaining acknowledgements before the watch is released.
-        Poll();
+        SendPollIfNeeded();
         End(error: null);
         await LeaseClient.TryReleaseAsync(_pool, _name, Id).NoContext();
         await _stop.CancelNoContext();
+    }
+
+    /// <summary>Takes the next event from the queue or, if the queue is empty, starts to wait for one.</summary>
+    /// <param name="next">The event, or null if the queue is empty.</param>
+    /// <param name="wakeUp">If the queue is empty, a task that completes when the caller should check again.</param>
+    /// <returns>False if the watch is disposed, or has ended and has no events left.</returns>
+    private bool ContinueEnumeration(out WatchEvent? next, out Task wakeUp, CancellationToken cancellationToken)
+    {
+        next = null;
+        wakeUp = Task.CompletedTask;
+        lock (_lock)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            if (_isDisposed || (_isEnded && _events.Count == 0))
+            {
+                return false;
+            }
+
+            bool hasEvent = _events.TryDequeue(out next);
+            if (_events.Count == 0)
+            {
+                _queueEndsWithMissed = false;
+            }
+
+            if (!hasEvent)
+            {
+                wakeUp = RegisterWaiter();
+            }
+
+            return true;
+        }
     }
 
     /// <summary>Returns a task that <see cref="WakeEnumerator"/> completes. The caller holds the lock.</summary>
@@ -205,14 +208,14 @@ internal sealed class ObjectWatch : IObjectWatch
             }
         }
 
-        Poll();
+        SendPollIfNeeded();
         WakeEnumerator();
     }
 
     /// <summary>
     /// Sends a poll if none is waiting, or if there are acknowledgements and it is not already being replaced.
     /// </summary>
-    private void Poll()
+    private void SendPollIfNeeded()
     {
         Registration registration;
         PollWatchOp step;
@@ -258,7 +261,10 @@ internal sealed class ObjectWatch : IObjectWatch
         return new PollWatchOp(registration.Lease.Id, registration.Received, freeSlots, acknowledgements);
     }
 
-    /// <summary>Sends one poll and handles its outcome. After a reply, it starts the next poll.</summary>
+    /// <summary>
+    /// Sends one poll, which is a request that waits at the OSD for notifications, and handles its outcome. After a
+    /// reply, it starts the next poll.
+    /// </summary>
     /// <param name="registration">The lease that the poll renews.</param>
     private async Task PollAsync(Registration registration, PollWatchOp step)
     {
@@ -268,7 +274,7 @@ internal sealed class ObjectWatch : IObjectWatch
             OsdOpReply reply = await _pool.ApplyAsync(_name, [step], _stop.Token).NoContext();
             OnReply(registration, reply, submittedAt);
             WakeEnumerator();
-            Poll();
+            SendPollIfNeeded();
         }
         catch (LockLostException)
         {
@@ -302,8 +308,9 @@ internal sealed class ObjectWatch : IObjectWatch
 
     /// <summary>Queues the new notifications in a poll's reply, and reports any that may have been missed.</summary>
     /// <remarks>
-    /// The primary numbers the notifications within each interval. A version is a pair of an interval's epoch and such
-    /// a number, so a skipped number reveals a lost notification.
+    /// An interval is a period in which the same OSDs serve the object. Notifications are numbered within it, so a
+    /// skipped number reveals a lost one. A reply's version holds the interval (its epoch) and the highest number that
+    /// the reply covers.
     /// </remarks>
     /// <param name="submittedAt">The timestamp at which the poll was submitted.</param>
     private void OnReply(Registration registration, OsdOpReply reply, long submittedAt)
@@ -335,7 +342,7 @@ internal sealed class ObjectWatch : IObjectWatch
                 ReceiveNotification(registration, key, payload);
             }
 
-            // The reply's version is the highest number that it covers.
+            // Notifications may also have been lost after the last one in the reply.
             ReportGapUpTo(registration, reply.Version.Version);
         }
     }
@@ -369,12 +376,12 @@ internal sealed class ObjectWatch : IObjectWatch
     }
 
     /// <summary>
-    /// Queues a notification for the application. A duplicate is not queued, but gets the earlier reply if there is
-    /// one. The caller holds the lock.
+    /// Queues a notification for the application. A duplicate is not queued: if the application has already replied to
+    /// it, that reply is sent again. The caller holds the lock.
     /// </summary>
     private void EnqueueNotification(string id, ReadOnlyMemory<byte> payload)
     {
-        if (_replies.TryGetValue(id, out byte[]? earlierReply))
+        if (_recentReplies.TryGetValue(id, out byte[]? earlierReply))
         {
             if (earlierReply is not null)
             {
@@ -386,10 +393,10 @@ internal sealed class ObjectWatch : IObjectWatch
 
         // The notification is remembered without a reply until the application acknowledges it. The oldest is
         // forgotten.
-        _replies.Add(id, value: null);
-        if (_replies.Count > MaxRemembered)
+        _recentReplies.Add(id, value: null);
+        if (_recentReplies.Count > MaxRemembered)
         {
-            _replies.RemoveAt(0);
+            _recentReplies.RemoveAt(0);
         }
 
         _queueEndsWithMissed = false;
@@ -416,15 +423,15 @@ internal sealed class ObjectWatch : IObjectWatch
     {
         lock (_lock)
         {
-            if (_replies.ContainsKey(id))
+            if (_recentReplies.ContainsKey(id))
             {
-                _replies[id] = reply;
+                _recentReplies[id] = reply;
             }
 
             _acknowledgements.Enqueue(new(id, reply));
         }
 
-        Poll();
+        SendPollIfNeeded();
     }
 
     /// <summary>
@@ -447,7 +454,7 @@ internal sealed class ObjectWatch : IObjectWatch
                 Lease lease = await LeaseClient.AcquireAsync(_pool, _name, lost.Lease, _stop.Token).NoContext();
 
                 bool hasEndedMeanwhile = SwitchToLease(lease, submittedAt);
-                Poll();
+                SendPollIfNeeded();
                 WakeEnumerator();
 
                 // A watch that was disposed during the request may have released only its old lease.

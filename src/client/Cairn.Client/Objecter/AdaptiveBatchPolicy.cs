@@ -63,8 +63,7 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
     /// Records the mean latency of a time window, and chooses whether the next window batches writes.
     /// </summary>
     /// <remarks>
-    /// An occasional trial window uses the opposite of the normal setting. It is evaluated after the following window,
-    /// so that it can be compared with both of its neighbors.
+    /// Most windows use the normal setting. An occasional trial window uses the opposite, to compare the two.
     /// </remarks>
     private void EndWindow(double meanLatency)
     {
@@ -75,20 +74,29 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
         }
         else
         {
-            bool followsTrial = _trialLatency > 0;
-            if (followsTrial)
-            {
-                // Compare with the faster adjacent window, in case the host was slow only before or after the trial.
-                EvaluateTrial(Math.Min(_normalLatency, meanLatency));
-                _trialLatency = 0;
-            }
-
-            _normalLatency = meanLatency;
+            RecordNormalWindow(meanLatency);
         }
 
         _windowsUntilTrial--;
         bool isTrialNext = _windowsUntilTrial == 0;
         IsEnabled = isTrialNext ? !_batchesNormally : _batchesNormally;
+    }
+
+    /// <summary>
+    /// Records the latency of a window with the normal setting. If the previous window was a trial, both of its
+    /// neighbors are now known, so it is evaluated.
+    /// </summary>
+    private void RecordNormalWindow(double meanLatency)
+    {
+        bool followsTrial = _trialLatency > 0;
+        if (followsTrial)
+        {
+            // Compare with the faster adjacent window, in case the host was slow only before or after the trial.
+            EvaluateTrial(Math.Min(_normalLatency, meanLatency));
+            _trialLatency = 0;
+        }
+
+        _normalLatency = meanLatency;
     }
 
     /// <summary>
@@ -98,11 +106,7 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
     /// <param name="baseline">The mean latency with the normal setting.</param>
     private void EvaluateTrial(double baseline)
     {
-        double batchedLatency = _batchesNormally ? baseline : _trialLatency;
-        double unbatchedLatency = _batchesNormally ? _trialLatency : baseline;
-        bool favorsBatching = batchedLatency <= MaxSlowdown * unbatchedLatency;
-
-        bool isVoteAgainst = favorsBatching != _batchesNormally;
+        bool isVoteAgainst = TrialFavorsBatching(baseline) != _batchesNormally;
         if (isVoteAgainst)
         {
             _netVotesAgainst++;
@@ -112,15 +116,27 @@ internal sealed class AdaptiveBatchPolicy(long ticksPerSecond)
             _netVotesAgainst--;
         }
 
-        // Trials become rarer while they confirm the setting, and frequent again once one disputes it.
-        bool isUndisputed = _netVotesAgainst == 0;
-        _windowsBetweenTrials = isUndisputed ? Math.Min(_windowsBetweenTrials * 2, MaxWindows) : MinWindows;
-        _windowsUntilTrial = _windowsBetweenTrials;
-
+        ScheduleNextTrial();
         if (_netVotesAgainst == MinTrials)
         {
             _batchesNormally = !_batchesNormally;
             _netVotesAgainst = 0;
         }
+    }
+
+    /// <summary>Whether batching was at most <see cref="MaxSlowdown"/> times as slow in the last trial.</summary>
+    private bool TrialFavorsBatching(double baseline)
+    {
+        double batchedLatency = _batchesNormally ? baseline : _trialLatency;
+        double unbatchedLatency = _batchesNormally ? _trialLatency : baseline;
+        return batchedLatency <= MaxSlowdown * unbatchedLatency;
+    }
+
+    private void ScheduleNextTrial()
+    {
+        // Trials become rarer while they confirm the setting, and frequent again once one disputes it.
+        bool isUndisputed = _netVotesAgainst == 0;
+        _windowsBetweenTrials = isUndisputed ? Math.Min(_windowsBetweenTrials * 2, MaxWindows) : MinWindows;
+        _windowsUntilTrial = _windowsBetweenTrials;
     }
 }

@@ -81,7 +81,10 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         return next;
     }
 
-    /// <summary>Removes the operation from the table. From here on, only the caller may complete it.</summary>
+    /// <summary>
+    /// Removes an operation from the table, and returns its share of the budget, which limits the operations and bytes
+    /// in flight. From here on, only the caller may complete it.
+    /// </summary>
     public void Remove(PendingOp op)
     {
         Invariant.Require(op.State != OpState.Finished, $"operation {op.Sequence} is finished twice");
@@ -97,7 +100,8 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
             return;
         }
 
-        // Lease renewals are not counted. The count is read without the lock.
+        // An operation that keeps a lease alive was never counted. The write is volatile because the count is read
+        // without the lock.
         if (!op.KeepsAlive)
         {
             Volatile.Write(ref _count, _count - 1);

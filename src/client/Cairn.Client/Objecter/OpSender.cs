@@ -155,18 +155,21 @@ internal sealed class OpSender(
     }
 
     /// <summary>
-    /// Resends the oldest held operation of each object. If an entire PG is held, only one object is retried per call.
-    /// The OSD may accept a request and block it indefinitely while the PG serves others, so the next call retries a
-    /// different object.
+    /// Resends operations that are held because an OSD has requested a backoff: the oldest one of each object, but only
+    /// one per call for a placement group (PG) that is blocked as a whole.
     /// </summary>
+    /// <remarks>
+    /// A resent operation is no longer held, so the next call tries another object. That matters because the OSD may
+    /// block one object indefinitely while it serves others.
+    /// </remarks>
     public void RetryHeldOps(OsdMap map)
     {
         HashSet<ObjectId> seenObjects = [];
         HashSet<PgId> retriedPgs = [];
         foreach (PendingOp op in ops.InOrder)
         {
-            // Operations on one object must stay in order, so only the oldest can be retried. One on a PG has no
-            // object.
+            // Operations on one object must stay in order, so only the oldest can be retried. An operation on a whole
+            // PG has no object, and no such order.
             bool isOldestOfObject = op.Object is null || seenObjects.Add(op.Object);
             if (op.State != OpState.Held || !isOldestOfObject)
             {

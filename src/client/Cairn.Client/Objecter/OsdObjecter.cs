@@ -147,14 +147,16 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     }
 
     /// <summary>
-    /// Applies a newer map. Operations that were dropped, or whose PG entered a new interval, are resent.
+    /// Switches to a newer cluster map, and recalculates where each operation goes. An operation is resent if its OSD
+    /// may have dropped it, and fails if its pool no longer exists.
     /// </summary>
     public void OnMap(OsdMap map)
     {
         List<PendingOp> opsWithoutPool = [];
         lock (_lock)
         {
-            // Epochs from different map histories cannot be compared, so a map from another is always applied.
+            // An epoch is the version of a map. Epochs from different map histories cannot be compared, so a map from
+            // another history is never stale.
             bool isNewer = _map is null || map.Epoch > _map.Epoch;
             bool isStale = !isNewer && !_isNextMapFromOtherHistory;
             if (_isDisposed || isStale)
@@ -162,8 +164,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            // If epochs were skipped, a PG may have gone through intervals that neither of the two maps shows.
-            bool isGap = _isNextMapFromOtherHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
+            // If maps were skipped, the OSDs of an operation may have changed and changed back unnoticed.
+            bool hasSkippedMaps = _isNextMapFromOtherHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
             _isNextMapFromOtherHistory = false;
             Volatile.Write(ref _map, map);
             _targets = new PgTargetCache(map);
@@ -172,7 +174,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             _sender.ReleaseAllBackoffs();
             foreach (PendingOp op in _ops.InOrder.ToList())
             {
-                RecalculateTarget(map, op, isGap, opsWithoutPool);
+                RecalculateTarget(map, op, hasSkippedMaps, opsWithoutPool);
             }
 
             AdmitWaitingOps();
@@ -215,7 +217,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
     }
 
-    /// <summary>Handles an operation that an OSD has dropped, or for which it requests a backoff.</summary>
+    /// <summary>
+    /// Handles an OSD's rejection of an operation. The OSD either requests a backoff, or has dropped the operation
+    /// because it has a different version (epoch) of the cluster map.
+    /// </summary>
     internal void OnRejected(OsdSession session, OpRejectedFrame rejected)
     {
         lock (_lock)
@@ -239,7 +244,6 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            // Otherwise the OSD has dropped the operation because it has a different map, whose epoch it reports.
             op.State = OpState.Dropped;
             op.DroppedEpoch = rejected.Epoch;
 
@@ -420,8 +424,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         cancellationToken.ThrowIfCancellationRequested();
         bool poolExists = true;
 
-        // Defer the sends, so that this thread performs them after releasing the lock or, inside an event loop
-        // iteration, together with that iteration's other sends.
+        // Between Begin and End, writes to sockets are postponed, so that they do not happen under the lock. On an
+        // event loop, they are sent together with the other writes of its iteration.
         LoopIteration.Begin();
         try
         {
@@ -442,7 +446,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             LoopIteration.End();
         }
 
-        // Both of these can complete the operation, which must not happen under the lock.
+        // Failing the operation completes it, and so can registering a cancellation. That must not happen under the
+        // lock.
         if (!poolExists)
         {
             op.Fail(CreatePoolNotFoundError(op));

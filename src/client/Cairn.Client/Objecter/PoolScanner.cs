@@ -62,10 +62,10 @@ internal sealed class PoolScanner(
         }
     }
 
-    /// <summary>Queries every PG for which of these objects exist in the namespace.</summary>
+    /// <summary>Asks every placement group (PG) of the pool which of these objects exist in the namespace.</summary>
     /// <remarks>
-    /// Once a PG has replied, it has completed or will reject everything that the client's map forbids at the time of
-    /// the call. Its reply is durable.
+    /// The query is also a barrier. Once a PG has replied, it applies no more operations that the client's map forbids
+    /// at the time of the call. Its reply is durable.
     /// </remarks>
     /// <param name="timeout">
     /// How long to wait for a PG. If it does not reply, its objects are reported as existing.

@@ -10,6 +10,7 @@ namespace Cairn.Client.Objecter;
 internal static class ResendPolicy
 {
     /// <summary>Decides whether to resend an operation after a new map has arrived.</summary>
+    /// <remarks>An interval is a period in which the same OSDs serve the operation's placement group (PG).</remarks>
     /// <param name="before">Its target in the previous map, or null if it had none.</param>
     /// <param name="now">Its target in the new map.</param>
     /// <param name="isGap">

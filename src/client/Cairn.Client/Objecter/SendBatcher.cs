@@ -15,10 +15,10 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     private const int MaxBatchSize = 64;
 
     private readonly AdaptiveBatchPolicy _adaptiveBatchPolicy = new(environment.Time.TimestampFrequency);
-    private readonly List<OsdSession> _sessions = [];
-    private bool _isDeferring;
+    private readonly List<OsdSession> _sessionsToFlush = [];
+    private bool _isBatchOpen;
     private bool _hasOnlySmallWrites;
-    private int _deferredCount;
+    private int _batchSize;
 
     /// <summary>
     /// Sends the deferred operations, unless the batch should wait for more writes. The event loop calls this after
@@ -38,14 +38,14 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
                     return false;
                 }
 
-                _isDeferring = false;
-                foreach (OsdSession session in _sessions)
+                _isBatchOpen = false;
+                foreach (OsdSession session in _sessionsToFlush)
                 {
                     session.HoldsOps = false;
                     session.Connection?.Flush();
                 }
 
-                _sessions.Clear();
+                _sessionsToFlush.Clear();
                 return true;
             }
         }
@@ -60,34 +60,34 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     /// </summary>
     public bool TryDefer(PendingOp op)
     {
-        // Threads that were blocked on a reply submit shortly after the continuations, so their small writes also
-        // benefit from batching.
+        // Two kinds of operations tend to arrive in bursts, and so are batched: those that continuations submit on the
+        // event loop, and small writes from any thread.
         if (!EventLoop.IsRunningContinuation && !op.IsSmallWrite)
         {
             return false;
         }
 
         // The first operation starts a batch, provided that an event loop agrees to send it later.
-        if (!_isDeferring)
+        if (!_isBatchOpen)
         {
             if (!environment.TryDeferSends(this))
             {
                 return false;
             }
 
-            _isDeferring = true;
+            _isBatchOpen = true;
             _hasOnlySmallWrites = true;
-            _deferredCount = 0;
+            _batchSize = 0;
         }
 
         _hasOnlySmallWrites &= op.IsSmallWrite;
-        _deferredCount++;
+        _batchSize++;
 
         // The session is recorded once, so that its connection is flushed with the batch.
         if (!op.Session!.HoldsOps)
         {
             op.Session.HoldsOps = true;
-            _sessions.Add(op.Session);
+            _sessionsToFlush.Add(op.Session);
         }
 
         return true;
@@ -109,7 +109,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
             return false;
         }
 
-        bool hasOtherWritesInFlight = _deferredCount < ops.SmallWrites;
-        return _deferredCount < MaxBatchSize && hasOtherWritesInFlight;
+        bool hasOtherWritesInFlight = _batchSize < ops.SmallWrites;
+        return _batchSize < MaxBatchSize && hasOtherWritesInFlight;
     }
 }

@@ -80,7 +80,10 @@ internal sealed class SnapshotCoordinator(
         );
     }
 
-    /// <summary>Pauses every PG, creates the snapshot if all have paused in time, and resumes them.</summary>
+    /// <summary>
+    /// Pauses every placement group (PG), creates the snapshot if all have paused in time, and resumes them. If
+    /// resuming fails, the snapshot is removed again.
+    /// </summary>
     /// <returns>
     /// The snapshot number or <see cref="NoSnapshot"/>, and whether every PG was paused while the snapshot was created.
     /// </returns>
@@ -89,6 +92,7 @@ internal sealed class SnapshotCoordinator(
         CancellationToken cancellationToken
     )
     {
+        // Each PG is asked to pause now, and resumes by itself as soon as this source is completed.
         TaskCompletionSource mayResume = new(TaskCreationOptions.RunContinuationsAsynchronously);
         (List<Task> pauses, List<Task<bool>> resumes) = StartPausing(startMap, mayResume.Task, cancellationToken);
 

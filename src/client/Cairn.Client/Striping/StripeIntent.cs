@@ -83,9 +83,13 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Begins the removal of a striped object. A full pool refuses to create the record. In that case, this method
-    /// removes the stripe units right away, while the layout still exists, so that a repeated removal can find them.
+    /// Creates the intent for the removal of a striped object: a durable record, which ensures that all of its stripe
+    /// units are removed eventually.
     /// </summary>
+    /// <remarks>
+    /// A full pool refuses to create the record. The stripe units are then removed right away, while the layout still
+    /// exists, so that a repeated removal can find them.
+    /// </remarks>
     public static async Task<StripeIntent> BeginRemovalAsync(
         PoolContext pool,
         string name,
@@ -110,7 +114,7 @@ internal sealed class StripeIntent
         if (isPoolFull)
         {
             await intent
-                .RemoveUnitsAsync(kept: 0, intent.LastUnit, stopAtGap: false, onProgress: null, cancellationToken)
+                .RemoveUnitsAsync(lastKept: 0, intent.LastUnit, stopAtGap: false, onProgress: null, cancellationToken)
                 .NoContext();
 
             // No stripe unit is left for the end of the intent to remove.
@@ -120,7 +124,8 @@ internal sealed class StripeIntent
         return intent;
     }
 
-    /// <summary>Finishes an intent from a listing, unless its writer is alive.</summary>
+    /// <summary>Cleans up after a writer that has died during a change to a striped object.</summary>
+    /// <param name="record">The object that records the unfinished change (the intent).</param>
     /// <returns>False if the record is locked, or if its name is not that of a record.</returns>
     public static async Task<bool> TryFinishAbandonedAsync(
         PoolContext pool,
@@ -128,8 +133,7 @@ internal sealed class StripeIntent
         CancellationToken cancellationToken
     )
     {
-        // A record is stored in a namespace of its own, whose name is derived from that of the striped object's
-        // namespace.
+        // The namespace and name of the record lead back to those of the striped object.
         PoolContext objectPool = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
         if (!TryParseRecordName(record.Name, out string? name, out ulong generation))
         {
@@ -149,7 +153,7 @@ internal sealed class StripeIntent
         try
         {
             StripeIntent intent = new(objectPool, name, generation, held);
-            await intent.FinishAsync(onProgress: null, cancellationToken).NoContext();
+            await intent.RemoveUnreferencedDataAndRecordAsync(onProgress: null, cancellationToken).NoContext();
             return true;
         }
         finally
@@ -160,10 +164,13 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Applies an operation to the first object, but only while these intents are held. The locks are on other objects,
-    /// so the operation gets a deadline on its own OSD's clock, which is read before the locks are renewed.
+    /// Commits a change to a striped object by applying an operation to its first underlying object, but only while
+    /// this writer holds the locks of these intents (records of unfinished changes).
     /// </summary>
-    /// <returns>False if a condition has failed, which may be the deadline.</returns>
+    /// <remarks>
+    /// The OSD cannot check locks on other objects, so the operation gets a deadline, which the locks outlast.
+    /// </remarks>
+    /// <returns>False if a condition of the operation has failed, or the deadline has passed.</returns>
     public static async Task<bool> TryCommitAsync(
         PoolContext pool,
         string name,
@@ -174,8 +181,7 @@ internal sealed class StripeIntent
     {
         List<ObjectOp> steps = [.. operation.Steps];
 
-        // Each lock is renewed after the deadline has been fixed, so it outlasts the deadline. An intent in a full pool
-        // has no lock.
+        // The deadline is fixed before the locks are renewed, so they outlast it. An intent in a full pool has no lock.
         List<StripeIntent> lockedIntents = intents.FindAll(static intent => intent._recordLock is not null);
         if (lockedIntents.Count > 0)
         {
@@ -195,14 +201,14 @@ internal sealed class StripeIntent
             isOutcomeUnknown = false;
             return true;
         }
+        catch (CairnException e) when (IsFailedCondition(e))
+        {
+            isOutcomeUnknown = false;
+            return false;
+        }
         catch (CairnException e) when (e is not OperationTimeoutException)
         {
             isOutcomeUnknown = false;
-            if (e is ConditionFailedException or ObjectExistsException or ObjectNotFoundException)
-            {
-                return false;
-            }
-
             throw;
         }
         finally
@@ -254,16 +260,18 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Removes the stripe units that the change has left unreferenced, and then the record of the intent. It never
-    /// fails, because the change itself is over, and the cluster finishes whatever remains.
+    /// Cleans up after a change to a striped object: removes the stripe units that are no longer referenced, and then
+    /// the record of the change. It never fails, because the cluster finishes whatever remains.
     /// </summary>
-    /// <param name="cancellationToken">If it is canceled, the cleanup gets only a few seconds in total.</param>
+    /// <param name="cancellationToken">
+    /// Does not abort the cleanup. Once it is canceled, progress no longer extends the cleanup's timeout.
+    /// </param>
     public async Task EndAsync(CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(CleanupTimeout, _pool.Time);
         try
         {
-            // The layout may still change, so it is not yet known which stripe units can be removed.
+            // A commit may still be applied, so it is not yet known which stripe units are referenced.
             if (_isCommitOutcomeUnknown)
             {
                 return;
@@ -281,7 +289,7 @@ internal sealed class StripeIntent
                 }
             }
 
-            await FinishAsync(onProgress: ExtendTimeout, limit.Token).NoContext();
+            await RemoveUnreferencedDataAndRecordAsync(onProgress: ExtendTimeout, limit.Token).NoContext();
         }
         catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
         {
@@ -289,7 +297,7 @@ internal sealed class StripeIntent
         }
         finally
         {
-            // The lock is left to expire instead of being released. The deadline of a commit in flight passes first.
+            // The lock is left to expire instead of being released, so that it outlasts any commit in flight.
             if (_recordLock is not null)
             {
                 await _recordLock.AbandonAsync().NoContext();
@@ -320,17 +328,20 @@ internal sealed class StripeIntent
         return now with { Version = now.Version + halfLeaseMs };
     }
 
+    private static bool IsFailedCondition(CairnException error) =>
+        error is ConditionFailedException or ObjectExistsException or ObjectNotFoundException;
+
     /// <summary>
-    /// Removes the stripe units after <paramref name="kept"/>, up to and including <paramref name="last"/>. It starts
-    /// at the end, so that an interruption leaves no large gap.
+    /// Removes the stripe units after the last one to keep, up to and including the last one to remove. It works
+    /// backward, so that an interruption leaves no large gap.
     /// </summary>
     /// <param name="stopAtGap">
-    /// Whether to stop after <see cref="ProbeWindow"/> missing units in a row. This is for a last unit that was found
-    /// by probing, and so may have been planted far beyond the rest.
+    /// Whether to stop after <see cref="ProbeWindow"/> missing units in a row. A last unit that was found by probing
+    /// may be a stray one, far beyond the rest.
     /// </param>
     private async Task RemoveUnitsAsync(
-        int kept,
-        int last,
+        int lastKept,
+        int lastToRemove,
         bool stopAtGap,
         Action? onProgress,
         CancellationToken cancellationToken
@@ -342,18 +353,18 @@ internal sealed class StripeIntent
         );
 
         int missingInARow = 0;
-        while (last > kept)
+        while (lastToRemove > lastKept)
         {
             // Each round removes the last few stripe units in parallel.
-            int count = Math.Min(StripedObject.MaxUnitsInFlight, last - kept);
+            int count = Math.Min(StripedObject.MaxUnitsInFlight, lastToRemove - lastKept);
             List<Task<bool>> removals = [];
             for (int i = 0; i < count; i++)
             {
-                removals.Add(TryRemoveUnitAsync(last - i, cancellationToken));
+                removals.Add(TryRemoveUnitAsync(lastToRemove - i, cancellationToken));
             }
 
             bool[] existed = await Task.WhenAll(removals).NoContext();
-            last -= count;
+            lastToRemove -= count;
             missingInARow = existed.Contains(true) ? 0 : missingInARow + count;
             onProgress?.Invoke();
             if (stopAtGap && missingInARow >= ProbeWindow)
@@ -504,13 +515,17 @@ internal sealed class StripeIntent
         return GetIntents(_pool).OperateAsync(GetRecordName(_name, Generation), operation, cancellationToken);
     }
 
-    /// <summary>Removes all data of this generation that the layout does not reference, and then the record.</summary>
+    /// <summary>
+    /// Removes the data of this generation (one version of the striped object) that the current layout does not
+    /// reference, and then the record of the unfinished change.
+    /// </summary>
     /// <param name="onProgress">Is called after each round of removals.</param>
-    private async Task FinishAsync(Action? onProgress, CancellationToken cancellationToken)
+    private async Task RemoveUnreferencedDataAndRecordAsync(Action? onProgress, CancellationToken cancellationToken)
     {
         StripeLayout? layout = await StripeLayout.FindAsync(_pool, _name, cancellationToken).NoContext();
 
-        // If the object was removed, is plain, or has another generation, none of these stripe units are kept.
+        // Stripe units are numbered, and the layout references those up to lastKept. It references none if the object
+        // was removed, is plain, or has another generation.
         int lastKept = layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
         int lastKnown = Math.Max(lastKept, LastUnit);
 
@@ -572,11 +587,12 @@ internal sealed class StripeIntent
         }
     }
 
-    /// <summary>Returns an upper bound for the stripe units that exist, with a logarithmic number of probes.</summary>
+    /// <summary>
+    /// Searches for the index of the last stripe unit that exists, by probing windows of consecutive indexes.
+    /// </summary>
     /// <remarks>
-    /// The distance between the probed windows doubles as long as they contain stripe units. An empty window may be far
-    /// beyond the end, so the search then restarts directly after the last unit that it found. It ends if that window
-    /// is empty too.
+    /// After each window that contains a stripe unit, the search skips about twice as far ahead. It ends when the
+    /// window directly after the last unit found is empty.
     /// </remarks>
     private async Task<int> FindLastUnitAsync(int lastKnown, CancellationToken cancellationToken)
     {

@@ -34,10 +34,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     {
         while (true)
         {
-            Head head = await ReadHeadAsync(cancellationToken).NoContext();
-            long? newSize = StaysPlain(head)
-                ? await TryEditPlainAsync(head, cancellationToken).NoContext()
-                : await TryEditStripedAsync(head.Layout?.Generation, cancellationToken).NoContext();
+            ObjectState before = await ReadStateAsync(cancellationToken).NoContext();
+            long? newSize = StaysPlain(before)
+                ? await TryEditPlainAsync(before, cancellationToken).NoContext()
+                : await TryEditStripedAsync(before.Layout?.Generation, cancellationToken).NoContext();
             if (newSize is not null)
             {
                 return newSize.Value;
@@ -46,20 +46,20 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>Whether the object is plain or missing, and the edit can be made without striping it.</summary>
-    private bool StaysPlain(Head head)
+    private bool StaysPlain(ObjectState before)
     {
-        if (head.IsStriped || Data.Length > maxPlainBytes)
+        if (before.IsStriped || Data.Length > maxPlainBytes)
         {
             return false;
         }
 
-        return GetNewSize(head) <= Math.Max(head.Size, maxPlainBytes);
+        return GetNewSize(before) <= Math.Max(before.Size, maxPlainBytes);
     }
 
     /// <summary>Returns where <see cref="Data"/> starts in the object.</summary>
-    private long GetDataOffset(Head head) => Offset ?? head.Size;
+    private long GetDataOffset(ObjectState before) => Offset ?? before.Size;
 
-    private long GetNewSize(Head head)
+    private long GetNewSize(ObjectState before)
     {
         if (Size is not null)
         {
@@ -68,13 +68,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
 
         if (Data.IsEmpty)
         {
-            return head.Size;
+            return before.Size;
         }
 
-        return Math.Max(head.Size, GetDataOffset(head) + Data.Length);
+        return Math.Max(before.Size, GetDataOffset(before) + Data.Length);
     }
 
-    private async Task<Head> ReadHeadAsync(CancellationToken cancellationToken)
+    private async Task<ObjectState> ReadStateAsync(CancellationToken cancellationToken)
     {
         try
         {
@@ -82,23 +82,23 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
             StripedInfo info = StripedObject.Describe(name, result, out StripeLayout? layout);
             long firstUnitSize = result.Steps[0].Info!.Value.Size;
-            return new Head(info.Size, info.Version, layout, firstUnitSize);
+            return new ObjectState(info.Size, info.Version, layout, firstUnitSize);
         }
         catch (ObjectNotFoundException) when (Size is null)
         {
             // A write or an append creates a missing object, whereas a truncation fails.
-            return new Head(Size: 0, Version: null, Layout: null, FirstUnitSize: 0);
+            return new ObjectState(Size: 0, Version: null, Layout: null, FirstUnitSize: 0);
         }
     }
 
-    /// <returns>The new size, or null if the object has changed since its head was read.</returns>
-    private async Task<long?> TryEditPlainAsync(Head head, CancellationToken cancellationToken)
+    /// <returns>The new size, or null if the object has changed since its state was read.</returns>
+    private async Task<long?> TryEditPlainAsync(ObjectState before, CancellationToken cancellationToken)
     {
-        ObjectOperation commit = CreateCommit(head, newLayout: null);
+        ObjectOperation commit = CreateCommit(before, newLayout: null);
         bool isCommitted = await StripeIntent
             .TryCommitAsync(pool, name, commit, intents: [], cancellationToken)
             .NoContext();
-        return isCommitted ? GetNewSize(head) : null;
+        return isCommitted ? GetNewSize(before) : null;
     }
 
     /// <summary>Edits an object that is or becomes striped, under the lock of its generation.</summary>
@@ -111,13 +111,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         try
         {
             // Another writer may have changed the object while this one was waiting for the lock.
-            Head head = await ReadHeadAsync(cancellationToken).NoContext();
-            if (head.Layout?.Generation != foundGeneration)
+            ObjectState before = await ReadStateAsync(cancellationToken).NoContext();
+            if (before.Layout?.Generation != foundGeneration)
             {
                 return null;
             }
 
-            return await TryEditUnderLockAsync(intent, head, cancellationToken).NoContext();
+            return await TryEditUnderLockAsync(intent, before, cancellationToken).NoContext();
         }
         finally
         {
@@ -126,32 +126,33 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Writes the affected stripe units, and then commits the new layout together with the first unit.
+    /// Edits an object that is or becomes striped, which means split into stripe units. It writes the affected units,
+    /// and then commits the new layout together with the first unit.
     /// </summary>
     /// <param name="intent">Holds the lock, and removes the stripe units that end up unreferenced.</param>
-    /// <param name="head">The state of the object, as read under the lock.</param>
+    /// <param name="before">The state of the object before the edit, as read under the lock.</param>
     /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
-    private async Task<long?> TryEditUnderLockAsync(StripeIntent intent, Head head, CancellationToken cancellationToken)
+    private async Task<long?> TryEditUnderLockAsync(StripeIntent intent, ObjectState before, CancellationToken cancellationToken)
     {
-        int objectSize = head.Layout?.ObjectSize ?? StripedObject.ObjectSize;
-        StripeLayout newLayout = new(GetNewSize(head), objectSize, intent.Generation);
+        int objectSize = before.Layout?.ObjectSize ?? StripedObject.ObjectSize;
+        StripeLayout newLayout = new(GetNewSize(before), objectSize, intent.Generation);
 
         // The plain object has shrunk since it was first read, so it no longer needs to be striped.
-        if (!head.IsStriped && newLayout.Size <= newLayout.ObjectSize)
+        if (!before.IsStriped && newLayout.Size <= newLayout.ObjectSize)
         {
             return null;
         }
 
-        long keptInFirstUnit = Math.Min(head.Size, newLayout.GetUnitLength(0));
-        RequireUnitSize(index: 0, head.FirstUnitSize, expected: keptInFirstUnit);
-        RequireGrowthWithinLimit(head, newLayout);
+        long keptInFirstUnit = Math.Min(before.Size, newLayout.GetUnitLength(0));
+        RequireUnitSize(index: 0, before.FirstUnitSize, expected: keptInFirstUnit);
+        RequireGrowthWithinLimit(before, newLayout);
 
-        // A last unit above zero makes the intent clean up when it ends, which is needed if the edit fails from here
-        // on.
-        intent.LastUnit = Math.Max(1, head.Layout?.ExtraUnitCount ?? 0);
+        // From here on, a failure may leave unreferenced stripe units. The intent removes them when it ends, provided
+        // that its LastUnit is above zero.
+        intent.LastUnit = Math.Max(1, before.Layout?.ExtraUnitCount ?? 0);
         try
         {
-            await WriteUnitsAsync(intent, head, newLayout, cancellationToken).NoContext();
+            await WriteUnitsAsync(intent, before, newLayout, cancellationToken).NoContext();
         }
         catch (ConditionFailedException)
         {
@@ -159,14 +160,14 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
-        bool isCommitted = await TryCommitLayoutAsync(intent, head, newLayout, cancellationToken).NoContext();
+        bool isCommitted = await TryCommitLayoutAsync(intent, before, newLayout, cancellationToken).NoContext();
         if (!isCommitted)
         {
             return null;
         }
 
-        // Only an object that has shrunk leaves data for the intent to remove.
-        if (newLayout.Size >= head.Size)
+        // Unless the object has shrunk, the intent has nothing to clean up.
+        if (newLayout.Size >= before.Size)
         {
             intent.LastUnit = 0;
         }
@@ -174,15 +175,15 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         return newLayout.Size;
     }
 
-    private void RequireGrowthWithinLimit(Head head, StripeLayout newLayout)
+    private void RequireGrowthWithinLimit(ObjectState before, StripeLayout newLayout)
     {
-        long newUnits = (newLayout.Size - head.Size) / newLayout.ObjectSize;
+        long newUnits = (newLayout.Size - before.Size) / newLayout.ObjectSize;
         long totalUnits = newLayout.Size / newLayout.ObjectSize;
         if (newUnits > MaxNewUnits || totalUnits >= int.MaxValue)
         {
             throw new CairnException(
                 CairnStatus.TooLarge,
-                $"cannot grow '{name}' from {head.Size} to {newLayout.Size} bytes: the maximum is 1 TiB in one call"
+                $"cannot grow '{name}' from {before.Size} to {newLayout.Size} bytes: the maximum is 1 TiB in one call"
             );
         }
     }
@@ -191,14 +192,14 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <returns>False if the object was replaced in the meantime.</returns>
     private async Task<bool> TryCommitLayoutAsync(
         StripeIntent intent,
-        Head head,
+        ObjectState before,
         StripeLayout newLayout,
         CancellationToken cancellationToken
     )
     {
         while (true)
         {
-            ObjectOperation commit = CreateCommit(head, newLayout);
+            ObjectOperation commit = CreateCommit(before, newLayout);
             bool isCommitted = await StripeIntent
                 .TryCommitAsync(pool, name, commit, [intent], cancellationToken)
                 .NoContext();
@@ -208,33 +209,28 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             }
 
             // A commit also fails if it misses its deadline. It is then repeated, because the object is unchanged.
-            Head found = await ReadHeadAsync(cancellationToken).NoContext();
-            bool isUnchanged = head.IsStriped ? found.Layout == head.Layout : found == head;
-            if (!isUnchanged)
+            ObjectState found = await ReadStateAsync(cancellationToken).NoContext();
+            if (!IsUnchanged(before, found))
             {
                 return false;
             }
         }
     }
 
+    /// <summary>Compares only the layout of a striped object, and the entire state of any other.</summary>
+    private static bool IsUnchanged(ObjectState before, ObjectState found) =>
+        before.IsStriped ? found.Layout == before.Layout : found == before;
+
     /// <summary>Writes the affected stripe units in parallel, except the first, which the commit writes.</summary>
     /// <exception cref="ConditionFailedException">The object was replaced.</exception>
     private Task WriteUnitsAsync(
         StripeIntent intent,
-        Head head,
+        ObjectState before,
         StripeLayout newLayout,
         CancellationToken cancellationToken
     )
     {
-        (long from, long to) = GetRangeToWrite(head, newLayout);
-        int firstUnit = (int)Math.Max(1, from / newLayout.ObjectSize);
-        int unitCount = 0;
-        if (to > from)
-        {
-            int lastUnit = (int)((to - 1) / newLayout.ObjectSize);
-            unitCount = lastUnit - firstUnit + 1;
-        }
-
+        IEnumerable<int> affectedUnits = GetUnitsToWrite(before, newLayout);
         ParallelOptions options = new()
         {
             MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
@@ -242,25 +238,39 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         };
 
         // Parallel.ForEachAsync consumes an enumerable in order, which keeps the gaps among the stripe units small.
-        IEnumerable<int> units = RecordInIntent(Enumerable.Range(firstUnit, unitCount), intent);
+        IEnumerable<int> units = RecordEachInIntent(affectedUnits, intent);
         return Parallel.ForEachAsync(units, options, (index, _) =>
-            new ValueTask(WriteUnitAsync(intent, head, newLayout, index, cancellationToken))
+            new ValueTask(WriteUnitAsync(intent, before, newLayout, index, cancellationToken))
         );
     }
 
+    /// <summary>Returns the indexes of the stripe units that the edit affects, except index 0.</summary>
+    private IEnumerable<int> GetUnitsToWrite(ObjectState before, StripeLayout newLayout)
+    {
+        (long from, long to) = GetRangeToWrite(before, newLayout);
+        if (to <= from)
+        {
+            return [];
+        }
+
+        int firstUnit = (int)Math.Max(1, from / newLayout.ObjectSize);
+        int lastUnit = (int)((to - 1) / newLayout.ObjectSize);
+        return Enumerable.Range(firstUnit, lastUnit - firstUnit + 1);
+    }
+
     /// <summary>Returns the range of bytes whose stripe units must be written. The end is exclusive.</summary>
-    private (long From, long To) GetRangeToWrite(Head head, StripeLayout newLayout)
+    private (long From, long To) GetRangeToWrite(ObjectState before, StripeLayout newLayout)
     {
         // When a plain object becomes striped, none of its stripe units exist yet.
-        if (!head.IsStriped)
+        if (!before.IsStriped)
         {
             return (0, newLayout.Size);
         }
 
         // An edit beyond the end also fills the gap before it.
-        long editStart = Size ?? GetDataOffset(head);
-        long from = Math.Min(editStart, head.Size);
-        long to = newLayout.Size > head.Size ? newLayout.Size : from + Data.Length;
+        long editStart = Size ?? GetDataOffset(before);
+        long from = Math.Min(editStart, before.Size);
+        long to = newLayout.Size > before.Size ? newLayout.Size : from + Data.Length;
         return (from, to);
     }
 
@@ -268,7 +278,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// Yields the indexes, and raises <see cref="StripeIntent.LastUnit"/> to each one before its stripe unit is
     /// written. Probing alone would miss the unit if a later holder of the lock removed those before it.
     /// </summary>
-    private static IEnumerable<int> RecordInIntent(IEnumerable<int> indexes, StripeIntent intent)
+    private static IEnumerable<int> RecordEachInIntent(IEnumerable<int> indexes, StripeIntent intent)
     {
         foreach (int index in indexes)
         {
@@ -278,13 +288,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Gives a stripe unit its new contents: the data that it keeps, the new data, and zeros elsewhere.
+    /// Rewrites one stripe unit (a fixed-size piece of the object) in one operation, with three steps: keep the old
+    /// bytes that remain, write the new data, and pad with zeros up to the new length.
     /// </summary>
-    /// <param name="head">The state of the object before the edit.</param>
-    /// <param name="index">The index of the stripe unit.</param>
+    /// <param name="before">The state of the object before the edit.</param>
     private async Task WriteUnitAsync(
         StripeIntent intent,
-        Head head,
+        ObjectState before,
         StripeLayout newLayout,
         int index,
         CancellationToken cancellationToken
@@ -292,10 +302,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     {
         long unitStart = (long)index * newLayout.ObjectSize;
         int newLength = newLayout.GetUnitLength(index);
-        long keptBytes = Math.Clamp(head.Size - unitStart, 0, newLength);
-        bool isGrowing = keptBytes < newLength;
+        long keptBytes = Math.Clamp(before.Size - unitStart, 0, newLength);
+        bool isUnitGrowing = keptBytes < newLength;
 
-        // One operation first reduces the stripe unit to the bytes that it keeps, and then adds the new data.
         ObjectOperation operation = new();
         try
         {
@@ -304,10 +313,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
                 // The stripe unit is emptied, because an earlier writer may have left data beyond the end.
                 operation.WriteFull(ReadOnlyMemory<byte>.Empty);
             }
-            else if (!head.IsStriped)
+            else if (!before.IsStriped)
             {
                 // The object is becoming striped, so its data is copied from the plain object.
-                ObjectOperation read = CreatePlainRead(head, unitStart, keptBytes);
+                ObjectOperation read = CreatePlainRead(before, unitStart, keptBytes);
                 OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
                 ReadOnlyMemory<byte> keptData = result.Steps[PlainReadDataStep].Data;
                 operation.WriteFull(keptData);
@@ -316,16 +325,16 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             {
                 // The stripe unit keeps its data. If it grows, anything that an earlier writer has left beyond the old
                 // end is cut off first.
-                await RequireIntactUnitAsync(intent, head, index, keptBytes, cancellationToken).NoContext();
+                await RequireIntactUnitAsync(intent, before, index, keptBytes, cancellationToken).NoContext();
                 operation.AssertExists();
-                if (isGrowing)
+                if (isUnitGrowing)
                 {
                     operation.Truncate(keptBytes);
                 }
             }
 
-            AddData(operation, head, unitStart, newLength);
-            if (isGrowing)
+            AddWriteOfNewData(operation, before, unitStart, newLength);
+            if (isUnitGrowing)
             {
                 // This pads the stripe unit with zeros.
                 operation.Truncate(newLength);
@@ -336,23 +345,22 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         catch (ObjectNotFoundException e)
         {
             // A missing stripe unit is damage, unless another writer has replaced the object.
-            await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
-            throw new CairnException(
-                CairnStatus.IoError,
-                $"cannot write to '{name}': its stripe unit {index} is missing",
-                e
-            );
+            await ThrowIfReplacedAsync(before, cancellationToken).NoContext();
+            throw CreateMissingUnitError(index, e);
         }
     }
 
+    private CairnException CreateMissingUnitError(int index, Exception cause) =>
+        new(CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} is missing", cause);
+
     /// <summary>Creates a read of a range of the plain object that fails if the object has changed.</summary>
-    private static ObjectOperation CreatePlainRead(Head head, long offset, long length) =>
-        new ObjectOperation().AssertVersion(head.Version!.Value).GetXattrs().Read(offset, length);
+    private static ObjectOperation CreatePlainRead(ObjectState before, long offset, long length) =>
+        new ObjectOperation().AssertVersion(before.Version!.Value).GetXattrs().Read(offset, length);
 
     /// <summary>Throws if a stripe unit is too short, because the object was either replaced or damaged.</summary>
     private async Task RequireIntactUnitAsync(
         StripeIntent intent,
-        Head head,
+        ObjectState before,
         int index,
         long expectedSize,
         CancellationToken cancellationToken
@@ -361,7 +369,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         long size = await intent.GetUnitSizeAsync(index, cancellationToken).NoContext();
         if (size < expectedSize)
         {
-            await ThrowIfReplacedAsync(head, cancellationToken).NoContext();
+            await ThrowIfReplacedAsync(before, cancellationToken).NoContext();
         }
 
         RequireUnitSize(index, size, expectedSize);
@@ -371,12 +379,12 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// Called when data is missing, to distinguish replacement from damage. Only a striped object can be damaged in
     /// that way, so a plain object always counts as replaced.
     /// </summary>
-    private async Task ThrowIfReplacedAsync(Head head, CancellationToken cancellationToken)
+    private async Task ThrowIfReplacedAsync(ObjectState before, CancellationToken cancellationToken)
     {
-        if (head.IsStriped)
+        if (before.IsStriped)
         {
-            Head current = await ReadHeadAsync(cancellationToken).NoContext();
-            if (current.Layout == head.Layout)
+            ObjectState current = await ReadStateAsync(cancellationToken).NoContext();
+            if (current.Layout == before.Layout)
             {
                 return;
             }
@@ -403,16 +411,16 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// Creates the operation that commits an edit: it writes the part of the data that is in the first underlying
     /// object, and updates the layout. It fails if the object was replaced.
     /// </summary>
-    /// <param name="head">The state of the object before the edit.</param>
+    /// <param name="before">The state of the object before the edit.</param>
     /// <param name="newLayout">The new layout, or null if the object stays plain.</param>
-    private ObjectOperation CreateCommit(Head head, StripeLayout? newLayout)
+    private ObjectOperation CreateCommit(ObjectState before, StripeLayout? newLayout)
     {
         ObjectOperation operation = new();
-        AddNotReplacedAssertion(operation, head);
+        AddNotReplacedAssertion(operation, before);
 
-        long oldLength = GetFirstObjectLength(head.Size, head.Layout);
-        long newLength = GetFirstObjectLength(GetNewSize(head), newLayout);
-        AddData(operation, head, start: 0, newLength);
+        long oldLength = GetFirstObjectLength(before.Size, before.Layout);
+        long newLength = GetFirstObjectLength(GetNewSize(before), newLayout);
+        AddWriteOfNewData(operation, before, start: 0, newLength);
         if (newLength != oldLength)
         {
             operation.Truncate(newLength);
@@ -423,7 +431,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         {
             operation.SetXattr(StripeLayout.Xattr, newLayout.Encode());
         }
-        else if (head.IsStriped)
+        else if (before.IsStriped)
         {
             operation.RemoveXattr(StripeLayout.Xattr);
         }
@@ -435,27 +443,27 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// Adds the steps that require a missing object to be still missing, a plain one to have the same version, and a
     /// striped one to have the same layout.
     /// </summary>
-    private static void AddNotReplacedAssertion(ObjectOperation operation, Head head)
+    private static void AddNotReplacedAssertion(ObjectOperation operation, ObjectState before)
     {
-        if (head.Version is null)
+        if (before.Version is null)
         {
             operation.Create(exclusive: true);
         }
-        else if (!head.IsStriped)
+        else if (!before.IsStriped)
         {
-            operation.AssertVersion(head.Version.Value);
+            operation.AssertVersion(before.Version.Value);
         }
 
-        StripeLayout.AddLayoutAssertion(operation, head.Layout);
+        StripeLayout.AddLayoutAssertion(operation, before.Layout);
     }
 
     private static long GetFirstObjectLength(long totalSize, StripeLayout? layout) =>
         layout is null ? totalSize : Math.Min(totalSize, layout.ObjectSize);
 
     /// <summary>Adds the part of the data that is within a range of the striped object.</summary>
-    private void AddData(ObjectOperation operation, Head head, long start, long length)
+    private void AddWriteOfNewData(ObjectOperation operation, ObjectState before, long start, long length)
     {
-        long dataOffset = GetDataOffset(head);
+        long dataOffset = GetDataOffset(before);
         long from = Math.Max(dataOffset, start);
         long to = Math.Min(dataOffset + Data.Length, start + length);
         if (from < to)
@@ -467,7 +475,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
 
     /// <summary>The state of the object, as read from its first underlying object.</summary>
     /// <param name="Version">Null if the object does not exist.</param>
-    private sealed record Head(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize)
+    private sealed record ObjectState(long Size, ObjectVersion? Version, StripeLayout? Layout, long FirstUnitSize)
     {
         /// <summary>False if the object is plain or does not exist.</summary>
         public bool IsStriped => Layout is not null;

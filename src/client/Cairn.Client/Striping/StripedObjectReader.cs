@@ -37,7 +37,7 @@ internal sealed class StripedObjectReader(
         ReadBuffer read;
         try
         {
-            read = await ReadCoreAsync(offset, length, cancellationToken).NoContext();
+            read = await ReadUnlessReplacedAsync(offset, length, cancellationToken).NoContext();
         }
         catch (CairnException e) when (e is ObjectNotFoundException or ConditionFailedException)
         {
@@ -47,16 +47,15 @@ internal sealed class StripedObjectReader(
                 throw CreateChangedError(e.Status, e);
             }
 
-            await RefreshLayoutOrThrowAsync(e.Status, cause: e, cancellationToken).NoContext();
+            await RefreshLayoutAndThrowIfChangedAsync(e.Status, cause: e, cancellationToken).NoContext();
 
             // The object has not been replaced or shortened, so a missing stripe unit is damage.
             if (e is ObjectNotFoundException)
             {
-                string message = $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing";
-                throw new CairnException(CairnStatus.IoError, message, e);
+                throw CreateMissingUnitError(offset, e);
             }
 
-            // The read asserted an outdated layout of the same generation, so it is repeated with the latest one.
+            // The layout has changed harmlessly, for example through an append, so the read is repeated.
             return await ReadAsync(offset, length, cancellationToken).NoContext();
         }
 
@@ -68,17 +67,23 @@ internal sealed class StripedObjectReader(
             // A short read is damage, unless the striped object has been replaced or truncated.
             if (layout is not null)
             {
-                await RefreshLayoutOrThrowAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
+                await RefreshLayoutAndThrowIfChangedAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
             }
 
-            throw new CairnException(
-                CairnStatus.IoError,
-                $"short read from a stripe unit of '{name}': got {actualLength} bytes, expected {length}"
-            );
+            throw CreateShortReadError(actualLength, length);
         }
 
         return read;
     }
+
+    private CairnException CreateMissingUnitError(long offset, Exception cause) =>
+        new(CairnStatus.IoError, $"cannot read '{name}': its stripe unit {offset / StripeUnitBytes} is missing", cause);
+
+    private CairnException CreateShortReadError(int actualLength, int length) =>
+        new(
+            CairnStatus.IoError,
+            $"short read from a stripe unit of '{name}': got {actualLength} bytes, expected {length}"
+        );
 
     private CairnException CreateChangedError(CairnStatus status, Exception? inner) =>
         new(status, $"'{name}' was changed or removed while it was being read", inner)
@@ -90,7 +95,7 @@ internal sealed class StripedObjectReader(
     /// Reads the layout again after a failed read, and throws with the given status and cause if the object was
     /// replaced, removed or shortened. An append also changes the layout, but not the data that is being read.
     /// </summary>
-    private async Task RefreshLayoutOrThrowAsync(
+    private async Task RefreshLayoutAndThrowIfChangedAsync(
         CairnStatus status,
         Exception? cause,
         CancellationToken cancellationToken
@@ -108,7 +113,7 @@ internal sealed class StripedObjectReader(
     /// <summary>
     /// Reads a range from the underlying object that holds it. The read fails if the object was replaced.
     /// </summary>
-    private ValueTask<ReadBuffer> ReadCoreAsync(long offset, int length, CancellationToken cancellationToken)
+    private ValueTask<ReadBuffer> ReadUnlessReplacedAsync(long offset, int length, CancellationToken cancellationToken)
     {
         if (layout is null)
         {

@@ -75,29 +75,32 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         long maxPlain = Math.Min(maxPlainBytes, ObjectLimits.MaxOperationBytes - xattrBytes);
 
         // The length of a stream may be unknown, so its start is buffered until it ends or exceeds that limit.
-        List<StripeUnit> leading = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
-        long leadingBytes = leading.Sum(static unit => (long)unit.Length);
+        List<StripeUnit> bufferedUnits = await ReadLeadingUnitsAsync(reader, maxPlain, cancellationToken).NoContext();
+        long bufferedBytes = bufferedUnits.Sum(static unit => (long)unit.Length);
 
-        bool fitsInOneObject = reader.HasEnded && leadingBytes <= maxPlain;
+        bool fitsInOneObject = reader.HasEnded && bufferedBytes <= maxPlain;
         if (fitsInOneObject)
         {
             // A cluster with lower limits refuses this write, and the data is then striped after all.
-            bool isWritten = await TryWriteUnstripedAsync(leading, xattrs, cancellationToken).NoContext();
+            bool isWritten = await TryWriteUnstripedAsync(bufferedUnits, xattrs, cancellationToken).NoContext();
             if (isWritten)
             {
-                OnFirstObjectWritten(leading);
-                return leadingBytes;
+                ReturnBuffersAndReportProgress(bufferedUnits);
+                return bufferedBytes;
             }
         }
 
-        await WriteStripedAsync(leading, reader, xattrs, cancellationToken).NoContext();
+        await WriteStripedAsync(bufferedUnits, reader, xattrs, cancellationToken).NoContext();
         return _newLayout.Size;
     }
 
-    /// <summary>Writes all stripe units after the first as a new generation, and commits them with the first.</summary>
-    /// <param name="leading">The stripe units that have already been read.</param>
+    /// <summary>
+    /// Writes a large object in pieces (stripe units). The first unit is written last, together with the layout, which
+    /// makes the new version visible all at once.
+    /// </summary>
+    /// <param name="bufferedUnits">The stripe units that have already been read.</param>
     private async Task WriteStripedAsync(
-        List<StripeUnit> leading,
+        List<StripeUnit> bufferedUnits,
         StripeUnitReader reader,
         IReadOnlyDictionary<string, byte[]> xattrs,
         CancellationToken cancellationToken
@@ -112,22 +115,22 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             .BeginAsync(pool, name, _newLayout.Generation, cancellationToken)
             .NoContext();
         _intents.Insert(0, intent);
-        await WriteUnitsAsync(intent, leading.Skip(1), reader, cancellationToken).NoContext();
+        await WriteUnitsAsync(intent, bufferedUnits.Skip(1), reader, cancellationToken).NoContext();
 
         // Only the first stripe unit remains to be written.
-        leading.RemoveRange(1, leading.Count - 1);
-        await ReplaceFirstObjectAsync(leading, xattrs, cancellationToken).NoContext();
+        bufferedUnits.RemoveRange(1, bufferedUnits.Count - 1);
+        await ReplaceFirstObjectAsync(bufferedUnits, xattrs, cancellationToken).NoContext();
 
         // The layout now references all new stripe units, so the intent has none to remove.
         intent.LastUnit = 0;
-        OnFirstObjectWritten(leading);
+        ReturnBuffersAndReportProgress(bufferedUnits);
     }
 
     /// <summary>
     /// Returns the buffers and reports the progress. Buffers are returned only after success, because an abandoned
     /// operation may still be sent from them.
     /// </summary>
-    private void OnFirstObjectWritten(List<StripeUnit> content)
+    private void ReturnBuffersAndReportProgress(List<StripeUnit> content)
     {
         long bytes = 0;
         foreach (StripeUnit unit in content)
@@ -208,9 +211,13 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Replaces the first underlying object, provided that its layout does not change after it is read.
+    /// Commits the write by replacing the first underlying object, which holds the layout. The layout's generation is a
+    /// random number that identifies one version of a striped object.
     /// </summary>
-    /// <returns>False if a condition of the commit has failed, so that the caller must try again.</returns>
+    /// <returns>
+    /// False if the layout has changed since it was read here, or the commit has missed its deadline. The caller then
+    /// tries again.
+    /// </returns>
     private async Task<bool> TryReplaceFirstObjectAsync(
         List<StripeUnit> content,
         IReadOnlyDictionary<string, byte[]> xattrs,
@@ -226,27 +233,36 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             return true;
         }
 
-        // The commit leaves the stripe units of the stored generation unreferenced, so this writer needs their intent.
+        // The commit orphans the stripe units of the stored generation. Holding its intent ensures their removal.
         if (storedLayout?.Generation != _replacedIntent?.Generation)
         {
-            await ReplaceIntentAsync(storedLayout, cancellationToken).NoContext();
+            await SwitchReplacedIntentAsync(storedLayout, cancellationToken).NoContext();
         }
 
         ObjectOperation operation = CreateCommit(content, xattrs, storedLayout);
         if (ReplacesXattrs)
         {
-            // The commit also removes the xattrs that are not specified again, except the layout.
             IEnumerable<string> existingKeys = await ListXattrNamesAsync(cancellationToken).NoContext();
-            foreach (string key in existingKeys)
-            {
-                if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
-                {
-                    operation.RemoveXattr(key);
-                }
-            }
+            AddRemovalOfOtherXattrs(operation, existingKeys, xattrs);
         }
 
         return await StripeIntent.TryCommitAsync(pool, name, operation, _intents, cancellationToken).NoContext();
+    }
+
+    /// <summary>Adds steps that remove the existing xattrs that are not specified again, except the layout.</summary>
+    private static void AddRemovalOfOtherXattrs(
+        ObjectOperation operation,
+        IEnumerable<string> existingKeys,
+        IReadOnlyDictionary<string, byte[]> xattrs
+    )
+    {
+        foreach (string key in existingKeys)
+        {
+            if (key != StripeLayout.Xattr && !xattrs.ContainsKey(key))
+            {
+                operation.RemoveXattr(key);
+            }
+        }
     }
 
     /// <summary>Creates the operation that writes the data, the layout and the xattrs of the first object.</summary>
@@ -290,19 +306,22 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Switches to the intent of the generation that is now to be replaced, if there is one. A writer holds the intent
-    /// of only one other generation at a time, so writers cannot deadlock.
+    /// Acquires the intent (a locked cleanup record) for the stored generation, which this write is about to replace.
+    /// The intent for a generation that was stored earlier is ended first, so that writers cannot deadlock.
     /// </summary>
-    private async Task ReplaceIntentAsync(StripeLayout? found, CancellationToken cancellationToken)
+    /// <param name="storedLayout">
+    /// The object's current layout, or null if it is not striped and so needs no intent.
+    /// </param>
+    private async Task SwitchReplacedIntentAsync(StripeLayout? storedLayout, CancellationToken cancellationToken)
     {
-        StripeIntent? earlier = Interlocked.Exchange(ref _replacedIntent, null);
-        if (earlier is not null)
+        StripeIntent? outdatedIntent = Interlocked.Exchange(ref _replacedIntent, null);
+        if (outdatedIntent is not null)
         {
-            _intents.Remove(earlier);
-            await earlier.EndAsync(cancellationToken).NoContext();
+            _intents.Remove(outdatedIntent);
+            await outdatedIntent.EndAsync(cancellationToken).NoContext();
         }
 
-        if (found is not null)
+        if (storedLayout is not null)
         {
             Invariant.Require(
                 _intents.TrueForAll(IsForNewGeneration),
@@ -310,10 +329,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             );
 
             _replacedIntent = await StripeIntent
-                .BeginAsync(pool, name, found.Generation, cancellationToken)
+                .BeginAsync(pool, name, storedLayout.Generation, cancellationToken)
                 .NoContext();
             _intents.Add(_replacedIntent);
-            _replacedIntent.LastUnit = found.ExtraUnitCount;
+            _replacedIntent.LastUnit = storedLayout.ExtraUnitCount;
         }
     }
 

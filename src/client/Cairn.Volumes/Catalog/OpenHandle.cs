@@ -15,12 +15,12 @@ internal sealed class OpenHandle
     private readonly Lock _lock = new();
 
     /// <summary>Keeps a renewed registration from arriving after the command that closes the handle.</summary>
-    private readonly SemaphoreSlim _registration = new(1, 1);
+    private readonly SemaphoreSlim _registrationGate = new(1, 1);
 
     private readonly CatalogClient _catalog;
 
     /// <summary>The action that registers the handle again if the monitors have dropped it.</summary>
-    private readonly VolumeOpen _open;
+    private readonly VolumeOpen _reopenAction;
     private volatile VolumeTarget[] _targets;
     private volatile VolumeException? _error;
     private long _confirmedAt;
@@ -52,11 +52,11 @@ internal sealed class OpenHandle
             _targets = [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }];
         }
 
-        // The Open action is kept to register the handle again if the monitors drop it. A command without one creates a
-        // snapshot, or else belongs to a job.
-        _open = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
-        _open.OpenedVersion = reply.OpenedVersion;
-        _open.Resuming = false;
+        // If the monitors drop the handle, this action registers it again. A command without an Open action of its own
+        // either creates a snapshot, which is read-only, or begins a job, which writes.
+        _reopenAction = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
+        _reopenAction.OpenedVersion = reply.OpenedVersion;
+        _reopenAction.Resuming = false;
     }
 
     public CatalogClient Catalog => _catalog;
@@ -68,10 +68,10 @@ internal sealed class OpenHandle
     /// <summary>The snapshot that is open, or 0.</summary>
     public ulong Snapshot { get; }
 
-    public ulong OpenedVersion => _open.OpenedVersion;
+    public ulong OpenedVersion => _reopenAction.OpenedVersion;
 
     /// <summary>See <see cref="VolumeOpen.Endpoint"/>.</summary>
-    public string Endpoint => _open.Endpoint;
+    public string Endpoint => _reopenAction.Endpoint;
 
     /// <summary>The volume as it was opened.</summary>
     public VolumeDescription Description { get; }
@@ -169,8 +169,10 @@ internal sealed class OpenHandle
         }
     }
 
-    /// <summary>Applies the reply to a heartbeat.</summary>
+    /// <summary>Updates the handle with what the monitors have reported about it in the reply to a heartbeat.</summary>
     /// <param name="status">The handle's status, or null if it is valid and unchanged.</param>
+    /// <param name="epoch">The epoch in which the monitors verified the handle.</param>
+    /// <param name="sentAt">The timestamp from before the heartbeat was sent.</param>
     /// <returns>False if the monitors could not check the handle.</returns>
     public async Task<bool> ApplyAsync(HandleStatus? status, long epoch, long sentAt)
     {
@@ -226,7 +228,7 @@ internal sealed class OpenHandle
     /// <summary>Sends a command that closes the handle if it succeeds.</summary>
     public async Task<VolumeReply> CloseWithAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        await _registration.WaitAsync(cancellationToken).NoContext();
+        await _registrationGate.WaitAsync(cancellationToken).NoContext();
         try
         {
             VolumeReply reply = await _catalog.SendAsync(command, cancellationToken).NoContext();
@@ -235,7 +237,7 @@ internal sealed class OpenHandle
         }
         finally
         {
-            _registration.Release();
+            _registrationGate.Release();
         }
     }
 
@@ -267,10 +269,10 @@ internal sealed class OpenHandle
     private async Task<bool> RegisterAgainAsync()
     {
         VolumeCommand open = CreateCommand();
-        open.Open = _open;
+        open.Open = _reopenAction;
         open.Snapshot = Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture);
 
-        await _registration.WaitAsync().NoContext();
+        await _registrationGate.WaitAsync().NoContext();
         try
         {
             if (!_catalog.IsOpen(Number))
@@ -295,7 +297,7 @@ internal sealed class OpenHandle
         }
         finally
         {
-            _registration.Release();
+            _registrationGate.Release();
         }
     }
 }

@@ -32,7 +32,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// The copy-ups in progress by object number. Each task completes, without error, when its copy-up ends.
     /// </summary>
     private readonly ConcurrentDictionary<long, Task> _pendingCopyUps = [];
-    private readonly SemaphoreSlim _copyUpSlots = new(Math.Max(1, MaxCopyUpBytes / volume.Info.ObjectSize));
+    private readonly SemaphoreSlim _concurrentCopyUpLimit = new(Math.Max(1, MaxCopyUpBytes / volume.Info.ObjectSize));
 
     /// <summary>
     /// The objects that the clone is known to have. An object that the cluster reports as existing may have been
@@ -49,8 +49,11 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// </summary>
     public void MarkFlat() => _isFlat = true;
 
-    /// <summary>Copies up the parent's data for an object, unless the clone already has the object.</summary>
-    /// <param name="isHint">See <see cref="Volume.ModifyObjectAsync"/>.</param>
+    /// <summary>
+    /// Copies an object from the parent into the clone (a copy-up), unless the clone already has it or the parent has
+    /// no data for it.
+    /// </summary>
+    /// <param name="isHint">Whether to fail instead of waiting if the pool is full.</param>
     /// <param name="cancellationToken">
     /// Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.
     /// </param>
@@ -84,7 +87,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
             try
             {
-                didCopy = await CopyUpCoreAsync(number, isHint, cancellationToken).NoContext();
+                didCopy = await CopyUpIfMissingAsync(number, isHint, cancellationToken).NoContext();
             }
             finally
             {
@@ -150,11 +153,15 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         }
     }
 
-    /// <summary>Clears part of an object so that none of the parent's data is visible there.</summary>
+    /// <summary>
+    /// Zeroes the part of a clone's object that is in a range, so that the parent's data no longer shows there.
+    /// </summary>
     /// <param name="isHint">
-    /// Whether the request is only a discard hint. The parent is masked regardless, because a file system on a loop
-    /// device does rely on the zeros, and its discards and write-zeroes requests are indistinguishable here.
+    /// Whether to fail instead of waiting if the pool is full. Even a discard hint masks the parent, because a file
+    /// system on a loop device relies on the zeros.
     /// </param>
+    /// <param name="from">The start of the range, as an offset in the volume.</param>
+    /// <param name="to">The end of the range, exclusive.</param>
     /// <returns>
     /// False if the parent has no data there. The caller then clears the object as in any other volume.
     /// </returns>
@@ -166,7 +173,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             return false;
         }
 
-        long objectStart = number << _shift;
+        long objectStart = GetObjectStart(number);
         long objectEnd = objectStart + volume.Info.ObjectSize;
         bool coversObject = from <= objectStart && to >= objectEnd;
         if (coversObject)
@@ -205,6 +212,8 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         return parent.HasObjectAsync(number);
     }
 
+    private long GetObjectStart(long number) => number << _shift;
+
     private bool IsCopiedUp(long number) => _owned.IsLoaded(number) && _owned.MayExist(number);
 
     private void MarkCopiedUp(long number)
@@ -220,14 +229,14 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
     /// <summary>Creates an object of the clone with the parent's data. No other copy-up of it may be running.</summary>
     /// <returns>False if the clone already had the object.</returns>
-    private async Task<bool> CopyUpCoreAsync(long number, bool isHint, CancellationToken cancellationToken)
+    private async Task<bool> CopyUpIfMissingAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
         Invariant.Require(
             _pendingCopyUps.ContainsKey(number),
             $"object {number} of volume {volume.Info} is copied up without excluding other copy-ups"
         );
 
-        // The object map can report an object that does not exist, so the OSD is asked to confirm it.
+        // The local map of existing objects has false positives, so the OSD is asked to confirm that the object exists.
         if (exclusiveLock.Objects.MayExist(number))
         {
             long? size = await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext();
@@ -239,10 +248,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             }
         }
 
-        await _copyUpSlots.WaitAsync().NoContext();
+        await _concurrentCopyUpLimit.WaitAsync().NoContext();
         try
         {
-            long objectStart = number << _shift;
+            long objectStart = GetObjectStart(number);
             ObjectChunk chunk = await parent
                 .ReadAsync(objectStart, volume.Info.ObjectSize, cancellationToken)
                 .NoContext();
@@ -260,7 +269,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         }
         finally
         {
-            _copyUpSlots.Release();
+            _concurrentCopyUpLimit.Release();
         }
 
         MarkCopiedUp(number);

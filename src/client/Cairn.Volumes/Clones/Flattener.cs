@@ -47,7 +47,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
     }
 
     /// <summary>
-    /// Makes one pass over the parent's objects, and then reports to the monitors that the clone is flat.
+    /// Copies each object that a clone still inherits from its parent, and then reports to the monitors that the clone
+    /// is flat, which means that it no longer needs the parent.
     /// </summary>
     /// <returns>False if the cluster is currently unable to complete the pass.</returns>
     private async Task<bool> TryFlattenAsync(CancellationToken stopping)
@@ -70,7 +71,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
 
                 // If the query for the parent's objects timed out, this pass would create an empty object for every
                 // hole. It ends after a while instead, and the next pass repeats the query.
-                if (clone.Parent.IsInexact(number) && time.GetElapsedTime(passStarted) > RetryDelay)
+                bool hasQueryTimedOut = clone.Parent.IsInexact(number);
+                if (hasQueryTimedOut && time.GetElapsedTime(passStarted) > RetryDelay)
                 {
                     return false;
                 }

@@ -22,7 +22,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// The chunks whose query timed out, here or in an ancestor. They may include objects that do not exist.
     /// </summary>
     private readonly ConcurrentDictionary<int, bool> _inexactChunks = new(concurrencyLevel: 1, capacity: 1);
-    private readonly int _shift = int.Log2(parent.Info.ObjectSize);
+    private readonly int _objectSizeLog2 = int.Log2(parent.Info.ObjectSize);
 
     /// <summary>The numbers of all objects that the parent may have or inherit, once they have been listed.</summary>
     private long[]? _allObjects;
@@ -32,7 +32,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     public long Size => overlap;
 
     /// <summary>The number of the clone's objects that the parent overlap covers.</summary>
-    public long Objects => (Size + (1L << _shift) - 1) >> _shift;
+    public long Objects => (Size + (1L << _objectSizeLog2) - 1) >> _objectSizeLog2;
 
     /// <summary>
     /// Whether the parent has data for this object of the clone. An object that only masks a grandparent's data also
@@ -72,7 +72,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             return new ObjectChunk(Stored: null, length);
         }
 
-        bool hasObject = await HasObjectAsync(offset >> _shift).NoContext();
+        bool hasObject = await HasObjectAsync(offset >> _objectSizeLog2).NoContext();
         if (!hasObject)
         {
             return new ObjectChunk(Stored: null, length);
@@ -90,7 +90,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         long inheritedLength = Math.Clamp(Size - offset, 0, length);
         if (inheritedLength > 0)
         {
-            bool hasObject = await HasObjectAsync(offset >> _shift).NoContext();
+            bool hasObject = await HasObjectAsync(offset >> _objectSizeLog2).NoContext();
             if (!hasObject)
             {
                 return [new VolumeExtent(offset, length, IsData: false)];
@@ -110,7 +110,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         return extents;
     }
 
-    /// <summary>Lists the objects of the clone for which the parent has data.</summary>
+    /// <summary>Lists the numbers of the objects in a range for which a clone's parent has data.</summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListObjectsAsync(
         long from,
@@ -120,11 +120,11 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         to = Math.Min(to, Objects);
 
-        // A query that timed out has reported objects that may not exist. For a large range, repeating it costs far
-        // less than masking or copying each of them.
+        // After a query has timed out, all of its unanswered objects are assumed to exist. For a large range, asking
+        // again costs far less than masking or copying each of them.
         if (to - from > Volume.ObjectConcurrency)
         {
-            await RetryInexactChunksAsync(from, to).NoContext();
+            await RepeatTimedOutQueriesAsync(from, to).NoContext();
         }
 
         // A very large range has too many objects to ask for by name, so the parent's objects are listed, only once.
@@ -151,7 +151,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     }
 
     /// <summary>Repeats the queries that timed out for the chunks that overlap a range of objects.</summary>
-    private async Task RetryInexactChunksAsync(long from, long to)
+    private async Task RepeatTimedOutQueriesAsync(long from, long to)
     {
         foreach (int chunk in _inexactChunks.Keys)
         {
@@ -194,29 +194,30 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     }
 
     /// <summary>
-    /// Queries which objects of a chunk the parent has or inherits. The caller holds <see cref="_queryLock"/>.
+    /// Queries and caches which objects the parent has or inherits in a chunk, which is a fixed-size run of object
+    /// numbers. The caller holds <see cref="_queryLock"/>.
     /// </summary>
     private async Task LoadChunkAsync(int chunk)
     {
-        long start = (long)chunk * ObjectBitmap.ChunkObjects;
-        int count = (int)Math.Min(Objects - start, ObjectBitmap.ChunkObjects);
-        (BitArray found, bool timedOut) = await parent.Views.QueryAsync(FindOwnObjectsAsync).NoContext();
+        long firstObject = (long)chunk * ObjectBitmap.ChunkObjects;
+        int count = (int)Math.Min(Objects - firstObject, ObjectBitmap.ChunkObjects);
+        (BitArray mayExist, bool timedOut) = await parent.Views.QueryAsync(FindOwnObjectsAsync).NoContext();
 
         // If the parent is a clone itself, it also has the objects that it inherits.
-        ParentLayer? ancestor = parent.View.Parent;
-        if (ancestor is not null)
+        ParentLayer? grandparent = parent.View.Parent;
+        if (grandparent is not null)
         {
-            await foreach (long inherited in ancestor.ListObjectsAsync(start, start + count).NoContext())
+            await foreach (long inherited in grandparent.ListObjectsAsync(firstObject, firstObject + count).NoContext())
             {
-                found[(int)(inherited - start)] = true;
+                mayExist[(int)(inherited - firstObject)] = true;
             }
         }
 
-        _objects.ReplaceChunk(chunk, found);
+        _objects.ReplaceChunk(chunk, mayExist);
 
         // After a timeout, the result may include objects that do not exist. The chunk is noted for another query.
-        bool isAncestorInexact = ancestor is not null && ancestor._inexactChunks.ContainsKey(chunk);
-        if (timedOut || isAncestorInexact)
+        bool isGrandparentInexact = grandparent is not null && grandparent._inexactChunks.ContainsKey(chunk);
+        if (timedOut || isGrandparentInexact)
         {
             _inexactChunks[chunk] = true;
         }
@@ -226,6 +227,6 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         }
 
         Task<(BitArray MayExist, bool TimedOut)> FindOwnObjectsAsync(ReadView view) =>
-            view.Objects.FindObjectsAsync(ObjectNames.GetRange(start, count), ObjectBitmap.QueryTimeout);
+            view.Objects.FindObjectsAsync(ObjectNames.GetRange(firstObject, count), ObjectBitmap.QueryTimeout);
     }
 }

@@ -6,7 +6,10 @@ namespace Cairn.Volumes.Extents;
 /// </summary>
 internal static class BlockExtents
 {
-    /// <summary>Lists the extents of a range, merged. A block counts as data unless it is a hole throughout.</summary>
+    /// <summary>
+    /// Lists the runs of data and of holes in a range, rounded to 4 KiB blocks and merged where they adjoin. A block
+    /// counts as data unless it is a hole throughout.
+    /// </summary>
     /// <param name="volumeSize">The size of the volume, at which the range is cut off.</param>
     /// <param name="listByteExtents">
     /// Lists the extents between a start and an end, in order. There may be gaps between them.
@@ -32,28 +35,11 @@ internal static class BlockExtents
         {
             foreach (Part part in AlignToBlocks(extent))
             {
-                // The part is clipped to the range. A block that an earlier part has covered keeps its status.
-                long pendingEnd = pending.Offset + pending.Length;
-                long from = Math.Max(part.Start, pendingEnd);
-                long to = Math.Min(part.End, end);
-                if (from >= to)
+                VolumeExtent completed = AppendPart(ref pending, part, end);
+                if (completed.Length > 0)
                 {
-                    continue;
+                    yield return completed;
                 }
-
-                bool continuesPending = from == pendingEnd && part.IsData == pending.IsData;
-                if (continuesPending)
-                {
-                    pending = pending with { Length = to - pending.Offset };
-                    continue;
-                }
-
-                if (pending.Length > 0)
-                {
-                    yield return pending;
-                }
-
-                pending = new VolumeExtent(from, to - from, part.IsData);
             }
         }
 
@@ -61,6 +47,32 @@ internal static class BlockExtents
         {
             yield return pending;
         }
+    }
+
+    /// <summary>Extends the pending extent by a part, or replaces it if the part does not continue it.</summary>
+    /// <param name="end">The offset at which the part is cut off.</param>
+    /// <returns>The extent that was replaced, or an empty extent if none was.</returns>
+    private static VolumeExtent AppendPart(ref VolumeExtent pending, Part part, long end)
+    {
+        // A block that an earlier part has covered keeps its status.
+        long pendingEnd = pending.Offset + pending.Length;
+        long from = Math.Max(part.Start, pendingEnd);
+        long to = Math.Min(part.End, end);
+        if (from >= to)
+        {
+            return default;
+        }
+
+        bool continuesPending = from == pendingEnd && part.IsData == pending.IsData;
+        if (continuesPending)
+        {
+            pending = pending with { Length = to - pending.Offset };
+            return default;
+        }
+
+        VolumeExtent completed = pending;
+        pending = new VolumeExtent(from, to - from, part.IsData);
+        return completed;
     }
 
     /// <summary>

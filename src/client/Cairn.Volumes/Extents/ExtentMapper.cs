@@ -20,9 +20,12 @@ internal sealed class ExtentMapper(Volume volume)
     /// </summary>
     private const int FindBatchSize = ObjectBitmap.ChunkObjects;
 
-    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+    private readonly int _objectSizeLog2 = int.Log2(volume.Info.ObjectSize);
 
-    /// <summary>Lists the data extents and holes of a range, exact to the byte.</summary>
+    /// <summary>
+    /// Lists the data extents and holes of a range, exact to the byte. It works in batches of objects: it first finds
+    /// out which of them exist, and then asks those for their extents.
+    /// </summary>
     public async IAsyncEnumerable<VolumeExtent> GetExtentsAsync(
         long offset,
         long end,
@@ -31,14 +34,14 @@ internal sealed class ExtentMapper(Volume volume)
     {
         // A large range has too many objects to ask for by name, so the existing ones are listed first.
         long[]? listedObjects = null;
-        long objectsInRange = (end - offset) >> _shift;
+        long objectsInRange = (end - offset) >> _objectSizeLog2;
         if (objectsInRange > ObjectBitmap.MaxProbedObjects)
         {
             listedObjects = await ListObjectsAsync(cancellationToken).NoContext();
         }
 
-        // This is the result of the latest query for existing objects, which can serve several batches.
-        FoundObjects found = new(Parent: null, First: 0, new BitArray(0));
+        // One query for which objects exist can cover several batches, so its result is cached. The cache starts empty.
+        FoundObjects cachedExistence = new(Parent: null, First: 0, new BitArray(0));
         while (offset < end)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -52,8 +55,8 @@ internal sealed class ExtentMapper(Volume volume)
                 continue;
             }
 
-            long firstInBatch = offset >> _shift;
-            long batchEnd = Math.Min(end, (firstInBatch + MapBatchSize) << _shift);
+            long firstInBatch = GetObjectNumber(offset);
+            long batchEnd = Math.Min(end, GetObjectStart(firstInBatch + MapBatchSize));
             IEnumerable<VolumeExtent> batch = await volume
                 .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd))
                 .NoContext();
@@ -67,16 +70,16 @@ internal sealed class ExtentMapper(Volume volume)
 
         async Task<IEnumerable<VolumeExtent>> MapBatchAsync(ReadView view, long from, long to)
         {
-            long lastInBatch = (to - 1) >> _shift;
-            bool isFoundUsable = lastInBatch < found.End && found.Parent == view.Parent;
-            if (!isFoundUsable)
+            long lastInBatch = GetObjectNumber(to - 1);
+            bool isBatchCached = lastInBatch < cachedExistence.End && cachedExistence.Parent == view.Parent;
+            if (!isBatchCached)
             {
                 // With a listing, the objects after this batch may be skipped, so the query does not look ahead.
                 int maxCount = listedObjects is null ? FindBatchSize : MapBatchSize;
-                found = await FindObjectsAsync(view, from, end, maxCount).NoContext();
+                cachedExistence = await FindObjectsAsync(view, from, end, maxCount).NoContext();
             }
 
-            return await GetBatchExtentsAsync(view, from, to, found).NoContext();
+            return await GetBatchExtentsAsync(view, from, to, cachedExistence).NoContext();
         }
     }
 
@@ -89,8 +92,8 @@ internal sealed class ExtentMapper(Volume volume)
     /// </summary>
     public async Task<RangeSet> GetDataRangesAsync(long number)
     {
-        long start = number << _shift;
-        long end = Math.Min((number + 1) << _shift, volume.Size);
+        long start = GetObjectStart(number);
+        long end = Math.Min(GetObjectStart(number + 1), volume.Size);
         if (start >= end)
         {
             return new RangeSet([]);
@@ -121,7 +124,7 @@ internal sealed class ExtentMapper(Volume volume)
     /// <summary>Returns the first offset in a range that is within a listed object, or else the range's end.</summary>
     private long SkipUnlistedObjects(long[] listed, long offset, long end)
     {
-        int index = Array.BinarySearch(listed, offset >> _shift);
+        int index = Array.BinarySearch(listed, GetObjectNumber(offset));
         if (index >= 0)
         {
             return offset;
@@ -133,20 +136,24 @@ internal sealed class ExtentMapper(Volume volume)
             return end;
         }
 
-        return Math.Min(end, listed[nextIndex] << _shift);
+        return Math.Min(end, GetObjectStart(listed[nextIndex]));
     }
 
     /// <summary>Checks which of the first <paramref name="maxCount"/> objects of a range of bytes exist.</summary>
     private async Task<FoundObjects> FindObjectsAsync(ReadView view, long from, long to, int maxCount)
     {
-        long first = from >> _shift;
-        long last = (to - 1) >> _shift;
+        long first = GetObjectNumber(from);
+        long last = GetObjectNumber(to - 1);
         int count = (int)Math.Min(last - first + 1, maxCount);
         BitArray exists = await volume.ExclusiveLock.FindObjectsAsync(view, first, count).NoContext();
         return new FoundObjects(view.Parent, first, exists);
     }
 
-    /// <summary>Maps the objects of a range concurrently.</summary>
+    /// <summary>
+    /// Returns the extents of a range of bytes by querying its objects concurrently. Where the volume has no object,
+    /// the extents are those of its parent, or a hole.
+    /// </summary>
+    /// <param name="found">Which objects of the range exist.</param>
     private async Task<IEnumerable<VolumeExtent>> GetBatchExtentsAsync(
         ReadView view,
         long from,
@@ -155,10 +162,10 @@ internal sealed class ExtentMapper(Volume volume)
     )
     {
         List<Task<IEnumerable<VolumeExtent>>> queries = [];
-        for (long number = from >> _shift; (number << _shift) < to; number++)
+        for (long number = GetObjectNumber(from); GetObjectStart(number) < to; number++)
         {
-            long start = Math.Max(from, number << _shift);
-            long end = Math.Min(to, (number + 1) << _shift);
+            long start = Math.Max(from, GetObjectStart(number));
+            long end = Math.Min(to, GetObjectStart(number + 1));
             Task<IEnumerable<VolumeExtent>> query = found.Contains(number)
                 ? GetObjectExtentsAsync(view, start, end)
                 : GetParentExtentsAsync(view, start, end);
@@ -172,7 +179,7 @@ internal sealed class ExtentMapper(Volume volume)
     /// <summary>Returns the data extents and holes of a range within a single object, in order.</summary>
     private async Task<IEnumerable<VolumeExtent>> GetObjectExtentsAsync(ReadView view, long start, long end)
     {
-        string name = ObjectNames.Get(start >> _shift);
+        string name = ObjectNames.Get(GetObjectNumber(start));
         long offsetInObject = volume.GetOffsetInObject(start);
         IReadOnlyList<ObjectRange> allocated;
         try
@@ -203,6 +210,10 @@ internal sealed class ExtentMapper(Volume volume)
         AddExtent(extents, position, end, isData: false);
         return extents;
     }
+
+    private long GetObjectNumber(long offset) => offset >> _objectSizeLog2;
+
+    private long GetObjectStart(long number) => number << _objectSizeLog2;
 
     private static void AddExtent(List<VolumeExtent> extents, long from, long to, bool isData)
     {

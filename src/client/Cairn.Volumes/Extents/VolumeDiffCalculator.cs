@@ -15,7 +15,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// <summary>The size of each write that copies an object from a snapshot.</summary>
     private const int CopyPieceBytes = 1 << 20;
 
-    private readonly int _shift = int.Log2(volume.Info.ObjectSize);
+    private readonly int _objectSizeLog2 = int.Log2(volume.Info.ObjectSize);
     private readonly SemaphoreSlim _compareSlots = new(CompareConcurrency);
 
     /// <summary>
@@ -160,8 +160,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
     private bool ObjectOverlaps(long number, long offset, long end)
     {
-        long objectStart = number << _shift;
-        long objectEnd = (number + 1) << _shift;
+        long objectStart = number << _objectSizeLog2;
+        long objectEnd = (number + 1) << _objectSizeLog2;
         return objectEnd > offset && objectStart < end;
     }
 
@@ -219,7 +219,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
     private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges)
     {
-        long objectStart = number << _shift;
+        long objectStart = number << _objectSizeLog2;
         return new RangeSet(ranges.Select(r => new VolumeRange(objectStart + r.Offset, objectStart + r.End)));
     }
 
@@ -277,7 +277,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         if (wasShrinking && volume.Size > earlier.Size)
         {
             long[] all = await ListOwnChangedObjectsAsync(since: null, cancellationToken).NoContext();
-            long firstBeyondEnd = earlier.Size >> _shift;
+            long firstBeyondEnd = earlier.Size >> _objectSizeLog2;
             numbers.UnionWith(all.Where(number => number >= firstBeyondEnd));
         }
     }
@@ -304,7 +304,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
 
         // The objects in question are those between the ends of the two overlaps.
         ParentLayer larger = earlierOverlap > currentOverlap ? earlierParent! : currentParent!;
-        long first = Math.Min(earlierOverlap, currentOverlap) >> _shift;
+        long first = Math.Min(earlierOverlap, currentOverlap) >> _objectSizeLog2;
         await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
         {
             numbers.Add(number);
@@ -314,6 +314,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// <summary>
     /// Returns the extents of an object that have been written or zeroed since the snapshot, in order.
     /// </summary>
+    /// <param name="earlier">The volume as it was at the snapshot.</param>
     private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, Volume earlier)
     {
         RangeSet data = await volume.Extents.GetDataRangesAsync(number).NoContext();
@@ -325,8 +326,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             isEverInherited = await IsInheritedAsync(volume, number).NoContext();
         }
 
-        // To an OSD, the copy-up of an inherited object has changed all of it. Only a comparison of the data shows what
-        // the volume's user changed.
+        // A clone copies an inherited object from its parent before the first write, so the OSD reports all of it as
+        // changed. Only a comparison of the data shows what the user has changed.
         bool mustCompareData = isEverInherited && !earlierData.IsEmpty && !data.IsEmpty;
         RangeSet changed = mustCompareData
             ? await CompareAsync(number, earlier).NoContext()
@@ -346,7 +347,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// <summary>Returns the blocks of an object that read differently than they did at the snapshot.</summary>
     private async Task<RangeSet> CompareAsync(long number, Volume earlier)
     {
-        long start = number << _shift;
+        long start = number << _objectSizeLog2;
         await _compareSlots.WaitAsync().NoContext();
         try
         {

@@ -24,7 +24,8 @@ internal sealed class MirrorSynchronizer(
 )
 {
     /// <summary>
-    /// Sends a new snapshot from the copy that has the right to write to the other copy, and removes old snapshots.
+    /// Synchronizes the local and the remote copy of a mirrored volume once. The copy that has the right to write (the
+    /// source) sends a new snapshot to the other (the standby). Old snapshots are then removed.
     /// </summary>
     public async Task<MirrorResult> RunAsync(VolumePool pool, VolumeReference volume)
     {
@@ -33,10 +34,12 @@ internal sealed class MirrorSynchronizer(
         MirrorCopy source = await ChooseSourceAsync(local, remote).NoContext();
         bool isSourceLocal = source == local;
         MirrorCopy? standby = isSourceLocal ? remote : local;
-        bool isFull = standby is null;
+        bool isFullTransfer = standby is null;
 
         SentSnapshot sent = await SendAsync(source, standby).NoContext();
         VolumeSnapshot snapshot = sent.Snapshot;
+
+        // The copy that has received the snapshot is read again, because the transfer has changed or created it.
         MirrorCopy destination = await GetDestinationAsync(standby?.Pool ?? remotePool, sent).NoContext();
 
         // The destination is no longer a standby if it has been promoted by force in the meantime.
@@ -52,7 +55,7 @@ internal sealed class MirrorSynchronizer(
         // The local copy keeps only the new snapshot. The remote copy also keeps those that have not expired.
         await currentLocal.RemoveSnapshotsAsync(GetSnapshotsBefore(currentLocal, snapshot)).NoContext();
         await currentRemote.RemoveSnapshotsAsync(FindExpiredSnapshots(currentRemote, snapshot)).NoContext();
-        return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFull, sent.Bytes);
+        return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFullTransfer, sent.Bytes);
     }
 
     /// <summary>Whether a copy is in the cluster that runs the synchronization. Only that copy has a target.</summary>
@@ -84,7 +87,7 @@ internal sealed class MirrorSynchronizer(
     /// <summary>Gives the right to write, which one copy has released, to the other copy.</summary>
     private static async Task HandOverAsync(MirrorCopy released, MirrorCopy other)
     {
-        if (!other.HasRight)
+        if (!other.HasRightToWrite)
         {
             await other.SetRoleAsync(VolumeMirrorRole.Ready).NoContext();
         }
@@ -271,7 +274,10 @@ internal sealed class MirrorSynchronizer(
         }
     }
 
-    /// <summary>Looks for the remote copy, first at the recorded peer and then by name.</summary>
+    /// <summary>
+    /// Finds the volume's copy in the other cluster: first where the local copy has recorded it, and then under the
+    /// same name.
+    /// </summary>
     /// <returns>Null if it does not exist, or if its first transfer is incomplete.</returns>
     private async Task<MirrorCopy?> FindRemoteAsync(MirrorCopy local)
     {
@@ -313,13 +319,14 @@ internal sealed class MirrorSynchronizer(
     }
 
     /// <summary>
-    /// Leaves the right to write with exactly one copy, and returns that copy. The other is a standby.
+    /// Returns the copy of a mirrored volume that sends its changes to the other. That is the one with the right to
+    /// write (<see cref="MirrorCopy.HasRightToWrite"/>), which exactly one copy must have.
     /// </summary>
     private async Task<MirrorCopy> ChooseSourceAsync(MirrorCopy local, MirrorCopy? remote)
     {
         if (remote is null)
         {
-            if (!local.HasRight)
+            if (!local.HasRightToWrite)
             {
                 throw new VolumeNotFoundException(
                     $"the primary copy of {local.Info} no longer exists; "
@@ -330,16 +337,16 @@ internal sealed class MirrorSynchronizer(
             return local;
         }
 
-        // Either copy may have an interrupted handover to complete, or a duplicate right that it can give up.
-        await SettleRoleAsync(local, remote).NoContext();
-        await SettleRoleAsync(remote, local).NoContext();
+        // An interrupted handover or a forced promotion can leave the right to write with the wrong copies.
+        await CompleteHandoverOrDropDuplicateRightAsync(local, remote).NoContext();
+        await CompleteHandoverOrDropDuplicateRightAsync(remote, local).NoContext();
 
-        if (local.HasRight && remote.HasRight)
+        if (local.HasRightToWrite && remote.HasRightToWrite)
         {
             throw CreateSplitBrainError(local, remote);
         }
 
-        if (!local.HasRight && !remote.HasRight)
+        if (!local.HasRightToWrite && !remote.HasRightToWrite)
         {
             throw new VolumeException(
                 ErrorCode.Refused,
@@ -347,14 +354,14 @@ internal sealed class MirrorSynchronizer(
             );
         }
 
-        return local.HasRight ? local : remote;
+        return local.HasRightToWrite ? local : remote;
     }
 
     /// <summary>
     /// Completes an interrupted handover from a copy. If both copies have the right to write, it takes the right from
     /// this copy, provided that it is not primary and has no changes of its own.
     /// </summary>
-    private async Task SettleRoleAsync(MirrorCopy copy, MirrorCopy other)
+    private async Task CompleteHandoverOrDropDuplicateRightAsync(MirrorCopy copy, MirrorCopy other)
     {
         if (copy.Role == VolumeMirrorRole.Released)
         {
@@ -362,7 +369,7 @@ internal sealed class MirrorSynchronizer(
             return;
         }
 
-        bool isRightDuplicated = copy.HasRight && other.HasRight;
+        bool isRightDuplicated = copy.HasRightToWrite && other.HasRightToWrite;
         if (!isRightDuplicated || copy.Role == VolumeMirrorRole.Primary)
         {
             return;
@@ -396,7 +403,10 @@ internal sealed class MirrorSynchronizer(
         }
     }
 
-    /// <summary>Creates a snapshot of the source, and imports it into the destination.</summary>
+    /// <summary>
+    /// Creates a snapshot of the source, and imports it into the other copy of the mirrored volume (the standby): in
+    /// full the first time, and otherwise as a diff.
+    /// </summary>
     /// <param name="destination">The standby, or null to create it.</param>
     private async Task<SentSnapshot> SendAsync(MirrorCopy source, MirrorCopy? destination)
     {
@@ -440,8 +450,8 @@ internal sealed class MirrorSynchronizer(
                 await RequireStandbyUnchangedAsync(job, destination, source).NoContext();
             }
 
-            // Only now is it certain that the source's snapshots after the base are from failed attempts, and that the
-            // standby has none of them.
+            // The source's snapshots after the common base are left over from failed attempts. They can be removed only
+            // now, when it is certain that the standby has none of them.
             ulong baseId = commonBase?.Id ?? 0;
             await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
 

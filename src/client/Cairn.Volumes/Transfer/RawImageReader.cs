@@ -65,7 +65,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         while (!hasEnded)
         {
             // One byte more than fits in the volume is requested, to detect an input that is too long.
-            byte[] data = new byte[Math.Clamp(size - offset + 1, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
+            long requested = size - offset + 1;
+            byte[] data = new byte[Math.Clamp(requested, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
             int read = 0;
 
             // The head of the image has already been read from the stream, to check its format.
@@ -77,13 +78,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             }
 
             read += await TransferChunks.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
-            if (offset + read > size)
-            {
-                throw new VolumeException(
-                    ErrorCode.InvalidArgument,
-                    $"the input is longer than the volume ({size} bytes)"
-                );
-            }
+            RequireWithinVolume(offset + read);
 
             DiffRecord? record = TrimZeroBlocks(offset, data, read);
             if (record is not null)
@@ -96,11 +91,28 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             hasEnded = read < data.Length;
         }
 
-        if (offset < minLength)
+        RequireNotTruncated(offset);
+    }
+
+    private void RequireWithinVolume(long bytesRead)
+    {
+        if (bytesRead > size)
+        {
+            throw new VolumeException(
+                ErrorCode.InvalidArgument,
+                $"the input is longer than the volume ({size} bytes)"
+            );
+        }
+    }
+
+    private void RequireNotTruncated(long bytesRead)
+    {
+        if (bytesRead < minLength)
         {
             throw new VolumeException(
                 ErrorCode.FileTruncated,
-                $"the input ended after {offset} of {minLength} bytes; the export or transfer was probably interrupted"
+                $"the input ended after {bytesRead} of {minLength} bytes; "
+                    + "the export or transfer was probably interrupted"
             );
         }
     }

@@ -71,6 +71,7 @@ internal sealed class VolumeImporter(VolumePool pool)
     }
 
     /// <summary>Applies a diff to the volume with this name, or creates that volume from a full diff.</summary>
+    /// <param name="force">Whether to import even if the volume is open, which disconnects its users.</param>
     public async Task<DiffImportResult> ImportDiffAsync(
         string name,
         Stream input,
@@ -85,28 +86,10 @@ internal sealed class VolumeImporter(VolumePool pool)
         // A diff from another system may have snapshot names that are not allowed here.
         DiffHeader header = original with { From = RbdDiff.MapName(original.From), To = RbdDiff.MapName(original.To) };
         RunningJob job = await BeginDiffAsync(name, header, force, cancellationToken).NoContext();
-        VolumeInfo result = await RunAsync(job, ApplyDiffAsync, cancellationToken).NoContext();
+        VolumeInfo result = await RunAsync(job, ApplyDiff, cancellationToken).NoContext();
         return new DiffImportResult(result, header.To, GetRenamedSnapshots(original));
 
-        async Task ApplyDiffAsync(RunningJob import)
-        {
-            Volume volume = import.Volume;
-
-            // An existing volume must equal the diff's base. The undo snapshot has its content from before the job.
-            if (import.Job.Kind == VolumeJobKind.ImportDiff)
-            {
-                Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
-                await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken)
-                    .NoContext();
-            }
-
-            IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(cancellationToken);
-            await ApplyAsync(volume, records, progress, cancellationToken).NoContext();
-
-            // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows later.
-            long truncatedBytes = volume.Size - header.Size;
-            await volume.WriteZeroesAsync(header.Size, truncatedBytes, allocate: false, cancellationToken).NoContext();
-        }
+        Task ApplyDiff(RunningJob import) => ApplyDiffAsync(import, reader, header, progress, cancellationToken);
     }
 
     /// <summary>Undoes an unfinished import of a diff, or completes such an undo if it was interrupted.</summary>
@@ -196,6 +179,33 @@ internal sealed class VolumeImporter(VolumePool pool)
 
             progress?.Report(record.Data?.Length ?? 0);
         }
+    }
+
+    /// <summary>Writes the records of a diff to the volume of an import job.</summary>
+    private static async Task ApplyDiffAsync(
+        RunningJob import,
+        RbdDiffReader reader,
+        DiffHeader header,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        Volume volume = import.Volume;
+
+        // An existing volume must equal the diff's base. The undo snapshot has its content from before the job.
+        if (import.Job.Kind == VolumeJobKind.ImportDiff)
+        {
+            Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
+            await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken)
+                .NoContext();
+        }
+
+        IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(cancellationToken);
+        await ApplyAsync(volume, records, progress, cancellationToken).NoContext();
+
+        // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows later.
+        long truncatedBytes = volume.Size - header.Size;
+        await volume.WriteZeroesAsync(header.Size, truncatedBytes, allocate: false, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -373,7 +383,11 @@ internal sealed class VolumeImporter(VolumePool pool)
         return await BeginDiffOnExistingAsync(found, header, force, cancellationToken).NoContext();
     }
 
-    /// <summary>Checks that a diff continues the snapshots of an existing volume, and begins the job.</summary>
+    /// <summary>
+    /// Begins the job that applies a diff to an existing volume. The volume must have the snapshot at which the diff
+    /// starts (its base), but not the one at which it ends.
+    /// </summary>
+    /// <param name="force">Whether to begin even if the volume is open, which disconnects its users.</param>
     private async Task<RunningJob> BeginDiffOnExistingAsync(
         VolumeDescription found,
         DiffHeader header,
@@ -409,7 +423,10 @@ internal sealed class VolumeImporter(VolumePool pool)
         return await pool.BeginJobAsync(volume, command, cancellationToken).NoContext();
     }
 
-    /// <summary>Performs and completes a job, or undoes it if the input turns out to be bad.</summary>
+    /// <summary>
+    /// Runs the work of an import job, and completes the job. If the work fails because of bad input, the job is closed
+    /// and then undone.
+    /// </summary>
     public async Task<VolumeInfo> RunAsync(
         RunningJob job,
         Func<RunningJob, Task> work,
@@ -428,8 +445,8 @@ internal sealed class VolumeImporter(VolumePool pool)
                 }
                 catch (Exception error) when (IsBadInput(error))
                 {
-                    // If the job has been superseded while its input stalled, an undo would affect another process's
-                    // job. In that case the refresh throws, which prevents the undo.
+                    // Another process may have replaced the job while its input stalled. The refresh then throws a
+                    // different error, so that the undo below does not affect that process's job.
                     await job.Volume.RefreshAsync().NoContext();
                     throw;
                 }

@@ -62,7 +62,7 @@ internal sealed class VolumeMover(
     private bool _mustWaitForQuota = options.QuotaDelay > TimeSpan.Zero;
 
     /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
-    private Volume? _copiedSnapshot;
+    private Volume? _lastCopiedSnapshot;
 
     /// <summary>
     /// Moves a volume to another pool, and returns it as it is there. If that fails, the copy is removed.
@@ -76,6 +76,8 @@ internal sealed class VolumeMover(
     )
     {
         VolumeInfo source = await pool.GetAsync(volume, token).NoContext();
+
+        // The pacer is a handle through which the move can slow down or pause the volume's clients.
         OpenHandle pacer = await OpenPacerAsync(pool, source, into, token).NoContext();
 
         VolumeMover? mover = null;
@@ -100,9 +102,9 @@ internal sealed class VolumeMover(
         {
             // The pacer is closed first, because that ends any pause or slowdown of the volume's clients.
             await pacer.CloseAsync().NoContext();
-            if (mover?._copiedSnapshot is not null)
+            if (mover?._lastCopiedSnapshot is not null)
             {
-                await mover._copiedSnapshot.DisposeAsync().NoContext();
+                await mover._lastCopiedSnapshot.DisposeAsync().NoContext();
             }
 
             if (job is not null)
@@ -174,7 +176,7 @@ internal sealed class VolumeMover(
     }
 
     /// <summary>Whether the move can continue once a client has finished, or an administrator has acted.</summary>
-    private static bool IsObstacle(VolumeException error) =>
+    private static bool IsTemporaryObstacle(VolumeException error) =>
         error.Reason
             is ErrorCode.VolumeInUse
                 or ErrorCode.VolumeHasClones
@@ -184,7 +186,9 @@ internal sealed class VolumeMover(
                 or ErrorCode.VolumeExists
                 or ErrorCode.QuotaExceeded;
 
-    /// <summary>Copies in rounds until the switch to the copy succeeds.</summary>
+    /// <summary>
+    /// Copies the volume's changes in rounds, until few enough remain to switch the clients to the copy.
+    /// </summary>
     private async Task<VolumeInfo> RunAsync()
     {
         while (true)
@@ -197,7 +201,7 @@ internal sealed class VolumeMover(
                     return moved;
                 }
             }
-            catch (VolumeException e) when (IsObstacle(e))
+            catch (VolumeException e) when (IsTemporaryObstacle(e))
             {
                 // The clients run without restrictions while the move waits for the obstacle to be removed.
                 Notify($"waiting: {e.Message}");
@@ -284,18 +288,19 @@ internal sealed class VolumeMover(
         return new Round(extents, bytes, _time.GetElapsedTime(started));
     }
 
-    /// <summary>Copies the snapshots that are newer than the copy and older than the given one, in order.</summary>
+    /// <summary>Copies, oldest first, the snapshots of the source that have not been copied yet.</summary>
+    /// <param name="present">The snapshot of the source's present content. Only older snapshots are copied.</param>
     private async Task CopySnapshotsBeforeAsync(Volume present)
     {
         VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
 
         // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
-        VolumeHandle? user = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && AwaitsCopy(h.Snapshot));
-        if (user is not null)
+        VolumeHandle? temporaryOwner = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && AwaitsCopy(h.Snapshot));
+        if (temporaryOwner is not null)
         {
             throw new VolumeException(
                 ErrorCode.VolumeInUse,
-                $"{user.Client.Process} on {user.Client.Host} has a temporary snapshot"
+                $"{temporaryOwner.Client.Process} on {temporaryOwner.Client.Host} has a temporary snapshot"
             );
         }
 
@@ -316,7 +321,7 @@ internal sealed class VolumeMover(
 
         bool AwaitsCopy(ulong id)
         {
-            long copiedId = _copiedSnapshot?.Info.SnapshotId ?? 0;
+            long copiedId = _lastCopiedSnapshot?.Info.SnapshotId ?? 0;
             return (long)id > copiedId && (long)id < present.Info.SnapshotId;
         }
     }
@@ -340,8 +345,8 @@ internal sealed class VolumeMover(
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
     private async Task<(long Extents, long Bytes)> CopyAsync(Volume snapshot)
     {
-        Volume? previous = _copiedSnapshot;
-        _copiedSnapshot = snapshot;
+        Volume? previous = _lastCopiedSnapshot;
+        _lastCopiedSnapshot = snapshot;
         try
         {
             // If the source has grown, the copy must grow before the changes can be written to it.
@@ -355,7 +360,7 @@ internal sealed class VolumeMover(
             await ReportWaitReasonsAsync(copying, snapshot).NoContext();
             return await copying.NoContext();
         }
-        catch (VolumeException e) when (IsObstacle(e))
+        catch (VolumeException e) when (IsTemporaryObstacle(e))
         {
             // The copy equals no snapshot now, so the move cannot continue.
             throw new VolumeException(ErrorCode.Refused, e.Message, e);
@@ -390,8 +395,10 @@ internal sealed class VolumeMover(
         }
     }
 
-    /// <summary>Pauses the volume, copies its last changes, and commits the move.</summary>
-    /// <returns>Null if the last round took too long. The volume has then been resumed.</returns>
+    /// <summary>
+    /// Completes a move: pauses the volume's clients, copies the last changes, and replaces the source by the copy.
+    /// </summary>
+    /// <returns>The moved volume, or null if the copying took too long. The clients have then been resumed.</returns>
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
         VolumeReply paused = await SetPaceAsync(new VolumeMovePace(_pace) { Paused = true }).NoContext();

@@ -48,7 +48,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private volatile bool _isOwner;
 
     /// <summary>Whether this instance has ever owned the lock.</summary>
-    private volatile bool _wasOwner;
+    private volatile bool _hasEverOwned;
 
     /// <summary>Whether the lock has been interrupted, and has not been acquired again since.</summary>
     private volatile bool _isInterrupted;
@@ -57,7 +57,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private TaskCompletionSource? _resumed;
 
     /// <summary>The namespace in which the lock is being acquired, or was last acquired.</summary>
-    private volatile PoolContext _location = volume.Objects;
+    private volatile PoolContext _lockNamespace = volume.Objects;
 
     /// <summary>Whether a query has timed out, and so may have reported objects that do not exist.</summary>
     private volatile bool _hasTimedOut;
@@ -97,7 +97,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Whether reads may rely on <see cref="Objects"/>. A suspended process may have missed a takeover.
     /// </summary>
     private bool IsObjectMapCurrent =>
-        _isOwner && !_isShared && volume.Handle!.HasLease && ReferenceEquals(_location, volume.Objects);
+        _isOwner && !_isShared && volume.Handle!.HasLease && ReferenceEquals(_lockNamespace, volume.Objects);
 
     /// <summary>Formats the lock owners for a message.</summary>
     public static string FormatOwners(IEnumerable<NamespaceLockOwner> owners) =>
@@ -214,7 +214,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// </summary>
     public void Interrupt()
     {
-        if (IsClearlyLost(_location.GetLock()))
+        if (IsClearlyLost(_lockNamespace.GetLock()))
         {
             MarkLost();
             return;
@@ -242,7 +242,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     public void MarkLost()
     {
         _isOwner = false;
-        Unregister();
+        UnregisterAsProcessWriter();
         _lost.TrySetResult();
         _lostSource.Cancel();
         _writesSource.Cancel();
@@ -292,15 +292,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         PoolContext objects = volume.Objects;
         bool isHeld = TryClaimForRelease(objects.GetLock());
 
-        // The monitors remember the endpoint of a former owner, in case its clients reconnect there. If none will, they
-        // are asked to forget it, even if the lock is no longer held.
-        string leftEndpoint = mayReconnect ? "" : volume.Handle!.Endpoint;
+        // The monitors remember the address (endpoint) of a former owner, in case its clients reconnect there. If none
+        // will, the release asks them to forget it, and is sent even if the lock is no longer held.
+        string endpointToForget = mayReconnect ? "" : volume.Handle!.Endpoint;
         try
         {
-            bool leavesEndpoint = _wasOwner && leftEndpoint.Length > 0;
-            if (isHeld || leavesEndpoint)
+            bool mustForgetEndpoint = _hasEverOwned && endpointToForget.Length > 0;
+            if (isHeld || mustForgetEndpoint)
             {
-                Command command = CreateReleaseCommand(objects, isHeld, leftEndpoint);
+                Command command = CreateReleaseCommand(objects, isHeld, endpointToForget);
                 await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
             }
         }
@@ -310,7 +310,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
         finally
         {
-            Unregister();
+            UnregisterAsProcessWriter();
         }
     }
 
@@ -354,33 +354,41 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return null;
         }
 
-        NamespaceLock state = _location.GetLock();
+        NamespaceLock state = _lockNamespace.GetLock();
         return FindOwnEntry(state)?.Epoch == AcquiredEpoch ? state : null;
     }
 
-    /// <summary>Whether an interrupted lock must be treated as lost, instead of being acquired again.</summary>
+    /// <summary>
+    /// Decides, after the volume's writes have been interrupted, whether the lock is lost for good. Otherwise a move of
+    /// the volume may have suspended it, and it is acquired again.
+    /// </summary>
+    /// <param name="state">
+    /// The lock's owners according to the cluster map, each with the epoch in which it acquired the lock.
+    /// </param>
     private bool IsClearlyLost(NamespaceLock state)
     {
+        // A job never resumes an interrupted lock.
         if (_isJob)
         {
             return true;
         }
 
-        NamespaceLockOwner? own = FindOwnEntry(state);
-        if (own is null)
+        NamespaceLockOwner? ownEntry = FindOwnEntry(state);
+        if (ownEntry is null)
         {
             // A volume that has been moved leaves no state behind, so any state is evidence of a takeover.
             return state.Owners.Count > 0 || state.TakenOverEndpoints.Count > 0;
         }
 
         // A move has suspended the lock, which this process keeps, but must acquire again.
-        if (IsSuspended(own))
+        if (IsSuspended(ownEntry))
         {
             return false;
         }
 
         // While the lock is being acquired again, an entry with another epoch may be the result of that attempt.
-        return own.Epoch != AcquiredEpoch && !_isInterrupted;
+        bool isFromAnotherAcquisition = ownEntry.Epoch != AcquiredEpoch;
+        return isFromAnotherAcquisition && !_isInterrupted;
     }
 
     /// <summary>
@@ -389,28 +397,30 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private bool TryClaimForRelease(NamespaceLock state)
     {
         // The map decides, because the monitors may have granted the lock although the acquisition failed.
-        NamespaceLockOwner? own = FindOwnEntry(state);
-        if (own is null || !mode.HasFlag(VolumeMode.Write))
+        NamespaceLockOwner? ownEntry = FindOwnEntry(state);
+        if (ownEntry is null || !mode.HasFlag(VolumeMode.Write))
         {
             return false;
         }
 
         // After this instance has lost the lock, another one in this process may own it.
-        if (_isJob && _wasOwner && own.Epoch != AcquiredEpoch)
+        if (_isJob && _hasEverOwned && ownEntry.Epoch != AcquiredEpoch)
         {
             return false;
         }
 
-        return TryRegister();
+        return TryRegisterAsProcessWriter();
     }
 
     /// <summary>
-    /// Acquires the lock unless this instance has done so before, and loads the object map for a range of objects.
+    /// Acquires the volume's lock unless this instance has done so before, and loads the object map, which records the
+    /// objects that exist, for the objects from first to last, inclusive.
     /// </summary>
+    /// <param name="getRefusalReason">Returns a reason not to accept the lock in a given state, or null.</param>
     private async Task AcquireAndLoadAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        // An interrupted lock is acquired again only after the writes in flight have been abandoned, so the caller must
-        // give up instead of waiting for the gate.
+        // The recovery of an interrupted lock waits for all writes in flight, which may include the caller's. The
+        // caller must therefore give up, and retry afterward.
         if (_isInterrupted && !Lost.IsCompleted)
         {
             throw new LockInterruptedException();
@@ -425,14 +435,14 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 throw await GetLossErrorAsync().NoContext();
             }
 
-            if (!_wasOwner)
+            if (!_hasEverOwned)
             {
                 await TakeOverAsync(first, getRefusalReason).NoContext();
             }
             else if (getRefusalReason is not null)
             {
                 // The lock has been acquired before, but the caller may still refuse its present state.
-                (_, NamespaceLock state) = await GetStateAsync().NoContext();
+                (_, NamespaceLock state) = await GetStateFollowingMovesAsync().NoContext();
                 ThrowIfRefused(getRefusalReason, state);
             }
 
@@ -462,8 +472,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
-    /// <summary>Abandons the writes in flight, and acquires an interrupted lock again with a new object map.</summary>
-    /// <param name="resumed">Is completed when the lock has been acquired again or lost.</param>
+    /// <summary>
+    /// Recovers from an interruption of the lock, such as a move of the volume: abandons the writes in flight, and
+    /// acquires the lock again.
+    /// </summary>
+    /// <param name="resumed">
+    /// The signal that the abandoned writes wait for. It is completed when the lock has been acquired again or lost.
+    /// </param>
     private async Task ResumeAsync(TaskCompletionSource resumed)
     {
         try
@@ -545,7 +560,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>Returns the volume's current namespace, and the state of the lock there.</summary>
-    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateAsync()
+    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateFollowingMovesAsync()
     {
         while (true)
         {
@@ -570,11 +585,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Makes this instance give way to another one of this process if it has lost the lock. It would otherwise notice
     /// the loss only asynchronously.
     /// </summary>
-    /// <param name="own">This process's entry among the lock's present owners.</param>
-    private async Task SettleAsync(NamespaceLockOwner? own, CancellationToken cancellationToken)
+    /// <param name="ownEntry">This process's entry among the lock's present owners.</param>
+    private async Task GiveWayIfLostAsync(NamespaceLockOwner? ownEntry, CancellationToken cancellationToken)
     {
         TaskCompletionSource? resumed = _resumed;
-        if (own is null && resumed is not null)
+        if (ownEntry is null && resumed is not null)
         {
             // This instance is already finding out whether the lock was broken or the volume was moved.
             await resumed.Task.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -582,18 +597,18 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return;
         }
 
-        bool expectsToOwn = _wasOwner && !_closing.IsCancellationRequested && !_isInterrupted;
-        if (expectsToOwn && !IsSuspended(own) && own?.Epoch != AcquiredEpoch)
+        bool expectsToOwn = _hasEverOwned && !_closing.IsCancellationRequested && !_isInterrupted;
+        if (expectsToOwn && !IsSuspended(ownEntry) && ownEntry?.Epoch != AcquiredEpoch)
         {
             MarkLost();
         }
     }
 
     /// <summary>
-    /// Makes this process a writer. Afterward, no write from a previous owner can be applied, wherever it may be
-    /// queued. The caller holds <see cref="_acquireGate"/>.
+    /// Takes the volume's lock from any previous owner, none of whose writes can be applied afterward. The caller holds
+    /// <see cref="_acquireGate"/>.
     /// </summary>
-    /// <param name="first">An object whose chunk of the object map is loaded along the way.</param>
+    /// <param name="first">An object whose part of the map of existing objects is loaded along the way.</param>
     private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
     {
         RequireGate();
@@ -602,11 +617,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         // instance gives way if it has lost the lock.
         if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
         {
-            NamespaceLockOwner? own = FindOwnEntry(volume.Objects.GetLock());
-            await earlier.SettleAsync(own, _closing.Token).NoContext();
+            NamespaceLockOwner? ownEntry = FindOwnEntry(volume.Objects.GetLock());
+            await earlier.GiveWayIfLostAsync(ownEntry, _closing.Token).NoContext();
         }
 
-        if (!TryRegister())
+        if (!TryRegisterAsProcessWriter())
         {
             WasRefused = true;
             throw new VolumeException(
@@ -617,17 +632,17 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
 
         try
         {
-            await retryPolicy.RunAsync(() => SubmitAcquireAsync(getRefusalReason)).NoContext();
+            await retryPolicy.RunAsync(() => RequestLockFromMonitorsAsync(getRefusalReason)).NoContext();
 
             // The previous owner may have flattened or resized the volume.
             await RefreshVolumeAsync().NoContext();
 
-            await FenceAndLoadChunkAsync(first).NoContext();
+            await FencePreviousOwnerAndLoadChunkAsync(first).NoContext();
         }
         catch (Exception e)
         {
             WasRefused = e is VolumeLockException;
-            Unregister();
+            UnregisterAsProcessWriter();
             throw;
         }
 
@@ -635,7 +650,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>Waits until the PGs reject the previous owner, and loads an object's chunk of the object map.</summary>
-    private async Task FenceAndLoadChunkAsync(long number)
+    private async Task FencePreviousOwnerAndLoadChunkAsync(long number)
     {
         // The query is also the barrier, after which every PG rejects the previous owner. A PG that has not replied
         // does so before it serves any request of this process, and the object map makes no claims about its objects.
@@ -653,12 +668,12 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>Allows writes, and starts the background tasks of a period of ownership.</summary>
     private void BeginOwnership()
     {
-        Writes = _location.AsOfEpoch(AcquiredEpoch);
+        Writes = _lockNamespace.AsOfEpoch(AcquiredEpoch);
         volume.OnLockAcquired();
 
         Volatile.Write(ref _resumed, null);
         _isInterrupted = false;
-        _wasOwner = true;
+        _hasEverOwned = true;
         _isOwner = true;
         WasRefused = false;
 
@@ -678,26 +693,30 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return flattener.RunAsync(this, _closing.Token);
     }
 
-    /// <summary>Asks the monitors for the lock until they grant or refuse it.</summary>
-    /// <param name="getRefusalReason">Returns a reason not to take over the lock in a given state, or null.</param>
-    private async Task SubmitAcquireAsync(Func<NamespaceLock, string?>? getRefusalReason)
+    /// <summary>
+    /// Asks the monitors for the volume's lock, and repeats the request if another client has won a race for it.
+    /// </summary>
+    /// <param name="getRefusalReason">
+    /// Lets the caller veto a takeover: it returns the reason, or null to accept the lock's state.
+    /// </param>
+    private async Task RequestLockFromMonitorsAsync(Func<NamespaceLock, string?>? getRefusalReason)
     {
         bool isMapRefreshed = false;
         while (true)
         {
-            // The monitors reject a request that is based on an outdated state. A refusal by the caller never reaches
-            // them, so its state must be checked against a move of the volume first.
+            // A cached state suffices for the monitors, which reject an outdated one. A veto never reaches them, so it
+            // must be based on the volume's current location.
             (PoolContext objects, NamespaceLock state) = getRefusalReason is null
                 ? GetCachedState()
-                : await GetStateAsync().NoContext();
-            _location = objects;
+                : await GetStateFollowingMovesAsync().NoContext();
+            _lockNamespace = objects;
 
-            string? reason = getRefusalReason?.Invoke(state);
-            if (reason is not null)
+            string? vetoReason = getRefusalReason?.Invoke(state);
+            if (vetoReason is not null)
             {
                 if (isMapRefreshed)
                 {
-                    throw new VolumeLockException(reason);
+                    throw new VolumeLockException(vetoReason);
                 }
 
                 // The owner may have released the lock a moment ago, so only the latest map justifies a refusal.
@@ -714,17 +733,23 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 return;
             }
 
-            if (result.Code == ErrorCode.VolumeInvalidated)
-            {
-                volume.Handle!.Invalidate(result.Message);
-            }
+            ThrowUnlessRaceWasLost(result);
+        }
+    }
 
-            // If another client won the race, the current map identifies it, and the next attempt is based on that.
-            bool lostRace = result.Status == CommandStatus.Exists;
-            if (!lostRace)
-            {
-                throw CreateAcquireError(result);
-            }
+    /// <summary>Handles a refusal by the monitors. It returns only if the request should be repeated.</summary>
+    private void ThrowUnlessRaceWasLost(CommandResult result)
+    {
+        if (result.Code == ErrorCode.VolumeInvalidated)
+        {
+            volume.Handle!.Invalidate(result.Message);
+        }
+
+        // If another client won the race, the current map identifies it, and the next attempt is based on that.
+        bool lostRace = result.Status == CommandStatus.Exists;
+        if (!lostRace)
+        {
+            throw CreateAcquireError(result);
         }
     }
 
@@ -750,19 +775,19 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         );
         command.NamespaceAcquire.OpenedVersion = handle.OpenedVersion;
         command.NamespaceAcquire.PreservesContent = mode.HasFlag(VolumeMode.PreservesContent);
-        command.NamespaceAcquire.Resumes = _wasOwner;
+        command.NamespaceAcquire.Resumes = _hasEverOwned;
         return command;
     }
 
     /// <param name="isHeld">Whether to release the lock. Otherwise the command only reports the endpoint.</param>
-    /// <param name="leftEndpoint">The endpoint at which no client will reconnect, or an empty string.</param>
-    private Command CreateReleaseCommand(PoolContext objects, bool isHeld, string leftEndpoint)
+    /// <param name="endpointToForget">The endpoint at which no client will reconnect, or an empty string.</param>
+    private Command CreateReleaseCommand(PoolContext objects, bool isHeld, string endpointToForget)
     {
         NamespaceRelease release = new()
         {
             Pool = objects.PoolId,
             Namespace = objects.Namespace,
-            LeftEndpoint = leftEndpoint,
+            LeftEndpoint = endpointToForget,
             Entity = isHeld ? catalog.Client.Entity : "",
             Incarnation = isHeld ? catalog.Client.Id : 0,
         };
@@ -798,12 +823,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
-    /// <summary>Interrupts the lock as soon as a new map no longer shows the current period of ownership.</summary>
+    /// <summary>
+    /// Watches new cluster maps, and interrupts the writes as soon as one no longer lists this process as an owner of
+    /// the lock with the epoch in which it acquired it.
+    /// </summary>
     private async Task WatchForTakeoverAsync()
     {
         try
         {
-            PoolContext objects = _location;
+            PoolContext objects = _lockNamespace;
             long acquiredEpoch = AcquiredEpoch;
             CancellationToken writesToken = WritesToken;
 
@@ -838,16 +866,17 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Finds the objects in a range with the object map, chunk by chunk. It loads missing chunks, and corrects the map
-    /// where an object turns out not to exist.
+    /// Lists the objects in a range that may exist, according to the object map. That is a cached bitmap, which is
+    /// loaded from the OSDs in chunks, and corrected where an object turns out not to exist.
     /// </summary>
+    /// <param name="to">The end of the range, exclusive.</param>
     private async IAsyncEnumerable<long> ProbeObjectsAsync(long first, long to)
     {
         long next = first;
         while (next < to)
         {
             long chunkStart = ObjectBitmap.GetChunkStart(next);
-            long end = Math.Min(to, chunkStart + ObjectBitmap.ChunkObjects);
+            long endInChunk = Math.Min(to, chunkStart + ObjectBitmap.ChunkObjects);
 
             // In a shared volume, other clients create and remove objects at any time, so the result is not kept.
             ObjectBitmap objectMap = _isShared ? new ObjectBitmap() : Objects;
@@ -857,18 +886,19 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 objectMap.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart), exists);
             }
 
-            // After a timeout, the map may report many objects that do not exist. The OSDs are then asked again.
-            List<long> candidates = objectMap.FindAll(next, end);
-            BitArray? secondAnswer = null;
+            // A query that timed out has marked its unanswered objects as existing. Many candidates are then checked
+            // with the OSDs again.
+            List<long> candidates = objectMap.FindAll(next, endInChunk);
+            BitArray? recheckedExistence = null;
             if (ShouldQueryAgain(candidates.Count))
             {
                 string[] names = [.. candidates.Select(ObjectNames.Get)];
-                secondAnswer = await QueryAsync(names).NoContext();
+                recheckedExistence = await QueryAsync(names).NoContext();
             }
 
             for (int i = 0; i < candidates.Count; i++)
             {
-                bool isProvenAbsent = secondAnswer is not null && !secondAnswer[i];
+                bool isProvenAbsent = recheckedExistence is not null && !recheckedExistence[i];
                 if (isProvenAbsent)
                 {
                     CorrectObjectMap(candidates[i], first, to);
@@ -879,7 +909,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 }
             }
 
-            next = end;
+            next = endInChunk;
         }
     }
 
@@ -947,13 +977,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Registers this instance as the volume's writer within this process, which the cluster sees as one writer.
     /// </summary>
     /// <returns>False if another instance is registered.</returns>
-    private bool TryRegister()
+    private bool TryRegisterAsProcessWriter()
     {
         object registered = catalog.LockOwners.GetOrAdd(_key, this);
         return ReferenceEquals(registered, this);
     }
 
-    private void Unregister() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
+    private void UnregisterAsProcessWriter() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
 
     /// <summary>A write in flight. See <see cref="BeginWrite"/>.</summary>
     public readonly struct WriteScope(ExclusiveLock owner) : IDisposable

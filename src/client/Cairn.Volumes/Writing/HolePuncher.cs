@@ -32,10 +32,11 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         // A volume may end in the middle of an object. A range that reaches that end is extended to the end of the
         // object, so that the object can be removed. That is not safe in a shared volume, whose other writers may
         // already know a larger size.
-        bool reachesEnd = end >= volume.Size && !volume.IsShared;
-        long extendedEnd = reachesEnd ? layout.GetObjectStart(layout.CountObjects(end)) : end;
+        bool reachesVolumeEnd = end >= volume.Size && !volume.IsShared;
+        long extendedEnd = reachesVolumeEnd ? layout.GetObjectStart(layout.CountObjects(end)) : end;
 
-        // Overlapping writes are ordered. If the volume grows in the meantime, that includes those beyond the old end.
+        // The ticket becomes ready when all earlier writes that overlap the range have completed. It covers the
+        // extended range, because the volume may grow in the meantime.
         WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, extendedEnd - offset);
         try
         {
@@ -52,8 +53,9 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
 
                     // If the volume has already grown, there may be data beyond its old end. Only the lock owner knows
                     // the current size.
-                    bool stillReachesEnd = reachesEnd && end >= volume.Size;
-                    await PunchRangeAsync(offset, stillReachesEnd ? extendedEnd : end, isHint).NoContext();
+                    bool stillReachesVolumeEnd = reachesVolumeEnd && end >= volume.Size;
+                    long punchEnd = stillReachesVolumeEnd ? extendedEnd : end;
+                    await PunchRangeAsync(offset, punchEnd, isHint).NoContext();
                     return;
                 }
                 catch (LockInterruptedException)
@@ -82,7 +84,13 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         return PunchAsync(volume.Size, volume.Info.DataEnd - volume.Size, isHint: false);
     }
 
-    /// <summary>Clears a range in each object that may have data there, and throws if the lock has been lost.</summary>
+    /// <summary>
+    /// Clears a range in each object that may have data there, and throws if the volume's lock has been lost.
+    /// </summary>
+    /// <remarks>
+    /// Success must imply that this process still owns the lock. Any write to an OSD proves that. The handle's lease,
+    /// which is the monitors' recent confirmation of the handle, is weaker evidence.
+    /// </remarks>
     private async Task PunchRangeAsync(long from, long to, bool isHint)
     {
         bool hasObjects = false;

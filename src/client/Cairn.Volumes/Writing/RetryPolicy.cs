@@ -51,8 +51,8 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
-        // A policy with an owner serves content whose access rights the monitors have not checked, so a denial is
-        // final. The owner waits for any other error, so that its volume reports the reason.
+        // The owner is another policy, to which this one delegates its waits, so that the owner's volume reports the
+        // reason. A denial is final here, because the monitors have not checked the access rights to this content.
         if (owner is not null)
         {
             if (error.Status == CairnStatus.PermissionDenied)

@@ -40,7 +40,8 @@ internal sealed class VolumeWriter(
     }
 
     /// <summary>
-    /// Writes a range for which the caller holds a <see cref="WriteSequencer.Ticket"/> that is ready.
+    /// Writes a range under the volume's exclusive lock, and starts over if the lock is interrupted. The caller holds a
+    /// ready <see cref="WriteSequencer.Ticket"/>, so no earlier write to the range is in flight.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WriteWithTicketAsync(long offset, ReadOnlyMemory<byte> data)
@@ -108,6 +109,7 @@ internal sealed class VolumeWriter(
             }
             catch (Exception error) when (EndsOwnership(error))
             {
+                // The lock is either lost for good, or is acquired again, after which the caller repeats its write.
                 exclusiveLock.Interrupt();
                 if (exclusiveLock.Lost.IsCompleted)
                 {

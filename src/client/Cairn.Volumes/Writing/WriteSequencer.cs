@@ -14,7 +14,7 @@ internal sealed class WriteSequencer
     private TaskCompletionSource? _idle;
 
     /// <summary>The number of tickets that are blocked by earlier ones.</summary>
-    private int _waiting;
+    private int _blockedWriteCount;
 
     /// <summary>Queues a write after all earlier writes.</summary>
     /// <returns>
@@ -45,7 +45,7 @@ internal sealed class WriteSequencer
                 $"a write has completed before {ticket.Blockers} earlier writes that overlap it"
             );
 
-            if (_waiting > 0)
+            if (_blockedWriteCount > 0)
             {
                 unblocked = UnblockLaterTickets(ticket);
             }
@@ -53,7 +53,7 @@ internal sealed class WriteSequencer
             _tickets.Remove(ticket.Node);
             if (_tickets.Count == 0)
             {
-                Invariant.Require(_waiting == 0, $"{_waiting} writes count as blocked, but none is queued");
+                Invariant.Require(_blockedWriteCount == 0, $"{_blockedWriteCount} writes count as blocked, but none is queued");
                 idle = _idle;
                 _idle = null;
             }
@@ -101,7 +101,7 @@ internal sealed class WriteSequencer
 
             if (ticket.Blockers > 0)
             {
-                _waiting++;
+                _blockedWriteCount++;
             }
 
             _tickets.AddLast(ticket.Node);
@@ -126,7 +126,7 @@ internal sealed class WriteSequencer
             later.RemoveBlocker();
             if (later.Blockers == 0)
             {
-                _waiting--;
+                _blockedWriteCount--;
                 unblocked ??= [];
                 unblocked.Add(later);
             }
