@@ -48,11 +48,7 @@ internal static class BackupCommandLine
         CancellationToken stopping
     )
     {
-        int concurrency = parsed.GetValue(Concurrency);
-        if (concurrency is < 1 or > MaxConcurrency)
-        {
-            throw new FormatException($"--concurrency must be between 1 and {MaxConcurrency}");
-        }
+        int concurrency = ParseConcurrency(parsed);
 
         string? metricsText = parsed.GetValue(Metrics);
         HostPort? metricsAddress = metricsText is null ? null : HostPort.Parse(metricsText);
@@ -68,10 +64,7 @@ internal static class BackupCommandLine
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
         BackupStatusPublisher publisher = new(cluster);
         BackupScheduler scheduler = CreateScheduler(client, catalogPool, publisher, time, logger);
-        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> metricsRoutes = new()
-        {
-            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
-        };
+        var metricsRoutes = CreateMetricsRoutes(publisher);
 
         new SystemdNotifier().Notify(ServiceState.Ready);
         logger.Started();
@@ -84,6 +77,29 @@ internal static class BackupCommandLine
         Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
         await firstToEnd;
         await scheduling;
+    }
+
+    /// <summary>Returns the value of --concurrency, or throws if it is out of range.</summary>
+    private static int ParseConcurrency(ParseResult parsed)
+    {
+        int concurrency = parsed.GetValue(Concurrency);
+        if (concurrency is < 1 or > MaxConcurrency)
+        {
+            throw new FormatException($"--concurrency must be between 1 and {MaxConcurrency}");
+        }
+
+        return concurrency;
+    }
+
+    /// <summary>Returns the paths that the metrics endpoint serves, each with its handler.</summary>
+    private static Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> CreateMetricsRoutes(
+        BackupStatusPublisher publisher
+    )
+    {
+        return new()
+        {
+            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
+        };
     }
 
     /// <summary>

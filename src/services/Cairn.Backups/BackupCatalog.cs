@@ -153,21 +153,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         {
             RequireTarget(config, policy.Target);
             RequireValidName("policy", policy.Name);
-
-            PolicyRecord? old = config.Policies.GetValueOrDefault(policy.Name);
-            if (old is not null && !replace)
-            {
-                throw CreateAlreadyExists("policy", policy.Name);
-            }
-
-            // The status records are stored under the policy's ID, so they are kept unless the target changes.
-            PolicyRecord added = record.Clone();
-            if (old is not null && old.Target == policy.Target)
-            {
-                added.Id = old.Id;
-            }
-
-            config.Policies[policy.Name] = added;
+            SetPolicy(config, policy, record, replace);
         }
     }
 
@@ -302,7 +288,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         BackupLocation location = BackupLocation.From(record);
         using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
 
-        // The reads are paced only if they compete with a client that has the volume open for writing.
+        // A duty cycle limits the percentage of time spent reading. It applies only if the reads compete with a client
+        // that has the volume open for writing.
         bool hasWriter = volume.Users.Any(static user => user.IsWritable);
         int percent = hasWriter ? Math.Max(record.DutyCycle, 1) : DutyCycle.Unlimited;
         using DutyCycle pace = new(percent, time);
@@ -418,6 +405,48 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     private static BackupException CreateAlreadyExists(string kind, string name) =>
         new(ErrorCode.AlreadyExists, $"{kind} '{name}' already exists; use --replace to change it");
 
+    /// <summary>
+    /// Stores a copy of a policy's record in a configuration, or throws if it may not replace an existing one.
+    /// </summary>
+    private static void SetPolicy(BackupConfig config, BackupPolicy policy, PolicyRecord record, bool replace)
+    {
+        PolicyRecord? old = config.Policies.GetValueOrDefault(policy.Name);
+        if (old is not null && !replace)
+        {
+            throw CreateAlreadyExists("policy", policy.Name);
+        }
+
+        // The status records are stored under the policy's ID, so they are kept unless the target changes.
+        PolicyRecord added = record.Clone();
+        if (old is not null && old.Target == policy.Target)
+        {
+            added.Id = old.Id;
+        }
+
+        config.Policies[policy.Name] = added;
+    }
+
+    /// <summary>
+    /// Stores a target in a configuration, or throws if its name is invalid or it may not replace an existing one.
+    /// </summary>
+    private static void SetTarget(BackupConfig config, string name, TargetRecord target, bool replace)
+    {
+        TargetRecord? old = config.Targets.GetValueOrDefault(name);
+        RequireValidName("target", name);
+
+        if (old is not null)
+        {
+            if (!replace)
+            {
+                throw CreateAlreadyExists("target", name);
+            }
+
+            RequireReplaceable(name, old, target);
+        }
+
+        config.Targets[name] = target;
+    }
+
     private async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
     {
         BackupConfig config = await ReadAsync(token);
@@ -449,20 +478,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
 
         void Add(BackupConfig config)
         {
-            TargetRecord? old = config.Targets.GetValueOrDefault(name);
-            RequireValidName("target", name);
-
-            if (old is not null)
-            {
-                if (!replace)
-                {
-                    throw CreateAlreadyExists("target", name);
-                }
-
-                RequireReplaceable(name, old, target);
-            }
-
-            config.Targets[name] = target;
+            SetTarget(config, name, target, replace);
         }
     }
 
@@ -554,9 +570,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     }
 
     /// <summary>
-    /// If a backup by hand has updated a standby, records it as a success of every policy for the target, because the
-    /// standby has the same state for all of them. The service removes the records of the policies that do not select
-    /// the volume.
+    /// If a manual backup has updated a standby, which is the volume's copy in another cluster, records it as a success
+    /// of every policy for that target. The service later removes the records of the policies that do not select the
+    /// volume.
     /// </summary>
     private async Task RecordStandbyStatusAsync(
         string target,

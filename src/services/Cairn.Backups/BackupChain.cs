@@ -70,7 +70,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>Returns a new name that sorts after those of these backups.</summary>
     public static string CreateName(IEnumerable<BackupInfo> backups)
     {
-        // A backup whose record cannot be read is ignored, because it may have been planted.
+        // A name is SEQUENCE-RANDOM. A backup whose record cannot be read is ignored, because its name may be forged.
         int lastSequence = 0;
         foreach (BackupInfo backup in backups.Where(static backup => backup.Record is not null))
         {
@@ -138,7 +138,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         ChainState state = await ReadStateAsync(token);
         RequireProtected(state, sources: [record.Parent, resumed]);
 
-        // The backup enters the inventory before it writes anything else, so that the inventory covers all of its data.
+        // The inventory is the file that lists the volume's backups. The backup enters it before it writes anything
+        // else. "Covered" means that the inventory names every backup that can need this one's data.
         Inventory inventory = state.GetNextInventory();
         inventory.Backups.Add(name);
         inventory.Covered.Add(name);
@@ -155,6 +156,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <summary>Records that a backup has its manifest, so that it is never taken for an interrupted one.</summary>
+    /// <remarks>
+    /// The manifest lists the data of a backup, and is written last. The inventory lists the backups of the volume, and
+    /// protects the data of those that it names from garbage collection.
+    /// </remarks>
     /// <returns>The number of bytes that were written to the target.</returns>
     /// <exception cref="BackupException">
     /// The inventory no longer protects the backup, which has therefore been removed.
@@ -211,7 +216,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await WriteAsync(InventoryPath, adopted.Inventory.ToByteArray(), token);
     }
 
-    /// <summary>Reads what the target shows of the chain.</summary>
+    /// <summary>
+    /// Finds out which files exist for one volume's backups. A backup can have a start record, a manifest once it is
+    /// complete, and a tombstone once it is removed. The inventory lists the backups.
+    /// </summary>
     /// <remarks>A listing can omit files, so each file that is expected but not listed is also read by name.</remarks>
     public async Task<ChainState> ReadStateAsync(CancellationToken token)
     {
@@ -223,12 +231,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             PendingTombstones = [.. _pendingTombstones],
         };
 
-        // Records are expected for each known backup, and for each data directory that the inventory does not cover.
         string[] backups = state.GetBackups();
-        IEnumerable<string> uncoveredOwners = state.Owners.Except(inventory.Covered);
-        IEnumerable<string> expected = backups.Union(uncoveredOwners);
-        var records = expected.SelectMany(static name => new[] { name + StartSuffix, name + ManifestSuffix });
-        await AddUnlistedFilesAsync(state, records, token);
+        await AddUnlistedFilesAsync(state, ListExpectedRecords(state, backups), token);
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
         IEnumerable<string> withoutStart = backups.Where(name => !state.Has(name + StartSuffix));
@@ -375,6 +379,17 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         bool hasValidSize = record.Size >= 0 && record.Size % SegmentMap.BlockBytes == 0;
         bool hasValidTime = record.CreatedUnixMs is >= 0 and < EndOfTimeUnixMs;
         return hasValidSize && hasValidTime;
+    }
+
+    /// <summary>
+    /// Lists the start record and the manifest of each known backup, and of each data directory that the inventory does
+    /// not cover.
+    /// </summary>
+    private static IEnumerable<string> ListExpectedRecords(ChainState state, string[] backups)
+    {
+        IEnumerable<string> uncoveredOwners = state.Owners.Except(state.Inventory.Covered);
+        IEnumerable<string> expected = backups.Union(uncoveredOwners);
+        return expected.SelectMany(static name => new[] { name + StartSuffix, name + ManifestSuffix });
     }
 
     private bool IsValid(Inventory inventory) =>

@@ -133,6 +133,7 @@ public sealed class BackupRepository : IDisposable
     /// <summary>
     /// Reads and checks everything that backups need. An object that several of them share is read once.
     /// </summary>
+    /// <remarks>A chain is the set of all backups of one volume.</remarks>
     /// <param name="ids">
     /// The backups to verify. If empty, all are verified, except those that are being created or removed.
     /// </param>
@@ -182,8 +183,8 @@ public sealed class BackupRepository : IDisposable
     /// </exception>
     public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
     {
-        // The same instance must remove and collect, because it remembers the removals that a full target could not
-        // record.
+        // A chain is the set of all backups of one volume. The same instance must remove the backups and collect their
+        // data, because it remembers the removals that a full target could not record.
         IEnumerable<string> chainIds = ids.Where(BackupChain.IsBackupId).Select(BackupChain.GetChainId).Distinct();
         Dictionary<string, BackupChain> chains = chainIds.ToDictionary(static id => id, GetChain);
 
@@ -288,7 +289,7 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Explains why a header file is not the expected one.</summary>
     private static BackupException CreateHeaderMismatch(string url, string found)
     {
-        // If the name and the version are right, only the key check can differ.
+        // The header is "NAME VERSION KEY-CHECK". If the name and the version are right, only the key can be wrong.
         if (found.Split(' ') is [Header, FormatVersion, string keyCheckAndNewline])
         {
             if (keyCheckAndNewline == $"{BackupObjectCodec.Unencrypted}\n")
@@ -318,6 +319,10 @@ public sealed class BackupRepository : IDisposable
     /// <summary>
     /// Reads and checks the index of a segment and those of its packs that are not known to be intact.
     /// </summary>
+    /// <remarks>
+    /// A segment is a fixed range of the volume. Its blocks are stored in packs, which its index lists. Reading an
+    /// object also checks it.
+    /// </remarks>
     /// <param name="intact">The objects of the chain that have been checked. Those of this segment are added.</param>
     private static async Task VerifySegmentAsync(
         BackupChain chain,
@@ -350,6 +355,9 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Reads the packs of a segment, and copies each block to its offset in the buffer.</summary>
+    /// <remarks>
+    /// A pack is a stored object with blocks of the segment. An extent is a run of blocks in one pack.
+    /// </remarks>
     private static Task LoadSegmentAsync(
         BackupChain chain,
         long segment,

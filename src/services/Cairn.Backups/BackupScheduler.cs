@@ -146,6 +146,17 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         return [.. unusedKeys.Where(key => !incompletePolicyIds.Contains(GetPolicyId(key)))];
     }
 
+    /// <summary>
+    /// Returns the time of a job's last success or, if it has none, since when its first backup has been expected.
+    /// </summary>
+    private static long GetWaitingSinceMs(Job job)
+    {
+        // The first backup has been expected since both the policy and the volume have existed.
+        long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0;
+        long firstExpectedMs = Math.Max(job.Policy.CreatedUnixMs, volumeCreatedMs);
+        return job.Status.SuccessUnixMs > 0 ? job.Status.SuccessUnixMs : firstExpectedMs;
+    }
+
     /// <summary>Returns a queue of the due jobs for each target. The job that has waited longest comes first.</summary>
     private Dictionary<string, ConcurrentQueue<Job>> QueueDueJobs(List<Job> jobs)
     {
@@ -197,11 +208,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     {
         StatusRecord status = job.Status;
 
-        // The first backup has been expected since both the policy and the volume have existed.
-        long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0;
-        long firstExpectedMs = Math.Max(job.Policy.CreatedUnixMs, volumeCreatedMs);
-        long sinceMs = status.SuccessUnixMs > 0 ? status.SuccessUnixMs : firstExpectedMs;
-        bool isLate = job.Schedule.IsLate(sinceMs, NowMs);
+        bool isLate = job.Schedule.IsLate(GetWaitingSinceMs(job), NowMs);
 
         DateTimeOffset? lastSuccess = null;
         long? lagSeconds = null;
@@ -221,12 +228,15 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     /// <returns>The jobs, and the keys of the status records that belong to none.</returns>
     private async Task<(List<Job> Jobs, string[] ObsoleteKeys)> ListJobsAsync(CancellationToken token)
     {
-        // The status records are read first, so that each is older than the list of volumes that makes it obsolete.
+        // The status records are read before the volumes. Otherwise the record of a volume that was created in between
+        // would look obsolete.
         Dictionary<string, byte[]> records = await ReadAllStatusAsync(token);
         BackupConfig config = await _catalog.ReadAsync(token);
         await client.RefreshMapAsync(token); // A new policy may refer to a new pool.
 
         List<Job> jobs = [];
+
+        // Several sources can be in one pool, so the listing of each pool is cached by its ID.
         Dictionary<long, Task<List<VolumeInfo>>> poolListings = [];
         foreach ((string name, PolicyRecord policy) in config.Policies)
         {

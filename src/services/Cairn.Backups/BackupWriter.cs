@@ -27,7 +27,7 @@ internal sealed class BackupWriter(
     private const int ReadsInFlight = 16;
 
     /// <summary>The future manifest, by segment number. It starts as the parent's.</summary>
-    private readonly ConcurrentDictionary<long, SegmentObjects> _segments = [];
+    private readonly ConcurrentDictionary<long, SegmentObjects> _manifestSegments = [];
 
     private long _readBytes;
     private long _storedBytes;
@@ -36,6 +36,11 @@ internal sealed class BackupWriter(
     public required Volume? ParentSnapshot { get; init; }
 
     /// <summary>Writes a backup under a new name.</summary>
+    /// <remarks>
+    /// The start record is written first, then each changed segment (a fixed range of the volume), and last the
+    /// manifest, which lists all segments. The segments that an interrupted attempt has finished are adopted instead of
+    /// being written again.
+    /// </remarks>
     /// <param name="interrupted">An earlier attempt with the same snapshot and parent.</param>
     public async Task<BackupResult> RunAsync(
         string name,
@@ -57,10 +62,7 @@ internal sealed class BackupWriter(
 
         // The new manifest starts as the parent's, with the adopted segments replacing their older versions.
         IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, interrupted, token);
-        foreach (SegmentObjects segment in inherited.Concat(adopted.Values))
-        {
-            _segments[segment.Number] = segment;
-        }
+        AddToManifest(inherited.Concat(adopted.Values));
 
         if (interrupted is not null)
         {
@@ -121,7 +123,34 @@ internal sealed class BackupWriter(
         }
     }
 
-    /// <summary>Checks that the start record protects what the backup builds on, and that this cannot change.</summary>
+    /// <summary>Checks that an attempt is unfinished, and has the same snapshot and parent as the new backup.</summary>
+    private static void RequireResumable(string name, StartRecord record, BackupInfo interrupted)
+    {
+        Invariant.Require(
+            interrupted.IsUnfinished,
+            $"backup {name} would replace the finished backup {interrupted.Id}"
+        );
+        Invariant.Require(
+            interrupted.Record!.Parent == record.Parent && interrupted.Record.Snapshot == record.Snapshot,
+            $"backup {name} would adopt segments of {interrupted.Id}, which has another snapshot or parent"
+        );
+    }
+
+    /// <summary>
+    /// Enters segments in the future manifest. A later one replaces an earlier one with the same number.
+    /// </summary>
+    private void AddToManifest(IEnumerable<SegmentObjects> segments)
+    {
+        foreach (SegmentObjects segment in segments)
+        {
+            _manifestSegments[segment.Number] = segment;
+        }
+    }
+
+    /// <summary>
+    /// Checks that a backup reads a snapshot, that its start record names its actual parent, and that it resumes only
+    /// an unfinished attempt with the same snapshot and parent.
+    /// </summary>
     private void RequireConsistentSources(string name, StartRecord record, BackupInfo? interrupted)
     {
         string parentName = parent?.Name ?? "";
@@ -138,19 +167,10 @@ internal sealed class BackupWriter(
             string.CompareOrdinal(parentName, name) < 0,
             $"backup {name} does not sort after its parent {parentName}"
         );
-        if (interrupted is null)
+        if (interrupted is not null)
         {
-            return;
+            RequireResumable(name, record, interrupted);
         }
-
-        Invariant.Require(
-            interrupted.IsUnfinished,
-            $"backup {name} would replace the finished backup {interrupted.Id}"
-        );
-        Invariant.Require(
-            interrupted.Record!.Parent == record.Parent && interrupted.Record.Snapshot == record.Snapshot,
-            $"backup {name} would adopt segments of {interrupted.Id}, which has another snapshot or parent"
-        );
     }
 
     /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
@@ -175,7 +195,7 @@ internal sealed class BackupWriter(
         await RequireStoredAsync(name, token);
 
         // The parent has segments beyond the end if the volume has shrunk.
-        var segments = _segments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
+        var segments = _manifestSegments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
         _storedBytes += await chain.WriteManifestAsync(name, segments, token);
 
         await AbandonIfRemovedAsync(name, required: name, token);
@@ -252,7 +272,7 @@ internal sealed class BackupWriter(
     /// <summary>Returns the names of the packs and indexes that this attempt has written.</summary>
     private IEnumerable<string> GetWrittenFiles(string name)
     {
-        foreach (SegmentObjects segment in _segments.Values)
+        foreach (SegmentObjects segment in _manifestSegments.Values)
         {
             // A segment without packs is all zeros, and has no index either.
             if (segment.Owner != name || segment.Packs.Length == 0)
@@ -282,12 +302,12 @@ internal sealed class BackupWriter(
 
         // Each attempt has a data directory of its own. The last attempt is read last, so its segments take precedence.
         ConcurrentDictionary<long, SegmentObjects> finished = [];
-        foreach (string owner in interrupted.Record!.Resumes.Append(interrupted.Name))
+        foreach (string attempt in interrupted.Record!.Resumes.Append(interrupted.Name))
         {
-            HashSet<string> files = [.. await chain.ListDataAsync(owner, token)];
+            HashSet<string> files = [.. await chain.ListDataAsync(attempt, token)];
             await Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, innerToken) =>
             {
-                SegmentObjects? segment = await TryReadFinishedSegmentAsync(owner, file, files, innerToken);
+                SegmentObjects? segment = await TryReadFinishedSegmentAsync(attempt, file, files, innerToken);
                 if (segment is not null)
                 {
                     finished[segment.Number] = segment;
@@ -299,10 +319,10 @@ internal sealed class BackupWriter(
     }
 
     /// <summary>Returns a segment if a file is its intact index, and the packs of the same attempt exist.</summary>
-    /// <param name="owner">The name of the attempt.</param>
+    /// <param name="attempt">The name of the attempt.</param>
     /// <param name="files">All files of the attempt.</param>
     private async Task<SegmentObjects?> TryReadFinishedSegmentAsync(
-        string owner,
+        string attempt,
         string file,
         HashSet<string> files,
         CancellationToken token
@@ -317,7 +337,7 @@ internal sealed class BackupWriter(
         SegmentIndex index;
         try
         {
-            index = await chain.ReadIndexAsync(owner, number, source.Size, token);
+            index = await chain.ReadIndexAsync(attempt, number, source.Size, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
@@ -325,15 +345,16 @@ internal sealed class BackupWriter(
             return null;
         }
 
-        var ownPacks = index.Packs.Where(pack => pack.Owner == owner);
+        // A pack is a file of data blocks. The index can also refer to packs of earlier backups, which are not checked.
+        var ownPacks = index.Packs.Where(pack => pack.Owner == attempt);
         bool hasAllPacks = ownPacks.All(pack => files.Contains(DataFile.GetPackName(number, pack.Number)));
-        return hasAllPacks ? SegmentObjects.From(number, owner, index) : null;
+        return hasAllPacks ? SegmentObjects.From(number, attempt, index) : null;
     }
 
     /// <summary>Lists the changes since the parent's snapshot, grouped by segment, in ascending order.</summary>
     private async IAsyncEnumerable<ChangedSegment> ListChangesAsync([EnumeratorCancellation] CancellationToken token)
     {
-        // The extents are enumerated by hand, so that the queries behind each step count toward the duty cycle.
+        // The extents are enumerated by hand, so that the query behind each step is rate-limited like a read.
         await using IAsyncEnumerator<VolumeExtent> extents = source
             .MapChangesAsync(since: ParentSnapshot?.Info.SnapshotId, offset: 0, source.Size, token)
             .Append(GetTruncatedRange())
@@ -379,6 +400,10 @@ internal sealed class BackupWriter(
     }
 
     /// <summary>Writes the new packs of a segment and then its index, and enters it in the future manifest.</summary>
+    /// <remarks>
+    /// A segment is a fixed range of the volume. Its blocks are stored in packs, and its index maps each block to a
+    /// pack. Unchanged blocks normally stay in the packs of the parent backup.
+    /// </remarks>
     /// <param name="name">The name of the backup.</param>
     private async Task WriteSegmentAsync(string name, ChangedSegment segment, CancellationToken token)
     {
@@ -402,7 +427,7 @@ internal sealed class BackupWriter(
             Interlocked.Add(ref _storedBytes, indexBytes);
         }
 
-        _segments[number] = SegmentObjects.From(number, name, index);
+        _manifestSegments[number] = SegmentObjects.From(number, name, index);
     }
 
     /// <summary>Stores some blocks as one pack, omitting those that are zero, and reports the progress.</summary>
@@ -452,7 +477,7 @@ internal sealed class BackupWriter(
     /// <summary>Reads the index of a segment in the parent, or returns an empty one if there is none.</summary>
     private async Task<SegmentIndex> ReadParentIndexAsync(long number, CancellationToken token)
     {
-        if (!_segments.TryGetValue(number, out SegmentObjects? inherited))
+        if (!_manifestSegments.TryGetValue(number, out SegmentObjects? inherited))
         {
             return new SegmentIndex();
         }

@@ -14,6 +14,10 @@ namespace Cairn.Backups;
 internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, string? Missing)
 {
     /// <summary>Finds the stored objects that no backup needs, and the tombstones that are obsolete.</summary>
+    /// <remarks>
+    /// Each object is in the data directory of the backup that wrote it, its owner. It is garbage if that directory is
+    /// not kept as a whole, and no manifest refers to it.
+    /// </remarks>
     /// <param name="stored">The objects in the data directories.</param>
     /// <exception cref="BackupException">Nothing may be deleted until the user has intervened.</exception>
     public static CollectionPlan Create(
@@ -49,6 +53,10 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
     /// Returns the backups whose data directories are kept entirely: those that exist, and the attempts that a backup
     /// without a manifest resumes.
     /// </summary>
+    /// <remarks>
+    /// A manifest lists the data that a complete backup needs. Without one, the start record shows the parent and the
+    /// resumed attempts, whose data the backup may need.
+    /// </remarks>
     /// <exception cref="BackupException">The records do not show which data one of the backups needs.</exception>
     private static HashSet<string> FindKeptOwners(ChainState state, ChainReferences references)
     {

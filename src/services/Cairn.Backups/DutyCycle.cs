@@ -21,12 +21,13 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
     private readonly SemaphoreSlim _turn = new(1);
 
     /// <summary>The pause that must follow the last step.</summary>
-    private TimeSpan _pause;
+    private TimeSpan _pauseAfterLastStep;
 
     /// <summary>The timestamp at which the last step ended.</summary>
-    private long _endedAt = time.GetTimestamp();
+    private long _lastStepEndedAt = time.GetTimestamp();
 
     /// <summary>Runs a step once the previous one, and the pause that must follow it, have ended.</summary>
+    /// <remarks>The pauses limit the steps to the given percentage of the elapsed time.</remarks>
     public async Task<T> RunAsync<T>(Func<Task<T>> step, CancellationToken token)
     {
         if (percent >= Unlimited)
@@ -38,7 +39,7 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
         try
         {
             // A pause that is too short for a timer is postponed, and added to the pause after this step.
-            TimeSpan remainingPause = _pause - time.GetElapsedTime(_endedAt);
+            TimeSpan remainingPause = _pauseAfterLastStep - time.GetElapsedTime(_lastStepEndedAt);
             TimeSpan postponedPause = TimeSpan.Zero;
             if (remainingPause >= MinPause)
             {
@@ -51,9 +52,9 @@ internal sealed class DutyCycle(int percent, TimeProvider time) : IDisposable
 
             long startedAt = time.GetTimestamp();
             T result = await step();
-            _endedAt = time.GetTimestamp();
+            _lastStepEndedAt = time.GetTimestamp();
 
-            _pause = postponedPause + GetPauseAfter(time.GetElapsedTime(startedAt, _endedAt));
+            _pauseAfterLastStep = postponedPause + GetPauseAfter(time.GetElapsedTime(startedAt, _lastStepEndedAt));
             return result;
         }
         finally

@@ -14,7 +14,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     private const int SuffixDigits = 8;
 
     /// <summary>Whether the last run found unfinished backups, whose data may now be garbage.</summary>
-    private bool _hasGarbage;
+    private bool _hasUncollectedData;
 
     public IProgress<long>? Progress { get; init; }
 
@@ -58,13 +58,13 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupInfo> backups = [.. await chain.ListAsync(token)];
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
 
-        // An increment can only build on a backup whose snapshot the volume still has.
-        BackupInfo? newestBase = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
+        // An incremental backup stores the changes since its parent's snapshot, so the volume must still have that.
+        BackupInfo? newestUsableParent = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
 
         // At most one interrupted backup is resumed. The others are removed, and the next pruning frees their space.
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
-        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestBase, snapshots);
-        _hasGarbage = unfinished.Length > 0;
+        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestUsableParent, snapshots);
+        _hasUncollectedData = unfinished.Length > 0;
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
         {
             await chain.RemoveAsync(abandoned.Name, token);
@@ -73,16 +73,16 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         List<BackupResult> results = [];
         if (resumable is not null)
         {
-            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newestBase, token);
+            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newestUsableParent, token);
             results.Add(resumed);
             backups.Add(resumed.Backup);
-            newestBase = resumed.Backup;
+            newestUsableParent = resumed.Backup;
         }
 
         // Removing the old snapshots now also keeps attempts that fail early from leaving a snapshot each.
-        await RemoveOtherSnapshotsAsync(kept: newestBase, token);
+        await RemoveOtherSnapshotsAsync(kept: newestUsableParent, token);
 
-        BackupInfo? parent = isFull ? null : newestBase;
+        BackupInfo? parent = isFull ? null : newestUsableParent;
         BackupResult result = await BackUpNewSnapshotAsync(backups, snapshots, policy, parent, token);
         results.Add(result);
 
@@ -110,7 +110,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         }
 
         // Collecting reads every manifest, so it is skipped if nothing can have become garbage.
-        if (expired.Length == 0 && !_hasGarbage)
+        if (expired.Length == 0 && !_hasUncollectedData)
         {
             return;
         }
@@ -179,28 +179,34 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     {
         static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
 
-        BackupInfo[] managed = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
-        BackupInfo[] complete = [.. managed.Where(static backup => backup.IsComplete)];
+        BackupInfo[] ofPolicy = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
+        BackupInfo[] complete = [.. ofPolicy.Where(static backup => backup.IsComplete)];
         List<BackupInfo> expired = [.. schedule.FindExpired(complete, GetTimeMs)];
 
         // An incomplete backup may never have been finished, so it must not take the place of any other. Each one is
         // therefore judged separately, against the complete ones.
-        foreach (BackupInfo incomplete in managed.Except(complete))
+        foreach (BackupInfo incomplete in ofPolicy.Except(complete))
         {
-            BackupInfo[] rivals = [.. managed.Where(backup => backup.IsComplete || backup == incomplete)];
-            if (schedule.FindExpired(rivals, GetTimeMs).Contains(incomplete))
+            BackupInfo[] completeAndThis = [.. ofPolicy.Where(backup => backup.IsComplete || backup == incomplete)];
+            if (schedule.FindExpired(completeAndThis, GetTimeMs).Contains(incomplete))
             {
                 expired.Add(incomplete);
             }
         }
 
+        RequireNewestRetained(complete, expired, policy);
+
+        return [.. expired];
+    }
+
+    /// <summary>Checks that the newest complete backup of a policy is not among the expired ones.</summary>
+    private static void RequireNewestRetained(BackupInfo[] complete, List<BackupInfo> expired, string policy)
+    {
         BackupInfo? newest = complete.LastOrDefault();
         Invariant.Require(
             newest is null || !expired.Contains(newest),
             $"backup {newest?.Id} would expire, although it is the newest of policy '{policy}'"
         );
-
-        return [.. expired];
     }
 
     private StartRecord CreateStartRecord(VolumeSnapshot snapshot, string policy, BackupInfo? parent)

@@ -200,6 +200,8 @@ public sealed class Bucket
             }
 
             long nowMs = Store.NowMs;
+
+            // With versioning, a deletion that names no version only hides the key behind a delete marker.
             bool isByKeyOnly = versionId is null;
             if (isByKeyOnly && NeedsDeleteMarker(version))
             {
@@ -245,24 +247,8 @@ public sealed class Bucket
                 return false;
             }
 
-            // Object lock forbids only the removal of a version, and a current object may merely be hidden behind a
-            // delete marker.
             bool isCurrentObject = isLatest && !version.IsDeleteMarker;
-            if (!isCurrentObject && version.IsLocked(nowMs, bypassGovernance: false))
-            {
-                return false;
-            }
-
-            if (isCurrentObject && NeedsDeleteMarker(version))
-            {
-                AddDeleteMarker(entries, Record.Owner, nowMs);
-            }
-            else
-            {
-                entries.Remove(version, nowMs, bypassGovernance: false);
-            }
-
-            return true;
+            return TryExpire(entries, version, isCurrentObject, nowMs);
         }
     }
 
@@ -288,6 +274,7 @@ public sealed class Bucket
     /// </param>
     public async Task RevalidateAsync(long bytes, CancellationToken token)
     {
+        // The configuration was read when this bucket was opened, so a quick request can still rely on it.
         bool isSmall = bytes <= Store.Options.InlineBytes;
         if (isSmall && WasOpenedRecently())
         {
@@ -353,6 +340,7 @@ public sealed class Bucket
     }
 
     /// <summary>Commits a change to the index entries of a key, unless it would exceed a quota.</summary>
+    /// <remarks>The headroom is the number of objects and bytes that the quotas still allow to be added.</remarks>
     /// <param name="entryNames">The entries that the change probably reads.</param>
     /// <param name="bytes">The size of the data that it adds.</param>
     /// <param name="decide">
@@ -388,9 +376,8 @@ public sealed class Bucket
     }
 
     /// <summary>
-    /// Writes a blob, and commits a change that refers to it. The blob is recorded as pending garbage before its first
-    /// piece is written, and the commit removes that entry. So at any moment either the index or the garbage collector
-    /// owns it, and never both.
+    /// Stores a payload as a blob, and commits an index change that refers to it. An inline blob is part of the index
+    /// entry. Any other is cut into pieces, which are objects in the data pool.
     /// </summary>
     /// <param name="isInline">Whether the data is stored in the index entry, and so has no pieces.</param>
     /// <param name="entryNames">The index entries that the change probably reads.</param>
@@ -474,9 +461,52 @@ public sealed class Bucket
         [.. VersionRules.GetNames(key, versionId), IndexNames.Format(Space.Noncurrent, key)];
 
     /// <summary>
+    /// Removes the pending garbage entry of a blob, so that the garbage collector leaves its pieces alone. It throws if
+    /// the collector has already claimed the blob.
+    /// </summary>
+    private static void RemovePendingGarbage(KeyTransaction entries, Blob blob)
+    {
+        GarbageRecord? garbage = entries.Get(Space.Garbage, blob.Id)?.Garbage;
+        if (garbage is not { IsPending: true })
+        {
+            throw new S3Exception(S3Error.RequestTimeout, "The upload took so long that its data was discarded.");
+        }
+
+        entries.Set(Space.Garbage, blob.Id, entry: null);
+    }
+
+    /// <summary>
+    /// Hides a version behind a delete marker or removes it. Returns false if object lock forbids that.
+    /// </summary>
+    private bool TryExpire(KeyTransaction entries, ObjectRecord version, bool isCurrentObject, long nowMs)
+    {
+        // Object lock forbids only the removal of a version, and a current object may merely be hidden behind a
+        // delete marker.
+        if (!isCurrentObject && version.IsLocked(nowMs, bypassGovernance: false))
+        {
+            return false;
+        }
+
+        if (isCurrentObject && NeedsDeleteMarker(version))
+        {
+            AddDeleteMarker(entries, Record.Owner, nowMs);
+        }
+        else
+        {
+            entries.Remove(version, nowMs, bypassGovernance: false);
+        }
+
+        return true;
+    }
+
+    /// <summary>
     /// Records a blob as pending garbage, writes its pieces, and commits it. If this process dies before the commit,
     /// the garbage collector removes the pieces.
     /// </summary>
+    /// <remarks>
+    /// The commit removes the garbage entry, so at any moment the blob belongs to either the index or the garbage
+    /// collector, and never to both.
+    /// </remarks>
     /// <param name="entryNames">The index entries that the commit probably reads.</param>
     /// <param name="decide">Makes the change that refers to the blob, and returns the result of this method.</param>
     private async Task<T> StorePiecesAsync<T>(
@@ -491,7 +521,7 @@ public sealed class Bucket
         string[] garbageNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         await Index.RunAsync(key, garbageNames, entries => SetGarbage(entries, blob, isPending: true), token);
 
-        bool isCommitting = false;
+        bool hasStartedCommit = false;
         try
         {
             await Blobs.WriteAsync(blob, payload.Stream, payload.CipherKey, token);
@@ -502,11 +532,11 @@ public sealed class Bucket
             );
 
             // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
-            isCommitting = true;
+            hasStartedCommit = true;
             string[] allNames = [.. entryNames, .. garbageNames];
             return await CommitAsync(key, allNames, blob.Size, TakeOverBlob, CancellationToken.None);
         }
-        catch (Exception e) when (!isCommitting || IsDefiniteRefusal(e))
+        catch (Exception e) when (!hasStartedCommit || IsDefiniteRefusal(e))
         {
             // The commit was not applied, so no object refers to the blob.
             await Index.DeferOnFailureAsync("remove the data of a failed upload", cleanupToken =>
@@ -517,14 +547,7 @@ public sealed class Bucket
 
         T TakeOverBlob(KeyTransaction entries)
         {
-            // The commit takes the blob back from the garbage collector, unless that has already claimed it.
-            GarbageRecord? garbage = entries.Get(Space.Garbage, blob.Id)?.Garbage;
-            if (garbage is not { IsPending: true })
-            {
-                throw new S3Exception(S3Error.RequestTimeout, "The upload took so long that its data was discarded.");
-            }
-
-            entries.Set(Space.Garbage, blob.Id, entry: null);
+            RemovePendingGarbage(entries, blob);
             T result = decide(entries, blob);
             Invariant.Require(
                 !entries.Discards(blob.Id),
@@ -585,7 +608,8 @@ public sealed class Bucket
             }
         }
 
-        // Garbage normally remains for the downloads in progress, but a quota on the size also limits its amount.
+        // Replaced or deleted data normally remains for a while, so that downloads in progress can finish. Under a
+        // quota on the size, only a limited amount may remain.
         foreach (KeyTransaction.DiscardedData data in committed.Discarded)
         {
             (string? account, long limit) = Quotas.GetSizeLimit();

@@ -50,6 +50,9 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
     /// <summary>
     /// Reads one page of a listing. All keys that share a common prefix become one item, like a directory.
     /// </summary>
+    /// <remarks>
+    /// A common prefix is a key up to the first delimiter after the prefix of the query, such as "photos/".
+    /// </remarks>
     internal static async Task<BucketListing> ReadAsync(BucketIndex index, ListingQuery query, CancellationToken token)
     {
         string after = await GetStartPositionAsync(index, query, token);
@@ -113,7 +116,8 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
 
         if (id == VersionRules.NullId && query.Kind == ListingKind.Versions)
         {
-            // The null version is stored under an ordinary ID, which the latest version records.
+            // Clients call a version that was written without versioning "null". It is stored under an ordinary ID,
+            // which the latest version records.
             string[] names = VersionRules.GetNames(key);
             id = await index.RunAsync(key, names, static entries => entries.GetLatest()?.NullId ?? "", token);
         }

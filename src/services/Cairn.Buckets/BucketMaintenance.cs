@@ -114,24 +114,27 @@ public sealed class BucketMaintenance(BucketStore store)
     /// <summary>
     /// Removes the data of a garbage entry, and then the entry. So an interrupted attempt is repeated.
     /// </summary>
+    /// <remarks>
+    /// A pending entry covers an upload that has not been committed, so it must be claimed from its writer first.
+    /// </remarks>
     /// <param name="id">The suffix of the garbage entry among the entries of the key.</param>
-    /// <param name="found">The garbage entry as the caller has read it.</param>
+    /// <param name="garbage">The garbage entry as the caller has read it.</param>
     internal static async Task CollectAsync(
         Bucket bucket,
         string key,
         string id,
-        GarbageRecord found,
+        GarbageRecord garbage,
         CancellationToken token
     )
     {
         string[] entryNames = [IndexNames.Format(Space.Garbage, key, id)];
-        GarbageRecord claimed = found.Clone();
+        GarbageRecord claimed = garbage.Clone();
         claimed.IsPending = false;
 
-        if (found.IsPending)
+        if (garbage.IsPending)
         {
             // The writer may be slow rather than dead. Clearing the pending flag makes its commit fail.
-            bool isClaimed = await CompareAndSwapAsync(expected: found, next: new IndexEntry { Garbage = claimed });
+            bool isClaimed = await CompareAndSwapAsync(expected: garbage, next: new IndexEntry { Garbage = claimed });
             if (!isClaimed)
             {
                 return;
@@ -312,8 +315,8 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>
-    /// Publishes the usage of a shard, and splits or retires the shard if its weight calls for it. The weight is the
-    /// size of its index entries.
+    /// Maintains one shard, which is a key range of a bucket's index: publishes its usage, splits it if it is too
+    /// large, and merges it if it is empty. Its weight is the size of its index entries.
     /// </summary>
     private async Task MaintainShardAsync(ShardMap map, IndexShard shard, CancellationToken token)
     {
@@ -344,8 +347,8 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>
-    /// Removes the index of an orphan, and then the orphan record. If the index is not empty yet, a later pass
-    /// continues.
+    /// Removes the index of an orphan, which is a bucket that was removed or never fully created, and then its record
+    /// in the catalog. If the index is not empty yet, a later pass continues.
     /// </summary>
     private async Task PurgeAsync(Bucket bucket, long nowMs, CancellationToken token)
     {

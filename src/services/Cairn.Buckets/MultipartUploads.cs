@@ -79,15 +79,7 @@ public readonly struct MultipartUploads(Bucket bucket)
             upload.Revision++;
 
             (string etag, ChecksumRecord checksum) = describe();
-            PartRecord part = new()
-            {
-                Blob = blob.Clone(),
-                Etag = etag,
-                ModifiedMs = store.NowMs,
-                ChecksumAlgorithm = checksum.Algorithm,
-            };
-            part.Blob.PartNumber = number;
-            part.Blob.Checksum = checksum.Value;
+            PartRecord part = CreatePart(blob, number, etag, checksum, store.NowMs);
 
             // The client may be uploading this part again, in which case the earlier data becomes garbage.
             DiscardPart(entries, suffix, store.NowMs);
@@ -298,6 +290,21 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         (int index, int bit) = Math.DivRem(number, 8);
         return index < bitmap.Length && (bitmap[index] & (1 << bit)) != 0;
+    }
+
+    /// <summary>Returns the record of a part whose data has been stored in a blob.</summary>
+    private static PartRecord CreatePart(Blob blob, int number, string etag, ChecksumRecord checksum, long nowMs)
+    {
+        PartRecord part = new()
+        {
+            Blob = blob.Clone(),
+            Etag = etag,
+            ModifiedMs = nowMs,
+            ChecksumAlgorithm = checksum.Algorithm,
+        };
+        part.Blob.PartNumber = number;
+        part.Blob.Checksum = checksum.Value;
+        return part;
     }
 
     /// <summary>Removes the entries of some parts of a finished upload in one transaction.</summary>

@@ -31,6 +31,8 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
                 after.Objects >= 0,
                 $"more commits were released than reserved under the quota {account}"
             );
+
+            // An account without reservations has no entry.
             if (after != default)
             {
                 _reserved.Add(account, after);

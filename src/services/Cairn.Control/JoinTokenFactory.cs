@@ -53,10 +53,7 @@ internal static class JoinTokenFactory
         );
 
         // The token also carries what a new host needs to find the monitors and to trust them.
-        bool hasMonitorMap = map.Monitors.Version > 0;
-        IEnumerable<string> monitorAddresses = hasMonitorMap
-            ? map.Monitors.Members.Select(m => m.Address)
-            : config.MonitorHosts.Select(h => $"{h}");
+        IEnumerable<string> monitorAddresses = GetMonitorAddresses(map, config);
         return new Token
         {
             Claim = claim,
@@ -66,6 +63,17 @@ internal static class JoinTokenFactory
             TrustedCas = { monitors.Identity.TrustedCas.Encode() },
             MsMode = monitors.GetConnectionMode(map),
         };
+    }
+
+    /// <summary>
+    /// Returns the addresses in the monitor map, or the configured ones if the cluster has no such map yet.
+    /// </summary>
+    private static IEnumerable<string> GetMonitorAddresses(OsdMap map, CairnConfig config)
+    {
+        bool hasMonitorMap = map.Monitors.Version > 0;
+        return hasMonitorMap
+            ? map.Monitors.Members.Select(m => m.Address)
+            : config.MonitorHosts.Select(h => $"{h}");
     }
 
     /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>

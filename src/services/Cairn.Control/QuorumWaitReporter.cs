@@ -103,7 +103,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             int unansweredProbes = 0;
             while (true)
             {
-                // Each probe costs a handshake, which a monitor that is too busy to respond cannot afford every second.
+                // The delay grows while no monitor responds, because each probe costs a busy monitor a TLS handshake.
                 await Task.Delay(NoticeDelay * (1 + unansweredProbes), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
 
@@ -118,13 +118,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                     continue;
                 }
 
-                // If the first notice lacked the names because the monitors were too slow, a second one corrects it.
-                bool isFirstNotice = _reportedReason is null;
-                if (isFirstNotice || areNamesKnown)
-                {
-                    _reportedReason = reason;
-                    monitors.Notify($"{reason}; waiting for the monitors");
-                }
+                NotifyUnlessRedundant(reason, areNamesKnown);
 
                 if (areNamesKnown)
                 {
@@ -135,6 +129,18 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
         catch (OperationCanceledException)
         {
             // The response arrived.
+        }
+    }
+
+    /// <summary>Notifies the user of the missing quorum, unless that would add nothing to an earlier notice.</summary>
+    private void NotifyUnlessRedundant(string reason, bool areNamesKnown)
+    {
+        // If the first notice lacked the names because the monitors were too slow, a second one corrects it.
+        bool isFirstNotice = _reportedReason is null;
+        if (isFirstNotice || areNamesKnown)
+        {
+            _reportedReason = reason;
+            monitors.Notify($"{reason}; waiting for the monitors");
         }
     }
 }

@@ -178,11 +178,7 @@ internal static class BucketApi
         await UpdateAsync(call, bucket =>
         {
             byte[] stored = xml is null ? document : FormatXml(xml);
-            bucket.Documents[name] = Encoding.UTF8.GetString(stored);
-            if (name == "policy")
-            {
-                S3Authorizer.RequirePolicyNotBlocked(bucket);
-            }
+            SetDocument(bucket, name, stored);
         });
 
         bool hasNoContent = name is "policy" or "tagging";
@@ -229,6 +225,18 @@ internal static class BucketApi
 
         SetCorsHeaders(call, rule);
         return true;
+    }
+
+    /// <summary>
+    /// Puts a document into a bucket's record, and refuses a policy that the bucket's settings block.
+    /// </summary>
+    private static void SetDocument(BucketRecord bucket, string name, byte[] stored)
+    {
+        bucket.Documents[name] = Encoding.UTF8.GetString(stored);
+        if (name == "policy")
+        {
+            S3Authorizer.RequirePolicyNotBlocked(bucket);
+        }
     }
 
     /// <summary>Sets the headers that show the browser what a matching rule allows.</summary>

@@ -27,9 +27,11 @@ internal static class CopyApi
 
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
         string? checksumAlgorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
+
+        // S3 refuses to copy an object onto itself if that would change nothing.
         if (source.IsTarget && !replacesMetadata && !replacesTags)
         {
-            RequireOtherChange(call.Request, source.Version, attributes, checksumAlgorithm);
+            RequireSelfCopyChangesSomething(call.Request, source.Version, attributes, checksumAlgorithm);
         }
 
         if (!replacesMetadata)
@@ -81,7 +83,7 @@ internal static class CopyApi
     /// <summary>
     /// Refuses to copy an object to itself with the same metadata and tags, unless something else can change.
     /// </summary>
-    private static void RequireOtherChange(
+    private static void RequireSelfCopyChangesSomething(
         S3Request request,
         ObjectRecord source,
         ObjectRecord attributes,

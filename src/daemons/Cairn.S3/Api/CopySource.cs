@@ -55,9 +55,7 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         );
 
         // If the copy inherits tags, the caller must be allowed to read those too.
-        bool isPartCopy = call.Request.GetQuery("uploadId") is not null;
-        bool copiesTags = !isPartCopy && call.Request["x-amz-tagging-directive"] != "REPLACE";
-        if (copiesTags && version.Tags.Count > 0)
+        if (CopiesTags(call.Request) && version.Tags.Count > 0)
         {
             S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging", permission: null);
         }
@@ -124,6 +122,13 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             ByteString value = ByteString.CopyFrom(checksum.Finish());
             return (etag, new ChecksumRecord { Algorithm = checksum.Algorithm, Value = value });
         }
+    }
+
+    /// <summary>Returns whether the target of a copy inherits the tags of its source. A part has no tags.</summary>
+    private static bool CopiesTags(S3Request request)
+    {
+        bool isPartCopy = request.GetQuery("uploadId") is not null;
+        return !isPartCopy && request["x-amz-tagging-directive"] != "REPLACE";
     }
 
     /// <summary>The contents of the header x-amz-copy-source.</summary>

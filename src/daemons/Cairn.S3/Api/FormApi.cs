@@ -177,9 +177,7 @@ internal static class FormApi
             string name = HeaderUtilities.RemoveQuotes(disposition.Name).ToString().ToLowerInvariant();
             if (name == "file")
             {
-                // FileMultipartSection requires a file name, so a file that has none gets the name of its field.
-                disposition.FileName = disposition.IsFileDisposition() ? disposition.FileName : name;
-                return (fields, new FileMultipartSection(section, disposition));
+                return (fields, ToFileSection(section, disposition, name));
             }
 
             // A value that fills the buffer exceeds the limit. The extra byte makes even an empty field count.
@@ -197,6 +195,18 @@ internal static class FormApi
                 throw new S3Exception(InvalidArgument, $"The field {name} is repeated.");
             }
         }
+    }
+
+    /// <summary>Wraps the section of a form that contains the file.</summary>
+    private static FileMultipartSection ToFileSection(
+        MultipartSection section,
+        ContentDispositionHeaderValue disposition,
+        string name
+    )
+    {
+        // FileMultipartSection requires a file name, so a file that has none gets the name of its field.
+        disposition.FileName = disposition.IsFileDisposition() ? disposition.FileName : name;
+        return new FileMultipartSection(section, disposition);
     }
 
     /// <summary>Sends the redirect or the status that the form asks for.</summary>

@@ -131,7 +131,7 @@ internal static class ListingApi
         string delimiter = GetText(call, "delimiter");
         ListingQuery query = new(kind, max, prefix, delimiter, afterKey, afterId);
 
-        // A page can take megabytes, so the request first waits for a place among the large requests.
+        // A page can take megabytes, and only a limited number of requests may use that much memory at once.
         await call.ReserveMemoryAsync();
         BucketListing page = await call.Bucket.ListAsync(query, call.Token);
 

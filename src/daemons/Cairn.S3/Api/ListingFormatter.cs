@@ -67,6 +67,8 @@ internal sealed class ListingFormatter(
         return FormatPage("ListMultipartUploadsResult", "Bucket", "MaxUploads", position, entries);
     }
 
+    /// <summary>Builds the document of a listing. The operations differ in the names of some elements.</summary>
+    /// <param name="position">The elements that say where this page starts and where the next one does.</param>
     private XElement FormatPage(
         string root,
         string bucketElement,

@@ -212,12 +212,12 @@ internal static class MultipartApi
         {
             // The client repeats the request if it has missed the response. The latest version is then its result.
             ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
-            if (latest is null || latest.UploadId != uploadId || latest.Etag != etag)
+            if (latest is not null && latest.UploadId == uploadId && latest.Etag == etag)
             {
-                throw CreateNoSuchUpload();
+                return latest;
             }
 
-            return latest;
+            throw CreateNoSuchUpload();
         }
     }
 
@@ -330,14 +330,23 @@ internal static class MultipartApi
         result.Etag = etag;
         result.Parts = parts.Count;
 
+        result.Checksum = CombineChecksums(template, parts, blobs);
+
+        CheckChecksumHeaders(call.Request, result);
+        return (result, blobs);
+    }
+
+    /// <summary>
+    /// Derives the checksum of an object from those of its parts, or returns null if their algorithms differ. A
+    /// composite checksum is a hash of the parts' checksums, rather than a checksum of the data.
+    /// </summary>
+    private static ChecksumRecord? CombineChecksums(ObjectRecord template, List<PartRecord> parts, List<Blob> blobs)
+    {
         // Even if the client did not ask for a checksum, the parts' CRCs give one for the entire object.
         string algorithm = parts[0].ChecksumAlgorithm;
         bool hasOneAlgorithm = parts.TrueForAll(part => part.ChecksumAlgorithm == algorithm);
         bool isComposite = template.Checksum?.IsComposite ?? !S3Checksum.IsCrc(algorithm);
-        result.Checksum = hasOneAlgorithm ? S3Checksum.Combine(algorithm, isComposite, blobs) : null;
-
-        CheckChecksumHeaders(call.Request, result);
-        return (result, blobs);
+        return hasOneAlgorithm ? S3Checksum.Combine(algorithm, isComposite, blobs) : null;
     }
 
     /// <summary>

@@ -33,6 +33,7 @@ internal static class ObjectApi
         );
         byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, version.Encryption);
 
+        // A failed If-Match or If-Unmodified-Since throws. The result is false if the client's cached copy is current.
         bool isModified = Preconditions.Parse(request).IsModified(version);
         ObjectAttributes.DescribeVersion(call, version);
         call.Response.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
@@ -408,6 +409,12 @@ internal static class ObjectApi
             call.Response.SetHeader("x-amz-tagging-count", version.Tags.Count);
         }
 
+        SetObjectLockHeaders(call, version);
+    }
+
+    /// <summary>Sets the headers for the retention and the legal hold of a version.</summary>
+    private static void SetObjectLockHeaders(S3Call call, ObjectRecord version)
+    {
         // The retention and the legal hold are shown only to a caller that could also request them separately.
         if (version.RetentionMode != "" && S3Authorizer.IsAllowed(call, "GetObjectRetention"))
         {

@@ -65,6 +65,7 @@ internal sealed class PolicyContext(S3Call call)
             return [supplied];
         }
 
+        // For the two keys about tags, parts[1] is the name of the tag.
         string? value = name switch
         {
             "s3:versionid" => versionId,

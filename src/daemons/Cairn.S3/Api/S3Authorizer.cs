@@ -44,21 +44,7 @@ internal static class S3Authorizer
             return true;
         }
 
-        // Without the policy, the owner of the object or the bucket may do anything, and others depend on its ACL.
-        string owner = version is null ? config.Record.Owner : config.GetOwner(version);
-        if (request.User == owner)
-        {
-            return true;
-        }
-
-        bool areAclsDisabled = config.Ownership == BucketConfig.OwnerEnforced;
-        if (permission is null || areAclsDisabled)
-        {
-            return false;
-        }
-
-        IEnumerable<Pair> grants = version?.Grants ?? config.Record.Grants;
-        return AccessControlList.Allows(grants, request.User, permission, config.IgnoresPublicAcls);
+        return IsAllowedByOwnershipOrAcl(config, request, permission, version);
     }
 
     /// <summary>
@@ -307,6 +293,33 @@ internal static class S3Authorizer
 
         S3CatalogView current = await call.Gateway.Store.Catalog.GetViewAsync();
         await current.RequireValidAsync(call.Authenticator.AccessKey, call.Token);
+    }
+
+    /// <summary>
+    /// Decides a request that the policy neither allows nor denies. The owner of the object or the bucket may do
+    /// anything, and others depend on its ACL.
+    /// </summary>
+    private static bool IsAllowedByOwnershipOrAcl(
+        BucketConfig config,
+        PolicyRequest request,
+        string? permission,
+        ObjectRecord? version
+    )
+    {
+        string owner = version is null ? config.Record.Owner : config.GetOwner(version);
+        if (request.User == owner)
+        {
+            return true;
+        }
+
+        bool areAclsDisabled = config.Ownership == BucketConfig.OwnerEnforced;
+        if (permission is null || areAclsDisabled)
+        {
+            return false;
+        }
+
+        IEnumerable<Pair> grants = version?.Grants ?? config.Record.Grants;
+        return AccessControlList.Allows(grants, request.User, permission, config.IgnoresPublicAcls);
     }
 
     private static S3Exception CreateAccessDenied(string action) =>

@@ -40,7 +40,7 @@ internal sealed class S3RequestBody(S3Call call)
         byte[] buffer = new byte[ReadBufferBytes];
         MarkRead();
 
-        // A slow client must not keep its place among the large requests for hours.
+        // Only a few requests may hold a large document at once, so a slow client must not take hours to send one.
         using CancellationTokenSource deadline = new(DocumentTimeout, call.Gateway.Time);
         try
         {
@@ -59,7 +59,7 @@ internal sealed class S3RequestBody(S3Call call)
                     $"The document is longer than {maxBytes} bytes."
                 );
 
-                // A long document needs a place among the large requests. Only the first call waits for one.
+                // A long document needs a memory reservation. Only the first call waits for one.
                 if (BytesReceived > SmallDocumentBytes)
                 {
                     await call.ReserveMemoryAsync();

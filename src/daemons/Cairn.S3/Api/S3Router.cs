@@ -98,15 +98,7 @@ internal static class S3Router
             $"Conditional headers are not implemented for {operation.Name}."
         );
 
-        // Some headers, such as those for tags, are honored only by certain operations.
-        foreach ((string prefix, string[] operations) in HeaderUses)
-        {
-            bool isHonored = operations.Contains(operation.Name);
-            if (!isHonored && request.Headers.Keys.Any(name => name.HasPrefix(prefix)))
-            {
-                throw new S3Exception(InvalidArgument, $"{operation.Name} does not accept the headers {prefix}*.");
-            }
-        }
+        RequireHeadersHonored(request, operation);
 
         if (request["x-amz-copy-source"] is not null)
         {
@@ -115,6 +107,19 @@ internal static class S3Router
         }
 
         Require(request["content-range"] is null, NotImplemented, "Writing a range is not implemented.");
+    }
+
+    /// <summary>Refuses headers, such as those for tags, that only other operations honor.</summary>
+    private static void RequireHeadersHonored(S3Request request, S3Operation operation)
+    {
+        foreach ((string prefix, string[] operations) in HeaderUses)
+        {
+            bool isHonored = operations.Contains(operation.Name);
+            if (!isHonored && request.Headers.Keys.Any(name => name.HasPrefix(prefix)))
+            {
+                throw new S3Exception(InvalidArgument, $"{operation.Name} does not accept the headers {prefix}*.");
+            }
+        }
     }
 
     private static bool IsWriteParameter(S3Request request, string name)

@@ -87,12 +87,8 @@ internal sealed class BucketConfig
         XElement? objectLock = ReadDocument("object-lock");
         if (objectLock is not null)
         {
-            // These two calls only validate the document. Object lock cannot be disabled.
-            objectLock.Allow("ObjectLockEnabled", "Rule");
-            objectLock.GetChoice("ObjectLockEnabled", "Enabled");
+            XElement? retention = ValidateObjectLockAndFindRetention(objectLock);
             HasObjectLock = true;
-
-            XElement? retention = objectLock.Find("Rule")?.Get("DefaultRetention");
             DefaultRetention = retention is null ? null : ParseRetention(retention);
         }
 
@@ -164,6 +160,17 @@ internal sealed class BucketConfig
     {
         long leapDays = (years + 3) / 4;
         return (years * 365) + leapDays;
+    }
+
+    /// <summary>
+    /// Validates an object lock configuration, and returns its DefaultRetention element, or null if it has none.
+    /// </summary>
+    private static XElement? ValidateObjectLockAndFindRetention(XElement objectLock)
+    {
+        // Object lock cannot be disabled, so "Enabled" is the only choice.
+        objectLock.Allow("ObjectLockEnabled", "Rule");
+        objectLock.GetChoice("ObjectLockEnabled", "Enabled");
+        return objectLock.Find("Rule")?.Get("DefaultRetention");
     }
 
     /// <summary>Refuses settings that are valid separately, but not together.</summary>

@@ -322,6 +322,7 @@ internal sealed class BucketPolicy
             && Principals.Patterns.Contains("*")
             && !Conditions.Any(static condition => condition.IsRestrictive);
 
+        /// <summary>Returns whether a request matches the principals, actions, resources and conditions.</summary>
         public bool AppliesTo(PolicyRequest request)
         {
             if (!Principals.Matches(name => name == "*" || name == request.User))

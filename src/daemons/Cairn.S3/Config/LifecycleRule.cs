@@ -17,8 +17,8 @@ internal sealed class LifecycleRule
     private readonly long? _smallerThan;
 
     // The action Expiration.
-    private readonly long? _days;
-    private readonly long? _dateMs;
+    private readonly long? _expirationDays;
+    private readonly long? _expirationDateMs;
     private readonly bool _removesMarkers;
 
     // The action NoncurrentVersionExpiration.
@@ -26,11 +26,11 @@ internal sealed class LifecycleRule
     private readonly long _keptVersions;
 
     // The action AbortIncompleteMultipartUpload.
-    private readonly long? _uploadDays;
+    private readonly long? _abortUploadDays;
 
     /// <summary>
     /// Parses and validates one Rule element. Its filter and each of its actions are optional, and the fields of a
-    /// missing one stay empty.
+    /// missing one stay empty. Allow refuses any child element other than those that it names.
     /// </summary>
     private LifecycleRule(XElement xml)
     {
@@ -63,15 +63,15 @@ internal sealed class LifecycleRule
         _largerThan = filter.FindNumber("ObjectSizeGreaterThan");
         _smallerThan = filter.FindNumber("ObjectSizeLessThan");
 
-        _days = expiration.FindNumber("Days");
-        _dateMs = TryParseIsoTime(expiration.FindText("Date"));
+        _expirationDays = expiration.FindNumber("Days");
+        _expirationDateMs = TryParseIsoTime(expiration.FindText("Date"));
         _removesMarkers = expiration.IsTrue("ExpiredObjectDeleteMarker");
 
         _noncurrentDays = noncurrent.FindNumber("NoncurrentDays");
         _keptVersions = noncurrent.FindNumber("NewerNoncurrentVersions") ?? 0;
 
         XElement? abort = xml.Find("AbortIncompleteMultipartUpload")?.Allow("DaysAfterInitiation");
-        _uploadDays = abort.FindNumber("DaysAfterInitiation");
+        _abortUploadDays = abort.FindNumber("DaysAfterInitiation");
 
         Validate(expiration, noncurrent);
     }
@@ -83,7 +83,7 @@ internal sealed class LifecycleRule
     public string Prefix { get; }
 
     public bool ExpiresVersions =>
-        _removesMarkers || _days is not null || _dateMs is not null || _noncurrentDays is not null;
+        _removesMarkers || _expirationDays is not null || _expirationDateMs is not null || _noncurrentDays is not null;
 
     /// <returns>The rules that are enabled.</returns>
     public static LifecycleRule[] ParseAll(XElement configuration)
@@ -107,12 +107,12 @@ internal sealed class LifecycleRule
             return null;
         }
 
-        return _dateMs ?? AddDays(version.ModifiedMs, _days, dayMs);
+        return _expirationDateMs ?? AddDays(version.ModifiedMs, _expirationDays, dayMs);
     }
 
     /// <summary>Returns when an incomplete upload is aborted, or null if this rule does not abort it.</summary>
     public long? GetAbortTime(string key, long initiatedMs, long dayMs) =>
-        key.HasPrefix(Prefix) ? AddDays(initiatedMs, _uploadDays, dayMs) : null;
+        key.HasPrefix(Prefix) ? AddDays(initiatedMs, _abortUploadDays, dayMs) : null;
 
     /// <summary>Whether this rule expires a version by now.</summary>
     /// <param name="newerNoncurrentCount">The number of noncurrent versions that are newer than this one.</param>
@@ -191,29 +191,32 @@ internal sealed class LifecycleRule
             "The ID or the prefix of a rule is too long."
         );
         Require(
-            expiration.Find("Date") is null || _dateMs % DayMs == 0,
+            expiration.Find("Date") is null || _expirationDateMs % DayMs == 0,
             InvalidArgument,
             "A date must be at midnight UTC, in ISO 8601."
         );
+
+        bool areDaysValid =
+            IsValidDays(_expirationDays) && IsValidDays(_noncurrentDays) && IsValidDays(_abortUploadDays);
         Require(
-            IsValidDays(_days) && IsValidDays(_noncurrentDays) && IsValidDays(_uploadDays) && _keptVersions >= 0,
+            areDaysValid && _keptVersions >= 0,
             InvalidArgument,
             "A number of days must be between 1 and 365,000, and a number of versions cannot be negative."
         );
-        Require(_days is null || _dateMs is null, MalformedXML, "An expiration cannot have both days and a date.");
+        Require(_expirationDays is null || _expirationDateMs is null, MalformedXML, "An expiration cannot have both days and a date.");
         Require(
             noncurrent is null || _noncurrentDays is not null,
             MalformedXML,
             "NoncurrentVersionExpiration needs NoncurrentDays."
         );
 
-        if (_removesMarkers || _uploadDays is not null)
+        if (_removesMarkers || _abortUploadDays is not null)
         {
             bool hasOnlyPrefix = _tags.Length == 0 && _largerThan is null && _smallerThan is null;
             Require(hasOnlyPrefix, InvalidRequest, "A rule for delete markers or uploads can filter only by prefix.");
         }
 
-        bool hasAction = expiration is { HasElements: true } || _noncurrentDays is not null || _uploadDays is not null;
+        bool hasAction = expiration is { HasElements: true } || _noncurrentDays is not null || _abortUploadDays is not null;
         Require(hasAction, InvalidRequest, "A rule needs an action.");
     }
 

@@ -90,6 +90,10 @@ internal sealed class PolicyCondition
     public bool AppliesTo(string action) => _actions is ["*"] || _actions.Contains(action);
 
     /// <summary>Whether a request satisfies this condition.</summary>
+    /// <remarks>
+    /// A key can have several values. With ForAllValues, all must match, and with ForAnyValue, one must. With IfExists,
+    /// the condition also holds if the key is absent.
+    /// </remarks>
     public bool Holds(PolicyRequest request)
     {
         // A key has values only for the actions that it applies to. An action that accompanies an upload, such as
@@ -105,13 +109,13 @@ internal sealed class PolicyCondition
         }
 
         // A plain negated operator requires that no value is listed, so it also holds if the key is absent.
-        bool needsAll = _quantifier == "ForAllValues" || (_isNegated && _quantifier == "");
+        bool mustAllMatch = _quantifier == "ForAllValues" || (_isNegated && _quantifier == "");
         if (actual.Length == 0)
         {
-            return _ifExists || needsAll;
+            return _ifExists || mustAllMatch;
         }
 
-        return needsAll
+        return mustAllMatch
             ? actual.All(value => Matches(value, request.User))
             : actual.Any(value => Matches(value, request.User));
     }

@@ -55,15 +55,23 @@ internal sealed class MajorityClock(TimeProvider time)
         // Before the first update, the monitors' median stands in for this clock's own time.
         long previousMs = IsSet ? NowMs : GetLowerMedian(monitorsMs);
 
-        // An even number of clocks has two medians. The side whose clocks have not jumped wins that tie.
         long[] allMs = [.. monitorsMs.Append(hostMs).Order()];
-        long lowerMs = GetLowerMedian(allMs);
-        long upperMs = allMs[allMs.Length / 2];
-        long medianMs = Math.Abs(lowerMs - previousMs) <= Math.Abs(upperMs - previousMs) ? lowerMs : upperMs;
+        long medianMs = GetMedianClosestTo(allMs, previousMs);
 
         // A monitor's reply takes time, so the host's clock is preferred if it is close to the median.
         long agreedMs = Math.Abs(medianMs - hostMs) <= ToleranceMs ? hostMs : medianMs;
         Volatile.Write(ref _offsetMs, agreedMs - ElapsedMs);
+    }
+
+    /// <summary>
+    /// Returns the median of sorted times. An even number has two medians, and the one that is closer to the previous
+    /// time wins, because its clock has not jumped.
+    /// </summary>
+    private static long GetMedianClosestTo(long[] sortedMs, long previousMs)
+    {
+        long lowerMs = GetLowerMedian(sortedMs);
+        long upperMs = sortedMs[sortedMs.Length / 2];
+        return Math.Abs(lowerMs - previousMs) <= Math.Abs(upperMs - previousMs) ? lowerMs : upperMs;
     }
 
     private static long GetLowerMedian(long[] sorted) => sorted[(sorted.Length - 1) / 2];

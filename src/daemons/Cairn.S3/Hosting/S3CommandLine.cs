@@ -81,6 +81,7 @@ internal static class S3CommandLine
         isHidden: true
     );
 
+    /// <summary>Defines the command line of cairn-s3.</summary>
     public static RootCommand Build()
     {
         RootCommand root = new("Serve the cluster's buckets through the S3 API.")
@@ -128,6 +129,8 @@ internal static class S3CommandLine
         ServiceClient Connect() => new(cluster);
 
         TimeSpan garbageDelay = parsed.GetValue(GarbageDelay);
+
+        // This is the length of a day for lifecycle rules and for the timeout of pending work.
         TimeSpan day = parsed.GetValue(Day);
         S3Metrics metrics = new();
         MajorityClock clock = new(time);
@@ -171,14 +174,7 @@ internal static class S3CommandLine
         {
             metrics.CountDeferred();
             problems.Add(what, failure);
-            if (failure is InvariantException bug)
-            {
-                logger.InvariantViolated(what, bug);
-            }
-            else
-            {
-                logger.Deferred(what, failure.Message);
-            }
+            LogDeferredWork(logger, what, failure);
         }
 
         async Task<string?[]> RefreshAndFindProblemsAsync(ServiceClient monitors)
@@ -187,6 +183,21 @@ internal static class S3CommandLine
             clock.Update(monitorTimes);
             await keys.RefreshAsync(monitors.Secrets, stopping);
             return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+        }
+    }
+
+    /// <summary>
+    /// Logs the failure of background work. A violated invariant is a bug, so it is logged with its exception.
+    /// </summary>
+    private static void LogDeferredWork(ILogger logger, string what, Exception failure)
+    {
+        if (failure is InvariantException bug)
+        {
+            logger.InvariantViolated(what, bug);
+        }
+        else
+        {
+            logger.Deferred(what, failure.Message);
         }
     }
 

@@ -101,7 +101,8 @@ internal sealed class S3Gateway(
             failure = Translate(e);
             ReportFailure(e, failure, requestId);
 
-            // A slow operation sends only white space before its document. GetObject sends data instead.
+            // A slow operation keeps the connection alive with white space, which an error document can still follow.
+            // GetObject sends object data instead.
             bool hasSentOnlyWhiteSpace = operationName != "GetObject" && call?.Response.BytesSent == 0;
             await WriteErrorAsync(http, failure, requestId, hasSentOnlyWhiteSpace);
         }

@@ -110,6 +110,8 @@ internal sealed class S3MaintenanceLoop(
 
             Bucket bucket = store.Open(current);
             BucketListing page = await bucket.ListAsync(query, token);
+
+            // A rule can keep the newest noncurrent versions of a key, so those are counted across pages.
             List<Candidate> candidates = counter.Rank(page.Items);
             removedCount += await ExpirePageAsync(bucket, rules, candidates, nowMs, token);
             if (!page.IsTruncated)

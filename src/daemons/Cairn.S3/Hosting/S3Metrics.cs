@@ -70,6 +70,7 @@ internal sealed class S3Metrics
 
             foreach ((string name, Totals totals) in _operations)
             {
+                // The names are those of Ceph's S3 gateway, RGW.
                 string prefix = $"ceph_rgw_op_{name}";
                 AddOperation(page, name, totals, new MetricNames($"{prefix}_ops", $"{prefix}_bytes", $"{prefix}_lat"));
 

@@ -105,6 +105,13 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
         return parts.Length == 2 ? new TrailerField(parts[0].ToLowerInvariant(), parts[1]) : new TrailerField("", "");
     }
 
+    /// <summary>Parses a hexadecimal length, which must not be negative.</summary>
+    private static bool TryParseChunkLength(string text, out long length)
+    {
+        bool isNumber = long.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out length);
+        return isNumber && length >= 0;
+    }
+
     private string[] GetExpectedTrailerNames()
     {
         if (trailer is null)
@@ -167,15 +174,7 @@ internal sealed class ChunkDecoder(ChunkSigner? signer, string? trailer) : IDisp
     {
         string[] fields = line.EndsWith("\r\n", StringComparison.Ordinal) ? line[..^2].Split(SignatureField) : [];
         int expectedFields = signer is null ? 1 : 2;
-        bool isValid =
-            fields.Length == expectedFields
-            && long.TryParse(
-                fields[0],
-                NumberStyles.AllowHexSpecifier,
-                CultureInfo.InvariantCulture,
-                out _remainingInChunk
-            )
-            && _remainingInChunk >= 0;
+        bool isValid = fields.Length == expectedFields && TryParseChunkLength(fields[0], out _remainingInChunk);
         Require(isValid, InvalidRequest, "A chunk header is invalid.");
 
         _signature = fields[^1];

@@ -16,7 +16,7 @@ internal sealed class PayloadVerifier : IDisposable
 
     private readonly byte[]? _expectedMd5;
     private readonly string? _expectedSha256;
-    private readonly string _algorithm;
+    private readonly string _checksumAlgorithm;
 
     /// <summary>The checksum in the headers. One in a trailer is known only at the end of the body.</summary>
     private readonly string? _expectedChecksum;
@@ -44,12 +44,12 @@ internal sealed class PayloadVerifier : IDisposable
 
         ChecksumChoice checksum = ChooseChecksum(request, trailer, algorithm, hasChecksum);
         IsChecksumRequested = checksum.Algorithm is not null;
-        _algorithm = checksum.Algorithm ?? S3Checksum.Default;
+        _checksumAlgorithm = checksum.Algorithm ?? S3Checksum.Default;
         _expectedChecksum = checksum.ExpectedValue;
 
         // The MD5 is always computed, because the ETag is derived from it.
         AddHash("MD5");
-        AddHash(_algorithm);
+        AddHash(_checksumAlgorithm);
         if (_expectedSha256 is not null)
         {
             AddHash("SHA256");
@@ -97,7 +97,7 @@ internal sealed class PayloadVerifier : IDisposable
     {
         // The expected checksum is in the trailer of a chunked body, in the headers, or nowhere.
         string? expectedChecksum = _decoder?.Finish() ?? _expectedChecksum;
-        Dictionary<string, byte[]> actual = _hashes.ToDictionary(
+        Dictionary<string, byte[]> digests = _hashes.ToDictionary(
             static hash => hash.Key,
             static hash => hash.Value.Finish()
         );
@@ -105,30 +105,25 @@ internal sealed class PayloadVerifier : IDisposable
 
         if (_expectedSha256 is not null)
         {
-            string sha256 = Convert.ToHexString(actual["SHA256"]);
-            Require(
-                _expectedSha256.Equals(sha256, StringComparison.OrdinalIgnoreCase),
-                XAmzContentSHA256Mismatch,
-                "The body does not match x-amz-content-sha256."
-            );
+            RequireSameSha256(_expectedSha256, actual: digests["SHA256"]);
         }
 
-        byte[] md5 = actual["MD5"];
+        byte[] md5 = digests["MD5"];
         Require(
             _expectedMd5 is null || _expectedMd5.SequenceEqual(md5),
             BadDigest,
             "The body does not match Content-MD5."
         );
 
-        byte[] checksum = actual[_algorithm];
+        byte[] checksum = digests[_checksumAlgorithm];
         Require(
             expectedChecksum is null || expectedChecksum == Convert.ToBase64String(checksum),
             BadDigest,
-            $"The body does not match its {_algorithm}."
+            $"The body does not match its {_checksumAlgorithm}."
         );
 
         Md5 = md5;
-        Checksum.Algorithm = _algorithm;
+        Checksum.Algorithm = _checksumAlgorithm;
         Checksum.Value = ByteString.CopyFrom(checksum);
     }
 
@@ -239,6 +234,17 @@ internal sealed class PayloadVerifier : IDisposable
         {
             throw new S3Exception(InvalidRequest, $"The checksum must be {chosen}.");
         }
+    }
+
+    /// <summary>Refuses a body whose SHA-256 is not the one in x-amz-content-sha256.</summary>
+    private static void RequireSameSha256(string expectedHex, byte[] actual)
+    {
+        string sha256 = Convert.ToHexString(actual);
+        Require(
+            expectedHex.Equals(sha256, StringComparison.OrdinalIgnoreCase),
+            XAmzContentSHA256Mismatch,
+            "The body does not match x-amz-content-sha256."
+        );
     }
 
     private void AddHash(string algorithm)

@@ -80,26 +80,15 @@ internal sealed record Preconditions(
     /// <exception cref="S3Exception">A condition has failed.</exception>
     public bool IsModified(ObjectRecord version)
     {
-        // These conditions refuse the request if they do not hold.
-        long modifiedSeconds = version.ModifiedMs / 1000;
-        if (IfMatch is not null)
-        {
-            Check(Matches(IfMatch, version));
-        }
-        else if (UnmodifiedSince is not null)
-        {
-            Check(modifiedSeconds <= UnmodifiedSince / 1000);
-        }
+        RequireUnchanged(version);
 
-        Check(ModifiedAt is null || modifiedSeconds == ModifiedAt / 1000);
-        Check(Size is null || version.Size == Size);
-
-        // These conditions only decide whether the client's copy is still current.
+        // The remaining conditions only decide whether the client's copy is still current.
         if (IfNoneMatch is not null)
         {
             return !Matches(IfNoneMatch, version);
         }
 
+        long modifiedSeconds = version.ModifiedMs / 1000;
         return ModifiedSince is null || modifiedSeconds > ModifiedSince / 1000;
     }
 
@@ -160,5 +149,24 @@ internal sealed record Preconditions(
         }
 
         return false;
+    }
+
+    /// <summary>
+    /// Refuses the request unless a version has the ETag, the time and the size that the client expects.
+    /// </summary>
+    private void RequireUnchanged(ObjectRecord version)
+    {
+        long modifiedSeconds = version.ModifiedMs / 1000;
+        if (IfMatch is not null)
+        {
+            Check(Matches(IfMatch, version));
+        }
+        else if (UnmodifiedSince is not null)
+        {
+            Check(modifiedSeconds <= UnmodifiedSince / 1000);
+        }
+
+        Check(ModifiedAt is null || modifiedSeconds == ModifiedAt / 1000);
+        Check(Size is null || version.Size == Size);
     }
 }

@@ -70,14 +70,7 @@ internal sealed class S3Request
         Path = Unescape(RawPath);
         Headers = headers;
 
-        string query = parts.Length > 1 ? parts[1] : "";
-        foreach ((string name, string value) in ParseQuery(query))
-        {
-            if (!Query.TryAdd(name, value))
-            {
-                throw new S3Exception(InvalidArgument, $"The query parameter {name} is repeated.");
-            }
-        }
+        AddQueryParameters(parts.Length > 1 ? parts[1] : "");
 
         // The bucket is either in the host name, as in BUCKET.DOMAIN/KEY, or in the path, as in /BUCKET/KEY.
         HostBucket = FindHostBucket(headers.GetValueOrDefault("host") ?? "", domains);
@@ -187,5 +180,17 @@ internal sealed class S3Request
             .Where(domain => host.EndsWith($".{domain}", StringComparison.Ordinal))
             .MaxBy(static domain => domain.Length);
         return longest is null ? null : host[..^(longest.Length + 1)];
+    }
+
+    /// <summary>Parses a query string into the parameters of this request, and refuses a repeated one.</summary>
+    private void AddQueryParameters(string query)
+    {
+        foreach ((string name, string value) in ParseQuery(query))
+        {
+            if (!Query.TryAdd(name, value))
+            {
+                throw new S3Exception(InvalidArgument, $"The query parameter {name} is repeated.");
+            }
+        }
     }
 }

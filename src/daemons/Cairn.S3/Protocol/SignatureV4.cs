@@ -68,12 +68,8 @@ internal sealed class SignatureV4 : RequestSignature
     {
         string[] fields = header[Algorithm.Length..].Split([',', ' '], StringSplitOptions.RemoveEmptyEntries);
 
-        // The header x-amz-date takes precedence over Date.
         string? amzDate = request["x-amz-date"];
-        long? claimedMs = amzDate is null
-            ? TryParseHttpTime(request["date"]) ?? TryParseIsoTime(request["date"])
-            : TryParseIsoTime(amzDate);
-        long timeMs = CheckTime(claimedMs, nowMs);
+        long timeMs = CheckTime(TryParseRequestTime(request, amzDate), nowMs);
 
         string payloadHash = request["x-amz-content-sha256"]
             ?? throw new S3Exception(InvalidRequest, "The header x-amz-content-sha256 is missing.");
@@ -158,6 +154,17 @@ internal sealed class SignatureV4 : RequestSignature
         return new ChunkSigner(key, TimeAndScope, _signature);
     }
 
+    /// <summary>Returns the time that a request claims. The header x-amz-date takes precedence over Date.</summary>
+    private static long? TryParseRequestTime(S3Request request, string? amzDate)
+    {
+        if (amzDate is not null)
+        {
+            return TryParseIsoTime(amzDate);
+        }
+
+        return TryParseHttpTime(request["date"]) ?? TryParseIsoTime(request["date"]);
+    }
+
     private static string GetHeaderField(string[] fields, string prefix)
     {
         string? field = Array.Find(fields, candidate => candidate.HasPrefix(prefix));
@@ -187,13 +194,7 @@ internal sealed class SignatureV4 : RequestSignature
     )
     {
         string[] names = signedHeaders.Split(';');
-        string? unsigned = request.Headers.Keys.FirstOrDefault(name => MustBeSigned(name) && !names.Contains(name));
-        Require(unsigned is null, AccessDenied, $"The header {unsigned} is not signed.");
-        Require(
-            names.Length <= MaxSignedHeaders && names.Distinct().Count() == names.Length,
-            InvalidArgument,
-            "The list of signed headers is invalid."
-        );
+        RequireValidSignedHeaders(request, names);
 
         string query = GetCanonicalQuery(request);
         string headers = string.Concat(names.Select(name => GetCanonicalHeader(request, name)));
@@ -212,6 +213,18 @@ internal sealed class SignatureV4 : RequestSignature
                 yield return $"{Algorithm}\n{self.TimeAndScope}\n{Hash(canonicalRequest)}";
             }
         }
+    }
+
+    /// <summary>Refuses a list of signed headers that omits a required one, repeats one, or is too long.</summary>
+    private static void RequireValidSignedHeaders(S3Request request, string[] names)
+    {
+        string? unsigned = request.Headers.Keys.FirstOrDefault(name => MustBeSigned(name) && !names.Contains(name));
+        Require(unsigned is null, AccessDenied, $"The header {unsigned} is not signed.");
+        Require(
+            names.Length <= MaxSignedHeaders && names.Distinct().Count() == names.Length,
+            InvalidArgument,
+            "The list of signed headers is invalid."
+        );
     }
 
     /// <summary>

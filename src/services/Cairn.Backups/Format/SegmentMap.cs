@@ -33,7 +33,7 @@ internal sealed class SegmentMap
     public const int MaxPacks = 128;
 
     /// <summary>The place of a block that is in no pack, and so reads as zeros.</summary>
-    private const int Zero = -1;
+    private const int Unmapped = -1;
 
     private readonly List<Pack> _packs = [];
 
@@ -45,7 +45,7 @@ internal sealed class SegmentMap
     /// <param name="index">Must be valid.</param>
     public SegmentMap(SegmentIndex index)
     {
-        Array.Fill(_places, Zero);
+        Array.Fill(_places, Unmapped);
         _packs.AddRange(index.Packs);
         foreach (Extent extent in index.Extents)
         {
@@ -98,7 +98,10 @@ internal sealed class SegmentMap
         }
     }
 
-    /// <summary>Unmaps the blocks that have changed, and those that are worth moving.</summary>
+    /// <summary>
+    /// Removes the changed blocks from the map of blocks to packs (stored objects), along with some unchanged blocks
+    /// whose packs are mostly unused.
+    /// </summary>
     /// <param name="changes">Disjoint ranges, in bytes from the start of the segment.</param>
     /// <returns>The blocks that must be stored unless they are zero, in ascending order.</returns>
     public int[] Apply(IReadOnlyList<VolumeExtent> changes)
@@ -115,7 +118,7 @@ internal sealed class SegmentMap
 
             int first = (int)(change.Offset / BlockBytes);
             int count = (int)(change.Length / BlockBytes);
-            Array.Fill(_places, Zero, first, count);
+            Array.Fill(_places, Unmapped, first, count);
             changedBlocks += count;
 
             if (change.IsData)
@@ -129,7 +132,7 @@ internal sealed class SegmentMap
         AddBlocksToMove(blocksToStore, budget: changedBlocks * 2 / 3);
         foreach (int block in blocksToStore)
         {
-            _places[block] = Zero;
+            _places[block] = Unmapped;
         }
 
         return [.. blocksToStore.Order()];
@@ -147,7 +150,7 @@ internal sealed class SegmentMap
         for (int i = 0; i < blocks.Count; i++)
         {
             Invariant.Require(
-                _places[blocks[i]] == Zero,
+                _places[blocks[i]] == Unmapped,
                 $"backup {pack.Owner} stores block {blocks[i]} of a segment, which is already in a pack"
             );
             _places[blocks[i]] = (_packs.Count * PackBlocks) + i;
@@ -156,17 +159,19 @@ internal sealed class SegmentMap
         _packs.Add(pack);
     }
 
-    /// <summary>Returns the index, without the packs that it no longer needs.</summary>
+    /// <summary>
+    /// Converts the map to its stored form: a list of the packs in use, and extents that refer to them by position.
+    /// </summary>
     public SegmentIndex ToIndex()
     {
         SegmentIndex index = new();
 
         // The index lists only the packs that are still in use, so each gets a new position when it is first met.
         Dictionary<int, int> newPositions = [];
-        int block = FindStored(0);
+        int block = FindNextMappedBlock(0);
         while (block < Blocks)
         {
-            // Each run of blocks that follow each other in one pack becomes an extent.
+            // A place encodes a pack and a block in it. Each run of consecutive blocks in one pack becomes an extent.
             (int pack, int packBlock) = Math.DivRem(_places[block], PackBlocks);
             if (!newPositions.TryGetValue(pack, out int position))
             {
@@ -178,12 +183,12 @@ internal sealed class SegmentMap
             Extent extent = new()
             {
                 Block = block,
-                Count = CountRun(block),
+                Count = CountConsecutiveInPack(block),
                 Pack = position,
                 PackBlock = packBlock,
             };
             index.Extents.Add(extent);
-            block = FindStored(block + extent.Count);
+            block = FindNextMappedBlock(block + extent.Count);
         }
 
         Invariant.Require(IsValid(index, Blocks), "a restore would reject the new index of a segment");
@@ -215,17 +220,18 @@ internal sealed class SegmentMap
     private static int CountNewPacks(int blocks) => Math.Min(PacksPerBackup, (blocks + PackBlocks - 1) / PackBlocks);
 
     /// <summary>Chooses unchanged blocks to store again, so that their old packs are no longer needed.</summary>
-    /// <param name="stored">The blocks that will be stored, to which the chosen ones are added.</param>
+    /// <param name="blocksToStore">The blocks that will be stored, to which the chosen ones are added.</param>
     /// <param name="budget">The number of blocks to move. More are moved if <see cref="MaxPacks"/> requires it.</param>
-    private void AddBlocksToMove(List<int> stored, int budget)
+    private void AddBlocksToMove(List<int> blocksToStore, int budget)
     {
-        // While the index could get too many packs, the last pack, which has the fewest live blocks, is moved entirely.
+        // A live block is one that the segment still reads from its pack. While the index could get too many packs, the
+        // last pack, which has the fewest live blocks, is moved entirely.
         List<LivePack> packs = ListLivePacks();
-        while (packs.Count + CountNewPacks(stored.Count + budget) > MaxPacks)
+        while (packs.Count + CountNewPacks(blocksToStore.Count + budget) > MaxPacks)
         {
             int[] live = packs[^1].LiveBlocks;
             packs.RemoveAt(packs.Count - 1);
-            stored.AddRange(live);
+            blocksToStore.AddRange(live);
             budget = Math.Max(budget - live.Length, 0);
         }
 
@@ -234,7 +240,7 @@ internal sealed class SegmentMap
         foreach (LivePack pack in sparse.OrderBy(static pack => pack.LiveFraction))
         {
             int count = Math.Min(budget, pack.LiveBlocks.Length);
-            stored.AddRange(pack.LiveBlocks.AsSpan(0, count));
+            blocksToStore.AddRange(pack.LiveBlocks.AsSpan(0, count));
             budget -= count;
         }
     }
@@ -245,7 +251,7 @@ internal sealed class SegmentMap
     private List<LivePack> ListLivePacks()
     {
         OrderedDictionary<int, List<int>> blocksByPack = [];
-        int block = FindStored(0);
+        int block = FindNextMappedBlock(0);
         while (block < Blocks)
         {
             int pack = _places[block] / PackBlocks;
@@ -255,9 +261,9 @@ internal sealed class SegmentMap
                 blocksByPack.Add(pack, blocks);
             }
 
-            int count = CountRun(block);
+            int count = CountConsecutiveInPack(block);
             blocks.AddRange(Enumerable.Range(block, count));
-            block = FindStored(block + count);
+            block = FindNextMappedBlock(block + count);
         }
 
         var packs = blocksByPack.Select(entry => new LivePack(_packs[entry.Key].Blocks, [.. entry.Value]));
@@ -265,14 +271,14 @@ internal sealed class SegmentMap
     }
 
     /// <summary>Returns the first block from this one on that is not zero, or the end of the segment.</summary>
-    private int FindStored(int block)
+    private int FindNextMappedBlock(int block)
     {
-        int distance = _places.AsSpan(block).IndexOfAnyExcept(Zero);
+        int distance = _places.AsSpan(block).IndexOfAnyExcept(Unmapped);
         return distance < 0 ? Blocks : block + distance;
     }
 
     /// <summary>Counts the blocks from this one on that follow each other in one pack.</summary>
-    private int CountRun(int block)
+    private int CountConsecutiveInPack(int block)
     {
         int place = _places[block];
         int limit = Math.Min(Blocks - block, PackBlocks - (place % PackBlocks));

@@ -17,6 +17,7 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
         new(number, owner, [.. index.Packs.Select(static pack => new PackId(pack.Owner, pack.Number))]);
 
     /// <summary>Returns the manifest of some segments. Those without packs read as zeros, and are omitted.</summary>
+    /// <remarks>The owner of a segment's index or of a pack is the backup that wrote it.</remarks>
     public static Manifest Encode(IEnumerable<SegmentObjects> segments)
     {
         Manifest manifest = new();

@@ -191,7 +191,8 @@ public sealed class S3Catalog
     /// </remarks>
     private async Task<S3CatalogView> RefreshAsync(Task previous)
     {
-        // Yielding lets the caller store this task in _queued and release the lock before the rest runs.
+        // The outcome of the previous refresh is irrelevant. The await always yields, so that the caller can store this
+        // task in _queued and release the lock before the rest runs.
         await previous.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing
                 | ConfigureAwaitOptions.ForceYielding

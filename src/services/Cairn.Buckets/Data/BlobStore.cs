@@ -49,7 +49,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             while (hasMore)
             {
                 // Waiting for earlier writes limits their number, and reports their failures early.
-                while (ShouldAwaitOldest(writesInFlight))
+                while (IsWindowFullOrOldestDone(writesInFlight))
                 {
                     await writesInFlight.Dequeue();
                 }
@@ -62,12 +62,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                     // Encryption adds tags, so more bytes may be stored than were read.
                     Memory<byte> chunk = LimitToPiece(largeBuffer ?? smallBuffer, storedOffset);
                     (int plainBytes, int storedBytes) = await FillAsync(source, chunk, cipher, storedOffset, token);
-                    if (plainBytes > maxSize - blob.Size)
-                    {
-                        throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {maxSize} bytes.");
-                    }
-
-                    blob.Size += plainBytes;
+                    GrowWithinLimit(blob, plainBytes, maxSize);
 
                     // Only the end of the stream leaves a chunk partly filled.
                     hasMore = storedBytes == chunk.Length;
@@ -79,7 +74,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 finally
                 {
                     // A large buffer goes back to the budget after its write, or at once if none was started.
-                    Task inFlight = largeBuffer is null ? Task.CompletedTask : ReturnAfterAsync(write, largeBuffer);
+                    Task inFlight = largeBuffer is null ? Task.CompletedTask : ReturnBufferAfterWriteAsync(write, largeBuffer);
                     writesInFlight.Enqueue(inFlight);
                 }
 
@@ -94,7 +89,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         {
             BufferRelease.ReturnToSharedPool(smallBuffer);
 
-            // The failure of a write replaces any other, because it shows the caller whether a piece may still arrive.
+            // If a write has failed, its exception replaces any other, because the caller needs it to know whether the
+            // data may still reach the pool.
             await Task.WhenAll(writesInFlight);
         }
     }
@@ -143,13 +139,13 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 }
 
                 readsInFlight.Dequeue();
-                await ReleaseAsync(oldest.Data, oldest.IsLarge);
+                await ReleaseReadAsync(oldest.Data, oldest.IsLarge);
             }
         }
         finally
         {
             // Reads remain only after a failure, or if the caller has stopped early.
-            await Task.WhenAll(readsInFlight.Select(read => ReleaseAsync(read.Data, read.IsLarge)));
+            await Task.WhenAll(readsInFlight.Select(read => ReleaseReadAsync(read.Data, read.IsLarge)));
 
             // Decrypted data must not stay in a pooled buffer.
             plaintext.AsSpan().Clear();
@@ -176,7 +172,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>
     /// Returns whether the window is full, or the oldest write has ended and its result can be checked.
     /// </summary>
-    private static bool ShouldAwaitOldest(Queue<Task> writes)
+    private static bool IsWindowFullOrOldestDone(Queue<Task> writes)
     {
         if (writes.Count >= Window)
         {
@@ -189,6 +185,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>
     /// Reads from a stream until the buffer is full or the stream ends, and encrypts the data in place.
     /// </summary>
+    /// <remarks>
+    /// Encrypted data is stored as segments of a fixed size, each followed by its authentication tag.
+    /// </remarks>
     /// <param name="cipher">Null if the blob is not encrypted.</param>
     /// <param name="offset">The offset of the buffer in the stored blob.</param>
     /// <returns>
@@ -255,6 +254,33 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     }
 
     /// <summary>
+    /// Adds the bytes that have been read to the size of a blob, or throws if that makes it too large.
+    /// </summary>
+    private static void GrowWithinLimit(Blob blob, int plainBytes, long maxSize)
+    {
+        if (plainBytes > maxSize - blob.Size)
+        {
+            throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {maxSize} bytes.");
+        }
+
+        blob.Size += plainBytes;
+    }
+
+    /// <summary>
+    /// Returns the blob in which a range starts, and makes the offset of the range relative to that blob.
+    /// </summary>
+    private static Blob AdvanceToBlob(IReadOnlyList<Blob> blobs, ref RemainingRange rest)
+    {
+        while (rest.Offset >= blobs[rest.BlobIndex].Size)
+        {
+            rest.Offset -= blobs[rest.BlobIndex].Size;
+            rest.BlobIndex++;
+        }
+
+        return blobs[rest.BlobIndex];
+    }
+
+    /// <summary>
     /// Returns a large buffer if the rest of a blob may not fit in a small one, and the budget has one.
     /// </summary>
     private byte[]? TryRentLargeBuffer(Blob blob, long limit)
@@ -275,7 +301,10 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>Returns the number of bytes from a stored offset to the end of its piece.</summary>
     private long GetRestOfPiece(long offset) => bucket.PieceBytes - (offset % bucket.PieceBytes);
 
-    /// <summary>Starts as many reads as the window and the budget allow, and advances the range past them.</summary>
+    /// <summary>
+    /// Starts reads for the next parts of a range, and advances the range past them. The window limits the number of
+    /// reads in flight, and the budget limits the large buffers of all transfers.
+    /// </summary>
     /// <param name="rest">The part of the requested range for which no read has been started yet.</param>
     /// <param name="reads">The reads in flight, to which the new ones are added.</param>
     private void StartReads(
@@ -294,14 +323,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 return;
             }
 
-            // The offset is relative to the current blob, so blobs that end before it are skipped.
-            while (rest.Offset >= blobs[rest.BlobIndex].Size)
-            {
-                rest.Offset -= blobs[rest.BlobIndex].Size;
-                rest.BlobIndex++;
-            }
-
-            Blob blob = blobs[rest.BlobIndex];
+            Blob blob = AdvanceToBlob(blobs, ref rest);
             int bufferBytes = isLarge ? BufferBudget.LargeBytes : BufferBudget.SmallBytes;
             ReadPlan plan = PlanRead(blob, rest.Offset, rest.Length, bufferBytes);
             Task<ReadBuffer> data = LoadAsync(blob, plan.StoredOffset, plan.StoredBytes, token);
@@ -359,7 +381,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         await pool.Value.WriteAsync(GetName(blob, offset), offsetInPiece, data, CancellationToken.None);
     }
 
-    /// <summary>Reads a stored range that is within one piece.</summary>
+    /// <summary>
+    /// Reads a range of a blob as it is stored. The range must be within one piece, which is one pool object.
+    /// </summary>
     private async Task<ReadBuffer> LoadAsync(Blob blob, long offset, int length, CancellationToken token)
     {
         if (blob.HasInline)
@@ -397,7 +421,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     }
 
     /// <summary>Returns a large buffer to the budget when the write that uses it has ended.</summary>
-    private async Task ReturnAfterAsync(Task write, byte[] buffer)
+    private async Task ReturnBufferAfterWriteAsync(Task write, byte[] buffer)
     {
         try
         {
@@ -412,7 +436,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>
     /// Waits until a read has ended, ignores any failure, and frees the read's buffer and reservation.
     /// </summary>
-    private async Task ReleaseAsync(Task<ReadBuffer> read, bool isLarge)
+    private async Task ReleaseReadAsync(Task<ReadBuffer> read, bool isLarge)
     {
         await ((Task)read).ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext

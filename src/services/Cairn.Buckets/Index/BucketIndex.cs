@@ -96,13 +96,14 @@ internal sealed class BucketIndex(
                 continue;
             }
 
-            // The write cannot be canceled, or a client could skip the accounting by disconnecting.
+            // The guard makes the write fail if the shard's header has changed. The write cannot be canceled, or a
+            // client could skip the quota accounting by disconnecting.
             ObjectOperation write = transaction.AddTo(shard.Guard());
             OperationResult? committed = await map.TryAsync(shard.Id, write, CancellationToken.None);
             if (committed is not null)
             {
                 long newWeight = GetNewWeight(committed);
-                await FollowUpAsync(shard, key, newWeight, transaction);
+                await RunPostCommitWorkAsync(shard, key, newWeight, transaction);
                 return result;
             }
 
@@ -158,20 +159,9 @@ internal sealed class BucketIndex(
     private static long GetNewWeight(OperationResult committed) =>
         BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span);
 
-    /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
-    private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
+    /// <summary>Starts a transaction that knows the value or the absence of each named entry.</summary>
+    private static KeyTransaction CreateSnapshot(string key, string[] entryNames, StepOutput namedEntries)
     {
-        // A caller cannot know the name of the newest noncurrent version, so it asks for an alias: the prefix of all
-        // noncurrent versions. The newest is the first entry with that prefix.
-        string newestAlias = IndexNames.Format(Space.Noncurrent, key);
-        bool needsNewest = entryNames.Contains(newestAlias);
-        IndexShard shard = await map.ReadAsync(key, AddSteps, token);
-
-        Invariant.Require(
-            shard.EndsAfter(key) && !shard.IsRetired,
-            $"key '{key}' was read from the index shard '{shard.Id}', which does not own it"
-        );
-
         // The read omits the entries that do not exist, but the snapshot must record their absence.
         KeyTransaction transaction = new(key);
         foreach (string name in entryNames)
@@ -179,11 +169,29 @@ internal sealed class BucketIndex(
             transaction.Load(name, ReadOnlyMemory<byte>.Empty);
         }
 
-        StepOutput namedEntries = shard.Steps[0];
         foreach ((string name, ReadOnlyMemory<byte> raw) in namedEntries.Entries)
         {
             transaction.Load(name, raw);
         }
+
+        return transaction;
+    }
+
+    /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
+    private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
+    {
+        // A caller cannot know the name of the newest noncurrent version, so it asks for an alias: the prefix of all
+        // noncurrent versions. The newest is the first entry with that prefix.
+        string newestAlias = IndexNames.Format(Space.Noncurrent, key);
+        bool needsNewest = entryNames.Contains(newestAlias);
+        IndexShard shard = await map.ReadAsync(key, AddReadSteps, token);
+
+        Invariant.Require(
+            shard.EndsAfter(key) && !shard.IsRetired,
+            $"key '{key}' was read from the index shard '{shard.Id}', which does not own it"
+        );
+
+        KeyTransaction transaction = CreateSnapshot(key, entryNames, namedEntries: shard.Steps[0]);
 
         // The second step has found the newest noncurrent version, if there is one. It is loaded under both its alias
         // and its real name.
@@ -195,7 +203,7 @@ internal sealed class BucketIndex(
 
         return (shard, transaction);
 
-        void AddSteps(ObjectOperation read)
+        void AddReadSteps(ObjectOperation read)
         {
             read.GetOmapKeys(entryNames);
             if (needsNewest)
@@ -240,7 +248,7 @@ internal sealed class BucketIndex(
     /// <summary>
     /// Starts a split in the background if a commit has made its shard too heavy, and accounts for the commit.
     /// </summary>
-    private async Task FollowUpAsync(IndexShard shard, string key, long newWeight, KeyTransaction committed)
+    private async Task RunPostCommitWorkAsync(IndexShard shard, string key, long newWeight, KeyTransaction committed)
     {
         if (ShouldSplit(newWeight, committed))
         {

@@ -50,7 +50,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     private const int LookAhead = 64;
 
     /// <summary>The entries that have been read but not returned yet.</summary>
-    private readonly Queue<IndexItem> _items = new();
+    private readonly Queue<IndexItem> _unreturned = new();
 
     /// <summary>The position after which the next read starts.</summary>
     private string _after = after;
@@ -68,14 +68,14 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     {
         int emptyShards = 0;
 
-        // The queue is refilled from the shards until it has an entry, or no shard is left to read.
-        while (_items.Count == 0 && _nextKey is not null)
+        // The queue is refilled until it has an entry. _nextKey selects the shard to read, and is null at the end.
+        while (_unreturned.Count == 0 && _nextKey is not null)
         {
-            IndexShard shard = await map.ReadAsync(_nextKey, read => AddSteps(read, _batchSize), token);
+            IndexShard shard = await map.ReadAsync(_nextKey, read => AddPageReads(read, _batchSize), token);
             EnqueueAndAdvance(shard);
 
             bool hasMovedToNextShard = _nextKey == shard.Header.High;
-            bool wasEmpty = _items.Count == 0 && hasMovedToNextShard;
+            bool wasEmpty = _unreturned.Count == 0 && hasMovedToNextShard;
             if (!wasEmpty)
             {
                 continue;
@@ -89,19 +89,20 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             }
         }
 
+        // Seek uses this count to choose the size of the next batch.
         _takenSinceRead++;
-        return _items.TryDequeue(out IndexItem? item) ? item : null;
+        return _unreturned.TryDequeue(out IndexItem? item) ? item : null;
     }
 
     /// <summary>Skips the entries up to and including a position.</summary>
     public void Seek(string position)
     {
-        while (_items.TryPeek(out IndexItem? next) && IndexNames.Compare(next.Position, position) <= 0)
+        while (_unreturned.TryPeek(out IndexItem? next) && IndexNames.Compare(next.Position, position) <= 0)
         {
-            _items.Dequeue();
+            _unreturned.Dequeue();
         }
 
-        if (_items.Count == 0 && _nextKey is not null)
+        if (_unreturned.Count == 0 && _nextKey is not null)
         {
             // If most of a batch was skipped, most of the next one will be too.
             _batchSize = Math.Clamp(2 * _takenSinceRead, MinBatch, MaxBatch);
@@ -115,7 +116,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         shard.IsActive && shard.Steps.All(static step => step.Entries.Count == 0);
 
     /// <summary>Adds a step for each space, which reads the next page of that space.</summary>
-    private void AddSteps(ObjectOperation read, int count)
+    private void AddPageReads(ObjectOperation read, int count)
     {
         foreach (Space space in spaces)
         {
@@ -129,7 +130,8 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     /// <summary>Queues the entries that have been read from a shard, and decides where the next read starts.</summary>
     private void EnqueueAndAdvance(IndexShard shard)
     {
-        // The read has returned one sorted page for each space, and the pages are merged here.
+        // The read has returned one sorted page for each space, or kind of entry. If a page is truncated, the merged
+        // list is complete only up to that position, so later entries are dropped and read again.
         List<IndexItem> items = ParsePages(shard, out string? truncatedAt);
         items.RemoveAll(item => !IsWanted(item, shard, truncatedAt));
         if (spaces.Length > 1)
@@ -139,13 +141,22 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
 
         foreach (IndexItem item in items)
         {
-            _items.Enqueue(item);
+            _unreturned.Enqueue(item);
         }
 
         // A caller that keeps reading gets larger batches.
         _takenSinceRead = 0;
         _batchSize = Math.Min(2 * _batchSize, MaxBatch);
 
+        AdvancePast(shard, items, truncatedAt);
+    }
+
+    /// <summary>
+    /// Sets the position and the shard at which the next read starts. The truncation position is null if the shard has
+    /// been read to its end.
+    /// </summary>
+    private void AdvancePast(IndexShard shard, List<IndexItem> items, string? truncatedAt)
+    {
         // The shard has more entries than one read could return, so the next read continues in it.
         if (truncatedAt is not null)
         {
@@ -164,7 +175,9 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         _nextKey = continuesInNextShard ? shard.Header.High : null;
     }
 
-    /// <summary>Returns the entries of all pages that have been read from a shard.</summary>
+    /// <summary>
+    /// Returns the entries that a read of a shard has returned, which are one page for each kind of entry.
+    /// </summary>
     /// <param name="truncatedAt">
     /// The lowest position at which a page was truncated within the shard's range, or null if none was.
     /// </param>
@@ -217,7 +230,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     private async Task SkipEmptyShardsAsync(IndexShard last, CancellationToken token)
     {
         string[] ids = await map.GetHintsAsync(last.Header.Low, LookAhead, token);
-        var reads = ids.Select(id => map.TryReadAsync(id, read => AddSteps(read, count: 1), token));
+        var reads = ids.Select(id => map.TryReadAsync(id, read => AddPageReads(read, count: 1), token));
         IndexShard?[] shards = await Task.WhenAll(reads);
 
         foreach (IndexShard? shard in shards)

@@ -110,7 +110,10 @@ internal sealed class KeyTransaction(string key)
             _ => true,
         };
 
-    /// <summary>Checks that the comparisons protect the changes, and that the key keeps one latest version.</summary>
+    /// <summary>
+    /// Checks that each changed entry has been read where that is required, because the commit detects conflicts only
+    /// on entries that were read. It also checks that at most one latest version is written.
+    /// </summary>
     private void RequireCommittable()
     {
         Invariant.Require(Missing.Count == 0, $"a change to key '{key}' is based on an incomplete snapshot");
@@ -118,6 +121,7 @@ internal sealed class KeyTransaction(string key)
         int latestVersions = 0;
         foreach ((string name, StoredEntry changed) in _changes)
         {
+            // The first character of a name is its space, which is the kind of the entry.
             Space space = (Space)name[0];
             Invariant.Require(
                 !NeedsRead(space, changed) || _snapshot.ContainsKey(name),

@@ -81,7 +81,8 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        // The header names the target in advance as its spare, so an earlier attempt may already have created it.
+        // Each header reserves an ID, the spare, for the shard that its next split creates. So if an earlier attempt
+        // has already created that shard, this step fails harmlessly.
         ObjectOperation createTarget = new ObjectOperation()
             .Create(exclusive: true)
             .SetXattr(IndexShard.HeaderName, FillingHeader);
@@ -236,7 +237,7 @@ internal readonly struct ShardEditor(ShardMap map)
     private Task RemoveAsync(string id, CancellationToken token) =>
         map.TryAsync(id, new ObjectOperation().Remove(), token);
 
-    /// <summary>Chooses where to split a shard.</summary>
+    /// <summary>Chooses where to split a shard, by adding up the sizes (weights) of its first entries.</summary>
     /// <param name="writtenKey">The key whose write has caused the split.</param>
     /// <returns>The first key that moves to the new shard, or null if no key is left to move.</returns>
     private async Task<string?> FindBoundaryAsync(IndexShard shard, string writtenKey, CancellationToken token)
@@ -245,8 +246,8 @@ internal readonly struct ShardEditor(ShardMap map)
         string? lastKeptKey = null;
         long keptWeight = 0;
 
-        // The first entries stay in the shard. The weight to keep is recomputed for each, because it is higher while
-        // they precede the written key.
+        // Half of the weight limit stays in the shard, or up to seven eighths while the entries precede the written
+        // key.
         while (keptWeight < GetWeightToKeep(lastKeptKey, writtenKey))
         {
             IndexItem? item = await cursor.NextAsync(token);
@@ -312,8 +313,8 @@ internal readonly struct ShardEditor(ShardMap map)
     }
 
     /// <summary>
-    /// Runs the step for the state Splitting: fills and activates the new shard, and links it into the list. It does
-    /// nothing more if another gateway turns out to have finished the step.
+    /// Performs the main step of a split: copies the keys from the boundary on to the new shard, activates that shard,
+    /// and links it into the list of shards. It stops if another gateway has already done so.
     /// </summary>
     private async Task CopyAsync(IndexShard shard, CancellationToken token)
     {
@@ -344,7 +345,9 @@ internal readonly struct ShardEditor(ShardMap map)
         await map.TryAsync(shard.Id, link, token);
     }
 
-    /// <summary>Copies the entries from the boundary on to the spare shard.</summary>
+    /// <summary>
+    /// Copies the entries from the split boundary on to the new shard, whose ID the header has as its spare.
+    /// </summary>
     /// <returns>Their usage, or null if the shard's header has changed.</returns>
     private async Task<BucketUsage?> CopyEntriesAsync(IndexShard shard, CancellationToken token)
     {
@@ -383,7 +386,10 @@ internal readonly struct ShardEditor(ShardMap map)
         return copied;
     }
 
-    /// <summary>Activates the target of a split, unless another gateway already has.</summary>
+    /// <summary>
+    /// Activates the new shard of a split by giving it its key range, unless another gateway already has. Until then,
+    /// that shard is in the state Filling.
+    /// </summary>
     /// <param name="copied">The usage of the entries that have been copied to the target.</param>
     /// <returns>False if the target no longer exists, because the split was finished long ago.</returns>
     private async Task<bool> TryActivateTargetAsync(IndexShard shard, BucketUsage copied, CancellationToken token)
@@ -443,7 +449,9 @@ internal readonly struct ShardEditor(ShardMap map)
         await map.TryAsync(shard.Id, finish, token);
     }
 
-    /// <summary>Removes the entries of one space that are beyond the shard's range.</summary>
+    /// <summary>
+    /// Removes the entries of one kind that a split has moved, and that are now beyond the shard's range.
+    /// </summary>
     private async Task TrimSpaceAsync(IndexShard shard, Space space, CancellationToken token)
     {
         OmapQuery beyondRange = new()
@@ -470,7 +478,7 @@ internal readonly struct ShardEditor(ShardMap map)
             shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key));
     }
 
-    /// <summary>The step for the state Retired: makes the predecessor take over the shard's range.</summary>
+    /// <summary>Merges an empty, retired shard into its predecessor, which takes over its key range.</summary>
     private async Task MergeAsync(IndexShard retired, CancellationToken token)
     {
         IndexShard previous = await ReadActiveAsync(retired.Header.Low, token, isBefore: true);

@@ -46,8 +46,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
 
     /// <summary>Reads the shard that owns a key.</summary>
     /// <remarks>
-    /// The search starts at a cached shard or at a hint, and follows the links from there. If it reaches a shard that
-    /// is missing or retired, it repairs what led there, and starts again at a hint.
+    /// The shards form a linked list in key order. The search starts at a cached shard or at a hint, which is an entry
+    /// in the root shard that may be out of date, and follows the links. If it reaches a shard that is missing or
+    /// retired, it repairs what led there, and starts again at a hint.
     /// </remarks>
     /// <param name="addSteps">Adds the caller's steps to each read.</param>
     /// <param name="isBefore">Whether to read the shard that owns the keys just before the key instead.</param>
@@ -67,10 +68,10 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         ShardLink lastBrokenLink = default;
         while (true)
         {
-            string? hintedLow = null;
+            string? hintFirstKey = null;
             if (candidateId is null)
             {
-                (hintedLow, candidateId) = await FindHintAsync(key, isBefore, token);
+                (hintFirstKey, candidateId) = await FindHintAsync(key, isBefore, token);
                 linkedFrom = null;
             }
 
@@ -80,7 +81,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
                 // The shard has been removed. The same link cannot lead to a removed shard twice, unless the index is
                 // damaged.
                 lastBrokenLink = ThrowIfBrokenAgain(linkedFrom, lastBrokenLink);
-                await ForgetMissingShardAsync(candidateId, hintedLow, token);
+                await ForgetMissingShardAsync(candidateId, hintFirstKey, token);
                 candidateId = null;
                 continue;
             }
@@ -88,14 +89,14 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             if (shard.IsRetired)
             {
                 // The shard is being merged into its predecessor. Finishing the merge gives its keys an owner again.
-                Evict(candidateId);
+                RemoveFromCache(candidateId);
                 await Editor.FinishAsync(shard, token);
                 candidateId = null;
                 continue;
             }
 
-            Remember(shard);
-            if (!EndsSearch(shard, key, isBefore))
+            AddToCache(shard);
+            if (!IsSearchedShard(shard, key, isBefore))
             {
                 // The key is in a later shard.
                 linkedFrom = shard;
@@ -239,7 +240,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         UpdateHintAsync(low, old => old?.Id == id ? null : old, token);
 
     /// <summary>Returns whether a search that moves toward greater keys has reached the shard that it wants.</summary>
-    private static bool EndsSearch(IndexShard shard, string key, bool isBefore) =>
+    private static bool IsSearchedShard(IndexShard shard, string key, bool isBefore) =>
         shard.EndsAfter(key) || (isBefore && key == shard.Header.High);
 
     /// <summary>
@@ -263,6 +264,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     /// Returns an operation on the root that replaces or removes a hint if it is unchanged, and adds the difference in
     /// its usage to the bucket's total.
     /// </summary>
+    /// <remarks>A hint is an entry in the root shard that records the ID and the usage of one shard.</remarks>
     /// <param name="oldRaw">The stored hint, which must still be there.</param>
     /// <param name="old">The same hint in parsed form, or null if there is none.</param>
     /// <param name="next">The new hint, or null to remove it.</param>
@@ -320,19 +322,20 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Removes a shard that does not exist from the cache, and removes the hint that has led to it.</summary>
-    /// <param name="hintedLow">The first key in that hint, or null if no hint was used.</param>
-    private Task ForgetMissingShardAsync(string id, string? hintedLow, CancellationToken token)
+    /// <param name="hintFirstKey">The first key in that hint, or null if no hint was used.</param>
+    private Task ForgetMissingShardAsync(string id, string? hintFirstKey, CancellationToken token)
     {
-        Evict(id);
-        if (hintedLow is null)
+        RemoveFromCache(id);
+        if (hintFirstKey is null)
         {
             return Task.CompletedTask;
         }
 
-        return RemoveHintAsync(hintedLow, id, token);
+        return RemoveHintAsync(hintFirstKey, id, token);
     }
 
     /// <summary>Changes a hint and the bucket's total atomically, and retries after a conflict.</summary>
+    /// <remarks>A hint is an entry in the root shard that records the ID and the usage of one shard.</remarks>
     /// <param name="low">The first key of the hint's shard.</param>
     /// <param name="change">Returns the new hint, null to remove the hint, or its argument to change nothing.</param>
     private async Task UpdateHintAsync(string low, Func<ShardHint?, ShardHint?> change, CancellationToken token)
@@ -407,7 +410,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Caches the range of a shard, in place of any cached range that has the same first key.</summary>
-    private void Remember(IndexShard shard)
+    private void AddToCache(IndexShard shard)
     {
         CachedRange range = new(shard.Header.Low, shard.Header.High, shard.Id);
         lock (_cached)
@@ -432,7 +435,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         }
     }
 
-    private void Evict(string id)
+    private void RemoveFromCache(string id)
     {
         lock (_cached)
         {

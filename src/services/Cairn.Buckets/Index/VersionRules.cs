@@ -129,15 +129,7 @@ public static class VersionRules
             entries.Set(Space.Noncurrent, latest.Id, new IndexEntry { Object = demoted });
         }
 
-        // The latest version records the ID of the key's null version, so that it can be found.
-        string previousNullId = latest?.NullId ?? "";
-        ObjectRecord next = added.Clone();
-        next.Id = CreateId(latest, nowMs, random);
-        next.IsNull = !isVersioned;
-        next.NullId = next.IsNull ? next.Id : previousNullId;
-        next.ModifiedMs = nowMs;
-        Invariant.Require(IsValidId(next.Id), $"clients could not refer to the new version '{next.Id}'");
-
+        ObjectRecord next = CreateLatest(added, latest, isVersioned, nowMs, random);
         entries.SetLatest(next);
         return next;
     }
@@ -194,6 +186,29 @@ public static class VersionRules
         GarbageRecord garbage = new() { Content = content, SinceMs = nowMs };
         entries.Set(Space.Garbage, first.Id, new IndexEntry { Garbage = garbage });
         entries.Discarded.Add(new KeyTransaction.DiscardedData(first.Id, garbage, bytes));
+    }
+
+    /// <summary>
+    /// Returns a copy of a new version with its ID and its time, as the successor of the latest version.
+    /// </summary>
+    private static ObjectRecord CreateLatest(
+        ObjectRecord added,
+        ObjectRecord? latest,
+        bool isVersioned,
+        long nowMs,
+        string random
+    )
+    {
+        // The latest version records the ID of the key's null version, so that it can be found.
+        string previousNullId = latest?.NullId ?? "";
+        ObjectRecord next = added.Clone();
+        next.Id = CreateId(latest, nowMs, random);
+        next.IsNull = !isVersioned;
+        next.NullId = next.IsNull ? next.Id : previousNullId;
+        next.ModifiedMs = nowMs;
+        Invariant.Require(IsValidId(next.Id), $"clients could not refer to the new version '{next.Id}'");
+
+        return next;
     }
 
     /// <summary>Returns an ID that sorts before that of the latest version.</summary>
