@@ -87,8 +87,13 @@ internal sealed record CrushIndex
         return _parents.TryGetValue(id, out int[]? parents) ? parents : [];
     }
 
-    /// <summary>Applies a change to one device.</summary>
-    /// <returns>Null if the change cannot be applied incrementally.</returns>
+    /// <summary>
+    /// Returns this index with one device added or changed, and the buckets that contain it marked as edited.
+    /// </summary>
+    /// <returns>
+    /// Null if the index must be rebuilt instead: it does not describe <paramref name="before"/>, or the device was
+    /// renamed, or another item has its name.
+    /// </returns>
     public CrushIndex? Update(
         ImmutableSortedDictionary<int, CrushDevice> before,
         ImmutableSortedDictionary<int, CrushDevice> after,

@@ -166,7 +166,15 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
             return null;
         }
 
-        // A monitor whose certificate this host rejects is running, so starting it would be the wrong advice.
+        return ExplainMisconfiguration(reachable, unreachable) ?? ExplainMissingQuorum(reachable, unreachable);
+    }
+
+    /// <summary>
+    /// Explains a monitor that is running but cannot be used, for which starting it would be the wrong advice. Returns
+    /// null if there is none.
+    /// </summary>
+    private static string? ExplainMisconfiguration(MonitorProbeResult[] reachable, MonitorProbeResult[] unreachable)
+    {
         MonitorProbeResult? untrusted = unreachable.FirstOrDefault(static m =>
             m.Problem == RpcFailureClassifier.NotTrusted
         );
@@ -177,7 +185,6 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
                 + "If the CA has been rotated, rejoin with a token from 'cairn auth token'";
         }
 
-        // The same applies to a monitor that answered at an address other than the one in the map.
         MonitorProbeResult? moved = unreachable.FirstOrDefault(static m => m.OtherAddress is not null);
         if (moved is not null)
         {
@@ -185,6 +192,12 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
                 + $"but the monitor map lists it at {moved.Address}; {ChangedAddressesAdvice}";
         }
 
+        return null;
+    }
+
+    /// <summary>Lists the monitors that are running and those that do not respond, with advice on what to do.</summary>
+    private string ExplainMissingQuorum(MonitorProbeResult[] reachable, MonitorProbeResult[] unreachable)
+    {
         string unreachableList = string.Join(", ", unreachable.Select(FormatUnreachableMonitor));
         if (reachable.Length == 0)
         {

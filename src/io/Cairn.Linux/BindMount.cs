@@ -25,42 +25,46 @@ public static unsafe class BindMount
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static void Create(string source, string target, bool isReadOnly)
     {
+        // The clone is not visible anywhere until it is attached, so its attributes are set first.
+        nint mount = CloneDetached(source);
+        ThrowIfFailed(mount, source, target);
+        using SafeFileHandle owner = new(mount, ownsHandle: true);
+
+        nint result = SetAttributes(mount, isReadOnly ? ReadOnlyAttribute : 0);
+        ThrowIfFailed(result, source, target);
+
+        result = Attach(mount, target);
+        ThrowIfFailed(result, source, target);
+    }
+
+    /// <summary>Calls open_tree(2), which returns the file descriptor of a detached mount.</summary>
+    private static nint CloneDetached(string source)
+    {
+        fixed (byte* sourcePath = Encoding.UTF8.GetBytes(source + '\0'))
+        {
+            return Libc.syscall(OpenTree, CurrentDirectory, (nint)sourcePath, CloneAndCloseOnExec, 0, 0, 0);
+        }
+    }
+
+    /// <summary>Calls mount_setattr(2). The empty path refers to the detached mount itself.</summary>
+    private static nint SetAttributes(nint mount, ulong attributesToSet)
+    {
         // The first of the four fields of struct mount_attr contains the attributes to set.
         const int AttributeBytes = 4 * sizeof(ulong);
-        ulong* attributes = stackalloc ulong[] { isReadOnly ? ReadOnlyAttribute : 0, 0, 0, 0 };
+        ulong* attributes = stackalloc ulong[] { attributesToSet, 0, 0, 0 };
+        fixed (byte* noPath = "\0"u8)
+        {
+            return Libc.syscall(MountSetAttr, mount, (nint)noPath, EmptyPath, (nint)attributes, AttributeBytes, 0);
+        }
+    }
 
-        fixed (byte* sourcePath = Encoding.UTF8.GetBytes(source + '\0'))
+    /// <summary>Calls move_mount(2), which makes a detached mount visible at the target.</summary>
+    private static nint Attach(nint mount, string target)
+    {
         fixed (byte* targetPath = Encoding.UTF8.GetBytes(target + '\0'))
         fixed (byte* noPath = "\0"u8)
         {
-            // open_tree(2) clones the source as a detached mount, which is not visible anywhere yet.
-            nint tree = Libc.syscall(OpenTree, CurrentDirectory, (nint)sourcePath, CloneAndCloseOnExec, 0, 0, 0);
-            ThrowIfFailed(tree, source, target);
-            using SafeFileHandle owner = new(tree, ownsHandle: true);
-
-            // mount_setattr(2) sets the attributes. The empty path refers to the detached mount itself.
-            nint result = Libc.syscall(
-                MountSetAttr,
-                tree,
-                (nint)noPath,
-                EmptyPath,
-                (nint)attributes,
-                AttributeBytes,
-                0
-            );
-            ThrowIfFailed(result, source, target);
-
-            // move_mount(2) attaches the finished mount to the target.
-            result = Libc.syscall(
-                MoveMount,
-                tree,
-                (nint)noPath,
-                CurrentDirectory,
-                (nint)targetPath,
-                EmptySourcePath,
-                0
-            );
-            ThrowIfFailed(result, source, target);
+            return Libc.syscall(MoveMount, mount, (nint)noPath, CurrentDirectory, (nint)targetPath, EmptySourcePath, 0);
         }
     }
 

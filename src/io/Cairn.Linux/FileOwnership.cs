@@ -47,15 +47,15 @@ public static class FileOwnership
             return;
         }
 
-        bool keepsGroupAccess = TrySetOwner(to, stat.User, stat.Group);
-        if (keepsGroupAccess)
+        bool mayKeepGroupPermissions = TrySetOwner(to, stat.User, stat.Group);
+        if (mayKeepGroupPermissions)
         {
             // If the file has an ACL, its group bits are only the ACL's mask, so they must not be copied without it.
-            keepsGroupAccess = TryCopyAcl(from, to);
+            mayKeepGroupPermissions = TryCopyAcl(from, to);
         }
 
         uint mode = stat.Mode & AllPermissions;
-        if (!keepsGroupAccess)
+        if (!mayKeepGroupPermissions)
         {
             mode &= ~GroupPermissions;
         }

@@ -32,7 +32,8 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
             return (issued, trustedCas);
         }
 
-        // The file contains the daemon's certificate, followed by the CA certificates.
+        // The file contains the daemon's renewed certificate, followed by the CA certificates. It is parsed as one
+        // list, whose first entry is therefore not a CA.
         TrustedCas saved = PemFile.Read(RenewedPath, static path => TrustedCas.Parse(File.ReadAllText(path)));
         bool isForCurrentKey = saved.All.Count >= 2 && PemFile.HaveSameKey(saved.All[0], issued);
         if (!isForCurrentKey)

@@ -41,7 +41,7 @@ internal static class FoldingCrc32C
     public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector512<ulong> pastGroup = Broadcast512(Fold256.Low, Fold256.High);
+        Vector512<ulong> shiftByGroup = Broadcast512(Fold256.Low, Fold256.High);
 
         // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector512<ulong> a = Load512(ref start, 0) ^ Vector512.CreateScalar((ulong)state);
@@ -49,22 +49,22 @@ internal static class FoldingCrc32C
         Vector512<ulong> c = Load512(ref start, 128);
         Vector512<ulong> d = Load512(ref start, 192);
 
-        // Folding shifts a register past one group, modulo the polynomial, so that the next group can be added to
-        // it.
+        // A CRC is the remainder of a polynomial division. Folding multiplies a register by a constant that is
+        // equivalent to appending one group of zeros, so that the next group can be added (XORed) to it.
         int consumed = 256;
         for (; data.Length - consumed >= 256; consumed += 256)
         {
-            a = Fold(a, pastGroup) ^ Load512(ref start, consumed);
-            b = Fold(b, pastGroup) ^ Load512(ref start, consumed + 64);
-            c = Fold(c, pastGroup) ^ Load512(ref start, consumed + 128);
-            d = Fold(d, pastGroup) ^ Load512(ref start, consumed + 192);
+            a = Fold(a, shiftByGroup) ^ Load512(ref start, consumed);
+            b = Fold(b, shiftByGroup) ^ Load512(ref start, consumed + 64);
+            c = Fold(c, shiftByGroup) ^ Load512(ref start, consumed + 128);
+            d = Fold(d, shiftByGroup) ^ Load512(ref start, consumed + 192);
         }
 
         // The four registers are folded into the last one.
-        Vector512<ulong> pastRegister = Broadcast512(Fold64.Low, Fold64.High);
-        b ^= Fold(a, pastRegister);
-        c ^= Fold(b, pastRegister);
-        d ^= Fold(c, pastRegister);
+        Vector512<ulong> shiftByRegister = Broadcast512(Fold64.Low, Fold64.High);
+        b ^= Fold(a, shiftByRegister);
+        c ^= Fold(b, shiftByRegister);
+        d ^= Fold(c, shiftByRegister);
 
         data = data[consumed..];
 
@@ -82,7 +82,7 @@ internal static class FoldingCrc32C
     public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector256<ulong> pastGroup = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
+        Vector256<ulong> shiftByGroup = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
 
         // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector256<ulong> a = Load256(ref start, 0) ^ Vector256.CreateScalar((ulong)state);
@@ -90,22 +90,22 @@ internal static class FoldingCrc32C
         Vector256<ulong> c = Load256(ref start, 64);
         Vector256<ulong> d = Load256(ref start, 96);
 
-        // Folding shifts a register past one group, modulo the polynomial, so that the next group can be added to
-        // it.
+        // A CRC is the remainder of a polynomial division. Folding multiplies a register by a constant that is
+        // equivalent to appending one group of zeros, so that the next group can be added (XORed) to it.
         int consumed = 128;
         for (; data.Length - consumed >= 128; consumed += 128)
         {
-            a = Fold(a, pastGroup) ^ Load256(ref start, consumed);
-            b = Fold(b, pastGroup) ^ Load256(ref start, consumed + 32);
-            c = Fold(c, pastGroup) ^ Load256(ref start, consumed + 64);
-            d = Fold(d, pastGroup) ^ Load256(ref start, consumed + 96);
+            a = Fold(a, shiftByGroup) ^ Load256(ref start, consumed);
+            b = Fold(b, shiftByGroup) ^ Load256(ref start, consumed + 32);
+            c = Fold(c, shiftByGroup) ^ Load256(ref start, consumed + 64);
+            d = Fold(d, shiftByGroup) ^ Load256(ref start, consumed + 96);
         }
 
         // The four registers are folded into the last one.
-        Vector256<ulong> pastRegister = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
-        b ^= Fold(a, pastRegister);
-        c ^= Fold(b, pastRegister);
-        d ^= Fold(c, pastRegister);
+        Vector256<ulong> shiftByRegister = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
+        b ^= Fold(a, shiftByRegister);
+        c ^= Fold(b, shiftByRegister);
+        d ^= Fold(c, shiftByRegister);
 
         data = data[consumed..];
 

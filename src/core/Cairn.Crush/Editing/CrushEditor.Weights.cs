@@ -87,7 +87,8 @@ public sealed partial class CrushEditor
     }
 
     /// <summary>
-    /// Sets the weight of an item in one parent and its weight sets, but does not update the ancestors.
+    /// Sets the weight of an item in one parent bucket, and in the tables of alternative weights (weight sets) for that
+    /// bucket. It does not update the ancestors.
     /// </summary>
     private void SetItemWeight(int parent, int item, uint weight)
     {

@@ -209,15 +209,7 @@ internal sealed class MutableCrushMap(CrushMap map)
             return;
         }
 
-        // Remove classes that have no devices and no rules, as Ceph does before it rebuilds the shadow trees.
-        foreach ((int id, string name) in Classes)
-        {
-            bool hasDevices = Devices.Values.Any(device => device.Class == name);
-            if (!hasDevices && FindRuleUsingClass(id) is null)
-            {
-                Classes = Classes.Remove(id);
-            }
-        }
+        RemoveUnusedClasses();
 
         CrushMap rebuilt = ShadowTreeBuilder.Rebuild(ToMap());
         _index = rebuilt.KnownIndex;
@@ -227,5 +219,18 @@ internal sealed class MutableCrushMap(CrushMap map)
 
         // The setters above have discarded the cached map, and the rebuilt one is up to date.
         _current = rebuilt;
+    }
+
+    /// <summary>Removes classes that have no devices and no rules, as Ceph does before it rebuilds the trees.</summary>
+    private void RemoveUnusedClasses()
+    {
+        foreach ((int id, string name) in Classes)
+        {
+            bool hasDevices = Devices.Values.Any(device => device.Class == name);
+            if (!hasDevices && FindRuleUsingClass(id) is null)
+            {
+                Classes = Classes.Remove(id);
+            }
+        }
     }
 }

@@ -122,8 +122,8 @@ internal sealed class ShadowTreeBuilder
         map.ChooseArgs.IsEmpty ? new ShadowTreeBaseline(map) : null;
 
     /// <summary>
-    /// Finds the buckets whose shadows are out of date: those edited since the trees were last built, and their
-    /// ancestors.
+    /// Finds the buckets whose shadows (their copies for each device class) are out of date: those edited since the
+    /// shadows were last built, and their ancestors.
     /// </summary>
     /// <returns>Null if all shadow trees must be rebuilt.</returns>
     private static SortedSet<int>? FindStaleBuckets(CrushMap map)
@@ -142,11 +142,17 @@ internal sealed class ShadowTreeBuilder
             return null;
         }
 
-        SortedSet<int> stale = [];
-        Stack<int> pending = new(index.EditedBuckets);
+        return WithAncestors(map, index.EditedBuckets);
+    }
+
+    /// <summary>Returns the buckets together with all their ancestors.</summary>
+    private static SortedSet<int> WithAncestors(CrushMap map, IEnumerable<int> buckets)
+    {
+        SortedSet<int> found = [];
+        Stack<int> pending = new(buckets);
         while (pending.TryPop(out int bucket))
         {
-            if (!stale.Add(bucket))
+            if (!found.Add(bucket))
             {
                 continue;
             }
@@ -157,7 +163,7 @@ internal sealed class ShadowTreeBuilder
             }
         }
 
-        return stale;
+        return found;
     }
 
     /// <summary>Removes all shadow buckets and their entries in the weight sets, and reserves their ids.</summary>
@@ -235,14 +241,7 @@ internal sealed class ShadowTreeBuilder
 
         string className = _map.Classes[classId];
         (ImmutableArray<CrushItem> items, List<int> originalIndexes) = BuildShadowItems(original, classId);
-        if (original.Algorithm == BucketAlgorithm.Uniform && items.Any(item => item.Weight != items[0].Weight))
-        {
-            throw new CrushException(
-                ErrorCode.CrushMapInvalid,
-                $"cannot build the shadow tree of uniform bucket '{original.Name}' for class '{className}': "
-                    + "the bucket's items do not all have the same weight for that class"
-            );
-        }
+        RequireEqualWeightsIfUniform(original, items, className);
 
         // Ids determine placement, so a shadow bucket that existed before keeps its id.
         int id = _map.Shadows.TryGetValue(key, out int previousId) ? previousId : AllocateId();
@@ -262,6 +261,22 @@ internal sealed class ShadowTreeBuilder
 
         BuildShadowChooseArgs(original, shadow, originalIndexes);
         return shadow;
+    }
+
+    private static void RequireEqualWeightsIfUniform(
+        CrushBucket original,
+        ImmutableArray<CrushItem> items,
+        string className
+    )
+    {
+        if (original.Algorithm == BucketAlgorithm.Uniform && items.Any(item => item.Weight != items[0].Weight))
+        {
+            throw new CrushException(
+                ErrorCode.CrushMapInvalid,
+                $"cannot build the shadow tree of uniform bucket '{original.Name}' for class '{className}': "
+                    + "the bucket's items do not all have the same weight for that class"
+            );
+        }
     }
 
     /// <summary>
@@ -309,8 +324,8 @@ internal sealed class ShadowTreeBuilder
     }
 
     /// <summary>
-    /// Adds a shadow bucket to each weight set that has weights for its original. A device has its weight from the
-    /// original's entry, and a child bucket has the sum of its own entry. Ids are not carried over.
+    /// Adds a shadow bucket (the copy of a bucket for one device class) to each weight set (a table of alternative
+    /// weights) that has an entry for its original. Replacement ids are not carried over.
     /// </summary>
     /// <param name="original">The regular bucket.</param>
     /// <param name="shadow">Its new shadow bucket.</param>
@@ -331,21 +346,36 @@ internal sealed class ShadowTreeBuilder
             for (int position = 0; position < originalArg.WeightSet.Length; position++)
             {
                 ImmutableArray<uint> originalWeights = originalArg.WeightSet[position];
-                var weights = ImmutableArray.CreateBuilder<uint>();
-                for (int i = 0; i < shadow.Items.Length; i++)
-                {
-                    int item = shadow.Items[i].Id;
-                    bool isDevice = item >= 0;
-                    uint weight = isDevice ? originalWeights[originalIndexes[i]] : SumWeights(args, item, position);
-                    weights.Add(weight);
-                }
-
-                weightSet.Add(weights.ToImmutable());
+                weightSet.Add(GetShadowWeights(shadow, originalIndexes, originalWeights, args, position));
             }
 
             var shadowArg = new ChooseArg { WeightSet = weightSet.ToImmutable() };
             _chooseArgs[set] = new ChooseArgs(args.SetItem(shadow.Id, shadowArg));
         }
+    }
+
+    /// <summary>
+    /// Returns the weights of a shadow bucket's items for one position of a weight set. A device keeps its weight from
+    /// the original, and a child bucket has the sum of its own entry.
+    /// </summary>
+    private static ImmutableArray<uint> GetShadowWeights(
+        CrushBucket shadow,
+        List<int> originalIndexes,
+        ImmutableArray<uint> originalWeights,
+        ImmutableSortedDictionary<int, ChooseArg> args,
+        int position
+    )
+    {
+        var weights = ImmutableArray.CreateBuilder<uint>();
+        for (int i = 0; i < shadow.Items.Length; i++)
+        {
+            int item = shadow.Items[i].Id;
+            bool isDevice = item >= 0;
+            uint weight = isDevice ? originalWeights[originalIndexes[i]] : SumWeights(args, item, position);
+            weights.Add(weight);
+        }
+
+        return weights.ToImmutable();
     }
 
     /// <summary>Returns the total of a bucket's weights at one position, or 0 if the set has none for it.</summary>

@@ -149,7 +149,8 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>
-    /// Resets an item's weights in the bucket's entry in each weight set, after its CRUSH weight was set.
+    /// Copies an item's new weight into every weight set that has an entry for its bucket. A weight set is a table of
+    /// alternative weights, with one list per replica position.
     /// </summary>
     internal void SetWeight(int bucket, int item, uint weight)
     {
@@ -174,7 +175,8 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>
-    /// Sets an item's weights (one per position) in all its parents, and updates its ancestors in that set.
+    /// Sets an item's weights in one weight set (a table of alternative weights, with one list per replica position).
+    /// It updates the entry of each parent bucket, and then recurses up the hierarchy with the parent's new totals.
     /// </summary>
     private void SetAndPropagateWeights(long setId, int item, IReadOnlyList<uint> itemWeights)
     {

@@ -29,17 +29,25 @@ public static class CrushLn
         x <<= shift;
         long integerPart = 15L - shift;
 
-        // The high bits of x, from 128 to 256, select the coarse part of the fraction.
-        uint k = x >> 8;
-        long coarse = CoarseTable[(int)k - 128];
+        // The lookup has 48 fractional bits, and the result has 44.
+        long fraction = LookUpFraction(x) >> 4;
+        return (integerPart << 44) + fraction;
+    }
 
-        // What remains of x after dividing it by k selects the fine part. The reciprocal of k is rounded up.
-        ulong reciprocal = ((1UL << 55) + k - 1) / k;
+    /// <summary>
+    /// Returns the fractional part of log2(x), for x from 2^15 to 2^16. It splits x into two factors, and adds their
+    /// logarithms, which come from tables.
+    /// </summary>
+    private static long LookUpFraction(uint x)
+    {
+        // The first factor is the high bits of x, from 128 to 256.
+        uint highBits = x >> 8;
+        long coarse = CoarseTable[(int)highBits - 128];
+
+        // The second is x divided by the first. The division is a multiplication by the reciprocal, rounded up.
+        ulong reciprocal = ((1UL << 55) + highBits - 1) / highBits;
         int fineIndex = (int)((x * reciprocal) >> 48) & 0xff;
-        long fine = FineTable[fineIndex];
-
-        // The tables have 48 fractional bits, and the result has 44.
-        return (integerPart << 44) + ((coarse + fine) >> 4);
+        return coarse + FineTable[fineIndex];
     }
 
     private static long[] BuildNegativeTable()

@@ -44,7 +44,8 @@ public sealed partial class CrushMapper
         results.Fill(CrushMap.NoItem);
 
         // A rule has a plan only if the vectorized mapper can run it.
-        BatchPlan? plan = (uint)rule < (uint)_plans.Length ? _plans[rule] : null;
+        bool isRuleInRange = (uint)rule < (uint)_plans.Length;
+        BatchPlan? plan = isRuleInRange ? _plans[rule] : null;
         bool isWorthBatching = Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0;
         if (plan is not null && isWorthBatching)
         {

@@ -39,9 +39,9 @@ public sealed partial class CrushMapper
     }
 
     /// <summary>
-    /// Finds an item for one replica that differs from those at the earlier positions, and stores it at
-    /// <paramref name="position"/>. It descends from the node <paramref name="start"/> again and again, until an item
-    /// is accepted or the tries run out.
+    /// Finds an item for one replica, and stores it at <paramref name="position"/>. Each attempt is a pseudorandom
+    /// descent through the hierarchy from the top, which is the node <paramref name="start"/>. Attempts are repeated
+    /// until one yields a usable item that no earlier position has, or the tries run out.
     /// </summary>
     /// <returns>False if the replica cannot be placed.</returns>
     private bool TryChooseOne(
@@ -54,55 +54,53 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int descentStart = start;
-        int failures = 0;
-
-        // The local failures are those since the search last began at the top.
-        int localFailures = 0;
+        int nextStart = start;
+        int totalFailures = 0;
+        int failuresSinceTop = 0;
 
         while (true)
         {
             // The attempt number is an input of the hash, so each failure leads to a different descent.
-            int attempt = replica + choice.ParentR + failures;
-            Descent descent = DescendFirstN(ref context, descentStart, choice.Type, attempt, localFailures, position);
+            int attempt = replica + choice.AttemptOffset + totalFailures;
+            Descent descent = DescendFirstN(ref context, nextStart, choice.Type, attempt, failuresSinceTop, position);
             if (descent.Outcome is DescentOutcome.DeadEnd or DescentOutcome.OutOfWork)
             {
                 return false;
             }
 
             // The attempt fails if it ended in an empty bucket, or its item is a duplicate or is not accepted.
-            bool collides = false;
+            bool isDuplicate = false;
             if (descent.Outcome == DescentOutcome.Found)
             {
                 int item = _buckets.Items[descent.ItemIndex];
-                collides = chosen[..position].Contains(item);
-                if (!collides && TryAcceptFirstN(ref context, choice, descent, position, leaves))
+                isDuplicate = chosen[..position].Contains(item);
+                if (!isDuplicate && TryChooseLeafAndAccept(ref context, choice, descent, position, leaves))
                 {
                     chosen[position] = item;
-                    context.RecordTries(failures);
+                    context.RecordTries(totalFailures);
                     return true;
                 }
             }
 
-            failures++;
-            localFailures++;
+            totalFailures++;
+            failuresSinceTop++;
 
-            // Legacy tunables first retry in the bucket in which the attempt failed.
+            // Maps with legacy settings retry a few times in the bucket in which the attempt failed.
             int bucketSize = _buckets.Nodes[descent.LastNode].Size;
-            if (ShouldRetryInSameBucket(context, bucketSize, localFailures, collides))
+            if (ShouldRetryInSameBucket(context, bucketSize, failuresSinceTop, isDuplicate))
             {
-                descentStart = descent.LastNode;
+                nextStart = descent.LastNode;
                 continue;
             }
 
             // Otherwise the search begins at the top again, if tries are left.
-            if (failures >= choice.Tries)
+            if (totalFailures >= choice.Tries)
             {
                 return false;
             }
 
-            descentStart = start;
-            localFailures = 0;
+            nextStart = start;
+            failuresSinceTop = 0;
         }
     }
 
@@ -115,48 +113,37 @@ public sealed partial class CrushMapper
         int start,
         int type,
         int attempt,
-        int localFailures,
+        int failuresSinceTop,
         int position
     )
     {
-        int current = start;
+        int nodeIndex = start;
         while (true)
         {
-            ref readonly CrushNode node = ref _buckets.Nodes[current];
+            ref readonly CrushNode node = ref _buckets.Nodes[nodeIndex];
             if (!context.TryConsumeWorkBudget(node.Size))
             {
-                return new Descent(DescentOutcome.OutOfWork, current);
+                return new Descent(DescentOutcome.OutOfWork, nodeIndex);
             }
 
             if (node.Size == 0)
             {
-                return new Descent(DescentOutcome.EmptyBucket, current);
+                return new Descent(DescentOutcome.EmptyBucket, nodeIndex);
             }
 
-            // The pick is a hash of the input and the attempt number, and normally follows the bucket's algorithm.
-            int itemIndex = ShouldSearchExhaustively(context, node.Size, localFailures)
+            // A hash of the input (X) and the attempt number picks an item. After many failures, legacy settings
+            // replace the bucket's own algorithm with a permutation, which eventually reaches every item.
+            int itemIndex = ShouldSearchExhaustively(context, node.Size, failuresSinceTop)
                 ? _buckets.ChooseByPermutation(node, context.X, attempt)
                 : _buckets.Choose(node, context.X, attempt, context.Args, position);
-            bool isInvalidDevice = _buckets.Items[itemIndex] >= MaxDevices;
-            if (isInvalidDevice)
+            DescentOutcome? outcome = GetOutcomeAtItem(itemIndex, wantedType: type);
+            if (outcome is not null)
             {
-                return new Descent(DescentOutcome.DeadEnd, current);
+                return new Descent(outcome.Value, nodeIndex, itemIndex, attempt);
             }
 
-            int itemNode = _buckets.Children[itemIndex];
-            if (_buckets.GetNodeType(itemNode) == type)
-            {
-                return new Descent(DescentOutcome.Found, current, itemIndex, attempt);
-            }
-
-            bool isDevice = itemNode < 0;
-            if (isDevice)
-            {
-                // The descent has reached the bottom without passing an item of the requested type.
-                return new Descent(DescentOutcome.DeadEnd, current);
-            }
-
-            current = itemNode;
+            // The item is a bucket of another type, so the next pick is made inside it.
+            nodeIndex = _buckets.Children[itemIndex];
         }
     }
 
@@ -164,8 +151,8 @@ public sealed partial class CrushMapper
     /// Whether a bucket has failed so often that its items are tried in the order of a permutation, which reaches every
     /// one of them.
     /// </summary>
-    private static bool ShouldSearchExhaustively(scoped in RuleContext context, int bucketSize, int localFailures) =>
-        context.FallbackTries > 0 && localFailures >= (bucketSize >> 1) && localFailures > context.FallbackTries;
+    private static bool ShouldSearchExhaustively(scoped in RuleContext context, int bucketSize, int failuresSinceTop) =>
+        context.FallbackTries > 0 && failuresSinceTop >= (bucketSize >> 1) && failuresSinceTop > context.FallbackTries;
 
     /// <summary>
     /// Whether the next attempt begins in the bucket in which this one failed, instead of at the top.
@@ -173,23 +160,23 @@ public sealed partial class CrushMapper
     private static bool ShouldRetryInSameBucket(
         scoped in RuleContext context,
         int bucketSize,
-        int localFailures,
-        bool collides
+        int failuresSinceTop,
+        bool isDuplicate
     )
     {
-        if (collides && localFailures <= context.LocalTries)
+        if (isDuplicate && failuresSinceTop <= context.LocalTries)
         {
             return true;
         }
 
-        return context.FallbackTries > 0 && localFailures <= bucketSize + context.FallbackTries;
+        return context.FallbackTries > 0 && failuresSinceTop <= bucketSize + context.FallbackTries;
     }
 
     /// <summary>
     /// Checks the item that a descent found. If devices are requested, it also stores a device below the item.
     /// </summary>
     /// <returns>False if no device was found below the item, or the item is a device that is out.</returns>
-    private bool TryAcceptFirstN(
+    private bool TryChooseLeafAndAccept(
         scoped ref RuleContext context,
         in ChooseParameters choice,
         in Descent descent,
@@ -202,7 +189,7 @@ public sealed partial class CrushMapper
             return false;
         }
 
-        bool isOutDevice = choice.Type == 0 && context.IsOut(_buckets.Items[descent.ItemIndex]);
+        bool isOutDevice = choice.Type == DeviceType && context.IsOut(_buckets.Items[descent.ItemIndex]);
         return !isOutDevice;
     }
 
@@ -227,18 +214,15 @@ public sealed partial class CrushMapper
             return true;
         }
 
-        // With the tunable chooseleaf_vary_r, the device depends on the attempt that chose its bucket. With
-        // chooseleaf_stable, it does not depend on the position in the result.
-        int parentAttempt = context.VaryR > 0 ? descent.R >> (context.VaryR - 1) : 0;
+        // The item is a bucket, so a nested search chooses one device below it, directly into the leaves. With the
+        // Stable setting, that device does not depend on the position in the result.
         int replica = context.Stable ? 0 : position;
-
-        // A nested search chooses one device (type 0) below the bucket. Its chosen items are this search's leaves.
         var leafChoice = new ChooseParameters
         {
             Wanted = 1,
-            Type = 0,
+            Type = DeviceType,
             Tries = choice.LeafTries,
-            ParentR = parentAttempt,
+            AttemptOffset = GetLeafAttemptOffset(context.VaryR, bucketAttempt: descent.Attempt),
         };
         return TryChooseOne(
             ref context,
@@ -250,4 +234,11 @@ public sealed partial class CrushMapper
             leaves: default
         );
     }
+
+    /// <summary>
+    /// With the tunable chooseleaf_vary_r, the search for a device depends on the attempt that chose its bucket, so
+    /// that choosing the same bucket again can yield another device. Higher values use fewer bits of the attempt.
+    /// </summary>
+    private static int GetLeafAttemptOffset(int varyR, int bucketAttempt) =>
+        varyR > 0 ? bucketAttempt >> (varyR - 1) : 0;
 }

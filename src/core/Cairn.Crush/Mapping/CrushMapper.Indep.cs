@@ -8,9 +8,9 @@ public sealed partial class CrushMapper
     internal const int Undecided = CrushMap.NoItem - 1;
 
     /// <summary>
-    /// Fills the positions from <paramref name="first"/> up to <paramref name="end"/> (exclusive) with distinct items
-    /// of a type below the node <paramref name="start"/>. Items keep their positions, and a position that cannot be
-    /// filled is a hole.
+    /// Fills the positions from <paramref name="firstPosition"/> to <paramref name="endPosition"/> (exclusive) with
+    /// distinct items of a type below the node <paramref name="start"/>. Positions are independent, as erasure-coded
+    /// shards need: one that cannot be filled becomes a hole, and the later items do not move up.
     /// </summary>
     /// <remarks>
     /// Each round makes one attempt for every position that is still undecided. <paramref name="leaves"/> receives the
@@ -21,29 +21,26 @@ public sealed partial class CrushMapper
         int start,
         in ChooseParameters choice,
         scoped Span<int> chosen,
-        int first,
-        int end,
+        int firstPosition,
+        int endPosition,
         scoped Span<int> leaves
     )
     {
-        chosen[first..end].Fill(Undecided);
-        if (!leaves.IsEmpty)
-        {
-            leaves[first..end].Fill(Undecided);
-        }
+        Range positions = firstPosition..endPosition;
+        MarkAsUndecided(positions, chosen, leaves);
 
-        int undecided = end - first;
+        int undecided = endPosition - firstPosition;
         int round = 0;
         while (undecided > 0 && round < choice.Tries && !context.IsOutOfWork)
         {
-            for (int position = first; position < end; position++)
+            for (int position = firstPosition; position < endPosition; position++)
             {
                 if (chosen[position] != Undecided)
                 {
                     continue;
                 }
 
-                if (TryDecidePosition(ref context, start, choice, round, chosen, first, end, position, leaves))
+                if (TryDecidePosition(ref context, start, choice, round, chosen, positions, position, leaves))
                 {
                     undecided--;
                 }
@@ -53,19 +50,30 @@ public sealed partial class CrushMapper
         }
 
         context.RecordTries(round);
+        MarkUndecidedAsHoles(positions, chosen, leaves);
+    }
 
-        // Positions that are still undecided after the last round become holes.
-        chosen[first..end].Replace(Undecided, CrushMap.NoItem);
+    private static void MarkAsUndecided(Range positions, scoped Span<int> chosen, scoped Span<int> leaves)
+    {
+        chosen[positions].Fill(Undecided);
         if (!leaves.IsEmpty)
         {
-            leaves[first..end].Replace(Undecided, CrushMap.NoItem);
+            leaves[positions].Fill(Undecided);
+        }
+    }
+
+    private static void MarkUndecidedAsHoles(Range positions, scoped Span<int> chosen, scoped Span<int> leaves)
+    {
+        chosen[positions].Replace(Undecided, CrushMap.NoItem);
+        if (!leaves.IsEmpty)
+        {
+            leaves[positions].Replace(Undecided, CrushMap.NoItem);
         }
     }
 
     /// <summary>
-    /// Makes the attempt of one round for one position: descends from the node <paramref name="start"/>, and stores the
-    /// item if it is acceptable. The positions from <paramref name="first"/> up to <paramref name="end"/> are chosen
-    /// together.
+    /// Makes one attempt to fill a position: descends from the node <paramref name="start"/> to an item, and stores it
+    /// unless it is out (excluded from placement) or already chosen for one of <paramref name="allPositions"/>.
     /// </summary>
     /// <returns>
     /// True if the position is decided: filled, or known to remain a hole. False if it is left to the next round.
@@ -76,19 +84,19 @@ public sealed partial class CrushMapper
         in ChooseParameters choice,
         int round,
         scoped Span<int> chosen,
-        int first,
-        int end,
+        Range allPositions,
         int position,
         scoped Span<int> leaves
     )
     {
-        Descent descent = DescendIndep(ref context, start, choice, round, position, weightSetPosition: first);
+        int firstPosition = allPositions.Start.Value;
+        Descent descent = DescendIndep(ref context, start, choice, round, position, weightSetPosition: firstPosition);
         if (descent.Outcome is DescentOutcome.EmptyBucket or DescentOutcome.OutOfWork)
         {
             return false;
         }
 
-        // A dead end is never retried.
+        // A descent that reached an invalid device, or missed the requested type, is never retried.
         if (descent.Outcome == DescentOutcome.DeadEnd)
         {
             MarkAsHole(position, chosen, leaves);
@@ -96,19 +104,19 @@ public sealed partial class CrushMapper
         }
 
         int item = _buckets.Items[descent.ItemIndex];
-        bool isDuplicate = chosen[first..end].Contains(item);
+        bool isDuplicate = chosen[allPositions].Contains(item);
         if (isDuplicate)
         {
             return false;
         }
 
-        // A chooseleaf step accepts a bucket only together with a device below it.
+        // If the rule asks for devices (leaves), a bucket is accepted only together with a device below it.
         if (choice.ToLeaf && !TryChooseLeafIndep(ref context, choice, descent, position, leaves))
         {
             return false;
         }
 
-        bool isOutDevice = choice.Type == 0 && context.IsOut(item);
+        bool isOutDevice = choice.Type == DeviceType && context.IsOut(item);
         if (isOutDevice)
         {
             return false;
@@ -132,43 +140,31 @@ public sealed partial class CrushMapper
         int weightSetPosition
     )
     {
-        int current = start;
+        int nodeIndex = start;
         while (true)
         {
-            ref readonly CrushNode node = ref _buckets.Nodes[current];
+            ref readonly CrushNode node = ref _buckets.Nodes[nodeIndex];
             if (!context.TryConsumeWorkBudget(node.Size))
             {
-                return new Descent(DescentOutcome.OutOfWork, current);
+                return new Descent(DescentOutcome.OutOfWork, nodeIndex);
             }
 
             if (node.Size == 0)
             {
-                return new Descent(DescentOutcome.EmptyBucket, current);
+                return new Descent(DescentOutcome.EmptyBucket, nodeIndex);
             }
 
             // The pick is a hash of the input and an attempt number, which varies with the position and the round.
-            int attempt = position + choice.ParentR + (GetRoundStride(node, choice.Wanted) * round);
+            int attempt = position + choice.AttemptOffset + (GetRoundStride(node, choice.Wanted) * round);
             int itemIndex = _buckets.Choose(node, context.X, attempt, context.Args, weightSetPosition);
-            bool isInvalidDevice = _buckets.Items[itemIndex] >= MaxDevices;
-            if (isInvalidDevice)
+            DescentOutcome? outcome = GetOutcomeAtItem(itemIndex, wantedType: choice.Type);
+            if (outcome is not null)
             {
-                return new Descent(DescentOutcome.DeadEnd, current);
+                return new Descent(outcome.Value, nodeIndex, itemIndex, attempt);
             }
 
-            int itemNode = _buckets.Children[itemIndex];
-            if (_buckets.GetNodeType(itemNode) == choice.Type)
-            {
-                return new Descent(DescentOutcome.Found, current, itemIndex, attempt);
-            }
-
-            bool isDevice = itemNode < 0;
-            if (isDevice)
-            {
-                // The descent has reached the bottom without passing an item of the requested type.
-                return new Descent(DescentOutcome.DeadEnd, current);
-            }
-
-            current = itemNode;
+            // The item is a bucket of another type, so the next pick is made inside it.
+            nodeIndex = _buckets.Children[itemIndex];
         }
     }
 
@@ -202,22 +198,22 @@ public sealed partial class CrushMapper
             return true;
         }
 
-        // A nested search chooses a device (type 0) below the bucket, for this position only. Its chosen items are this
-        // search's leaves.
+        // The item is a bucket, so a nested search chooses one device below it. That search stores its result directly
+        // in this position of the leaves.
         var leafChoice = new ChooseParameters
         {
             Wanted = choice.Wanted,
-            Type = 0,
+            Type = DeviceType,
             Tries = choice.LeafTries,
-            ParentR = descent.R,
+            AttemptOffset = descent.Attempt,
         };
         ChooseIndep(
             ref context,
             start: itemNode,
             leafChoice,
             chosen: leaves,
-            first: position,
-            end: position + 1,
+            firstPosition: position,
+            endPosition: position + 1,
             leaves: default
         );
         return leaves[position] != CrushMap.NoItem;

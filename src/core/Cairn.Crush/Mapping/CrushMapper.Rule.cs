@@ -1,7 +1,11 @@
+using System.Runtime.CompilerServices;
+
 namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
 {
+    private const int DeviceType = 0;
+
     /// <summary>
     /// Runs the steps of a rule. They pass a working set of items along: a take step starts it, a choose step replaces
     /// each of its buckets with items below that bucket, and an emit step moves it to the result.
@@ -14,7 +18,7 @@ public sealed partial class CrushMapper
         scoped Span<int> scratch
     )
     {
-        // The scratch space holds three buffers, each as long as the result.
+        // The scratch space holds the working set, the output of a choose step, and the devices below that output.
         int size = result.Length;
         Span<int> working = scratch[..size];
         Span<int> chosen = scratch.Slice(size, size);
@@ -54,13 +58,7 @@ public sealed partial class CrushMapper
                     break;
 
                 case CrushOp.Emit:
-                    // Items that do not fit in the result are dropped.
-                    for (int i = 0; i < workingCount && resultCount < size; i++)
-                    {
-                        result[resultCount] = working[i];
-                        resultCount++;
-                    }
-
+                    resultCount += CopyAsManyAsFit(working[..workingCount], result[resultCount..]);
                     workingCount = 0;
                     break;
 
@@ -73,9 +71,20 @@ public sealed partial class CrushMapper
         return resultCount;
     }
 
+    /// <summary>Copies items until the destination is full, and returns how many were copied.</summary>
+    private static int CopyAsManyAsFit(scoped ReadOnlySpan<int> items, scoped Span<int> destination)
+    {
+        int count = Math.Min(items.Length, destination.Length);
+        items[..count].CopyTo(destination);
+        return count;
+    }
+
     private bool IsKnownItem(int item) => item >= 0 ? item < MaxDevices : _buckets.FindNode(item) >= 0;
 
-    /// <summary>Chooses items below each of the source buckets.</summary>
+    /// <summary>
+    /// Runs a choose step: selects items of one type (such as hosts) below each source bucket. The chooseleaf variant
+    /// continues down to one device (a leaf) below each of them.
+    /// </summary>
     /// <param name="step">The choose step.</param>
     /// <param name="context">The input and the settings.</param>
     /// <param name="sources">The working set of the rule.</param>
@@ -90,9 +99,7 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        // The step's arguments are a count and a type. A count that is not positive is relative to the size of the
-        // result.
-        int wanted = step.Arg1 > 0 ? step.Arg1 : step.Arg1 + chosen.Length;
+        int wanted = GetWantedCount(step, resultSize: chosen.Length);
         if (wanted <= 0)
         {
             return 0;
@@ -142,6 +149,33 @@ public sealed partial class CrushMapper
         return count;
     }
 
+    /// <summary>
+    /// Returns how many items a choose step asks for. A count that is not positive is relative to the result's size.
+    /// </summary>
+    private static int GetWantedCount(CrushStep step, int resultSize) =>
+        step.Arg1 > 0 ? step.Arg1 : step.Arg1 + resultSize;
+
+    /// <summary>Decides whether a descent ends at the item that it has just picked.</summary>
+    /// <returns>Null if the item is a bucket of another type, in which the descent continues.</returns>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private DescentOutcome? GetOutcomeAtItem(int itemIndex, int wantedType)
+    {
+        bool isInvalidDevice = _buckets.Items[itemIndex] >= MaxDevices;
+        if (isInvalidDevice)
+        {
+            return DescentOutcome.DeadEnd;
+        }
+
+        int itemNode = _buckets.Children[itemIndex];
+        if (_buckets.GetNodeType(itemNode) == wantedType)
+        {
+            return DescentOutcome.Found;
+        }
+
+        bool isDevice = itemNode < 0;
+        return isDevice ? DescentOutcome.DeadEnd : null;
+    }
+
     /// <summary>What to choose below a bucket, and how often to try.</summary>
     private readonly struct ChooseParameters
     {
@@ -163,7 +197,7 @@ public sealed partial class CrushMapper
         /// <summary>
         /// In the search for a device below a chosen item, what that choice adds to each attempt number.
         /// </summary>
-        public int ParentR { get; init; }
+        public int AttemptOffset { get; init; }
     }
 
     private enum DescentOutcome
@@ -187,6 +221,6 @@ public sealed partial class CrushMapper
     /// <param name="Outcome">Why it ended.</param>
     /// <param name="LastNode">The last bucket that it entered.</param>
     /// <param name="ItemIndex">If an item was found, its index in the flat arrays.</param>
-    /// <param name="R">If an item was found, the attempt number with which it was picked.</param>
-    private readonly record struct Descent(DescentOutcome Outcome, int LastNode, int ItemIndex = -1, int R = 0);
+    /// <param name="Attempt">If an item was found, the attempt number with which it was picked.</param>
+    private readonly record struct Descent(DescentOutcome Outcome, int LastNode, int ItemIndex = -1, int Attempt = 0);
 }

@@ -111,10 +111,10 @@ public sealed partial class CrushMapper
 
     /// <summary>Maps one input with a rule, and reports how much work that took.</summary>
     /// <param name="rule">The rule's id. An unknown rule yields no devices.</param>
-    /// <param name="x">The input.</param>
+    /// <param name="x">The input, such as the hash of a placement group.</param>
     /// <param name="result">Receives the devices.</param>
-    /// <param name="reweights">The override weight of each device.</param>
-    /// <param name="chooseArgs">The weight set to use.</param>
+    /// <param name="reweights">For each device, the fraction of its inputs that it accepts.</param>
+    /// <param name="chooseArgs">The id of the weight set (a table of alternative weights) to use.</param>
     /// <param name="tries">A histogram of failed tries.</param>
     /// <param name="work">
     /// The number of items examined. If it exceeds <see cref="MaxWork"/>, the mapper gave up.

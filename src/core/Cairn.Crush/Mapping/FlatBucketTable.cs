@@ -10,7 +10,7 @@ internal readonly struct FlatBucketTable
     private readonly int[] _nodeIds;
 
     /// <summary>The running sum of the weights for a list bucket, or the straw lengths for a straw bucket.</summary>
-    private readonly uint[] _sumsOrStraws;
+    private readonly uint[] _cumulativeWeightsOrStraws;
 
     /// <summary>The node weights of all tree buckets, concatenated.</summary>
     private readonly uint[] _treeWeights;
@@ -24,7 +24,7 @@ internal readonly struct FlatBucketTable
         Items = new int[itemCount];
         Weights = new uint[itemCount];
         Children = new int[itemCount];
-        _sumsOrStraws = new uint[itemCount];
+        _cumulativeWeightsOrStraws = new uint[itemCount];
 
         // The tree weights are known only after the loop, which replaces this placeholder.
         _treeWeights = [];
@@ -132,7 +132,7 @@ internal readonly struct FlatBucketTable
     private int ChooseStraw(in CrushNode node, uint x, int r)
     {
         ReadOnlySpan<int> ids = Items.AsSpan(node.Offset, node.Size);
-        ReadOnlySpan<uint> straws = _sumsOrStraws.AsSpan(node.Offset, node.Size);
+        ReadOnlySpan<uint> straws = _cumulativeWeightsOrStraws.AsSpan(node.Offset, node.Size);
 
         int best = 0;
         ulong longest = 0;
@@ -159,7 +159,7 @@ internal readonly struct FlatBucketTable
         for (int i = node.Offset + node.Size - 1; i >= node.Offset; i--)
         {
             uint hash = CrushHash.Hash(x, (uint)Items[i], (uint)r, (uint)node.Id) & CrushHash.DrawMask;
-            uint cumulativeWeight = _sumsOrStraws[i];
+            uint cumulativeWeight = _cumulativeWeightsOrStraws[i];
             ulong draw = ((ulong)hash * cumulativeWeight) >> 16;
             if (draw < Weights[i])
             {
@@ -328,7 +328,7 @@ internal readonly struct FlatBucketTable
             Items[offset + i] = item.Id;
             Weights[offset + i] = item.Weight;
             Children[offset + i] = FindNode(item.Id);
-            _sumsOrStraws[offset + i] = cumulativeWeight;
+            _cumulativeWeightsOrStraws[offset + i] = cumulativeWeight;
         }
 
         // Only list buckets use the cumulative weights. A straw bucket keeps its straw lengths in their place.
@@ -336,7 +336,7 @@ internal readonly struct FlatBucketTable
         {
             ReadOnlySpan<uint> weights = Weights.AsSpan(offset, bucket.Items.Length);
             uint[] strawLengths = StrawLengthCalculator.Compute(tunables.StrawCalcVersion, weights);
-            strawLengths.CopyTo(_sumsOrStraws.AsSpan(offset));
+            strawLengths.CopyTo(_cumulativeWeightsOrStraws.AsSpan(offset));
         }
     }
 }

@@ -11,8 +11,9 @@ namespace Cairn.Crush.Mapping;
 public static class StrawLengthCalculator
 {
     /// <summary>
-    /// Returns the 16.16 straw length of each item. The lightest item has length 1.0, and each heavier one has the
-    /// previous length times a factor that accounts for its additional weight.
+    /// Returns the straw length of each item in 16.16 fixed point: the factor that scales its random draw so that it
+    /// wins in proportion to its weight. The items are visited from lightest (length 1.0) to heaviest, and each length
+    /// is derived from the previous one.
     /// </summary>
     /// <remarks>The arithmetic must match Ceph's exactly, including the flaws of calculation version 0.</remarks>
     public static uint[] Compute(int calcVersion, ReadOnlySpan<uint> weights)
@@ -59,17 +60,20 @@ public static class StrawLengthCalculator
             // Version 1 counts one item per step. Version 0 subtracts all items that have the next weight.
             itemsLeft -= calcVersion == 0 ? CountEqualWeights(weights, order, rank + 1) : 1;
 
-            // The next layer reaches up to the next weight. This product has 32 bits and may wrap around. Widening it
-            // would change the lengths.
-            double weightAbove = unchecked((uint)itemsLeft * (nextWeight - weight));
-
-            // The remaining straws grow so that the lighter items win only their share of the two totals.
-            double shareBelow = weightBelow / (weightBelow + weightAbove);
-            straw *= Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
+            straw *= GetGrowthFactor(weightBelow, weightStep: nextWeight - weight, itemsLeft);
             previousWeight = weight;
         }
 
         return lengths;
+    }
+
+    /// <summary>Returns how much the remaining straws grow, so that the lighter items win only their share.</summary>
+    private static double GetGrowthFactor(double weightBelow, uint weightStep, int itemsLeft)
+    {
+        // This product has 32 bits and may wrap around. Widening it would change the lengths.
+        double weightAbove = unchecked((uint)itemsLeft * weightStep);
+        double shareBelow = weightBelow / (weightBelow + weightAbove);
+        return Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
     }
 
     /// <summary>Counts the items from a rank upward that have the same weight as the item at that rank.</summary>

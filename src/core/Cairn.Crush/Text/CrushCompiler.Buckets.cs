@@ -55,14 +55,14 @@ internal sealed partial class CrushCompiler
     }
 
     /// <summary>
-    /// Returns the buckets in source order, except that a bucket that is used before its definition comes before its
-    /// parent. Rejects cycles and undefined items.
+    /// Sorts the buckets topologically, so that children come before their parents and the source order is otherwise
+    /// kept. Rejects cycles and undefined items.
     /// </summary>
     private List<BucketSyntax> SortByDependency()
     {
         var order = new List<BucketSyntax>(_syntax.Buckets.Count);
         var done = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
-        var onPath = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
+        var ancestorsInProgress = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
         var path = new Stack<SyntaxVisit>();
 
         foreach (BucketSyntax start in _syntax.Buckets)
@@ -76,7 +76,7 @@ internal sealed partial class CrushCompiler
                 if (visit.NextIndex == bucket.Items.Count)
                 {
                     // All children are in the result, so the bucket can follow them.
-                    onPath.Remove(bucket);
+                    ancestorsInProgress.Remove(bucket);
                     done.Add(bucket);
                     order.Add(bucket);
                     continue;
@@ -101,7 +101,7 @@ internal sealed partial class CrushCompiler
 
         void Enter(BucketSyntax bucket, Token errorPosition)
         {
-            if (onPath.Contains(bucket))
+            if (ancestorsInProgress.Contains(bucket))
             {
                 string ancestors = string.Join(" in ", path.Select(visit => visit.Bucket.Name.Text));
                 throw errorPosition.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
@@ -109,7 +109,7 @@ internal sealed partial class CrushCompiler
 
             if (!done.Contains(bucket))
             {
-                onPath.Add(bucket);
+                ancestorsInProgress.Add(bucket);
                 path.Push(new SyntaxVisit(bucket, NextIndex: 0));
             }
         }
@@ -196,7 +196,12 @@ internal sealed partial class CrushCompiler
             }
         }
 
-        // There are exactly as many free slots as items without a position.
+        return FillFreeSlots(slots, unplaced);
+    }
+
+    /// <summary>Fills the null slots in order. There are exactly as many of them as unplaced items.</summary>
+    private static ImmutableArray<CrushItem> FillFreeSlots(CrushItem?[] slots, Queue<CrushItem> unplaced)
+    {
         var items = ImmutableArray.CreateBuilder<CrushItem>(slots.Length);
         foreach (CrushItem? placed in slots)
         {

@@ -40,10 +40,7 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         uint[] weights = BuildWeights(map, options.Weights);
         if (options.ShowUtilizationAll)
         {
-            IEnumerable<string> hexWeights = weights.Select(weight =>
-                weight.ToString("x", CultureInfo.InvariantCulture)
-            );
-            error.Write($"devices weights (hex): [{string.Join(',', hexWeights)}]\n");
+            PrintHexWeights(weights);
         }
 
         int highestRule = map.Rules.IsEmpty ? -1 : map.Rules.Keys.Max();
@@ -67,6 +64,12 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         {
             Print($"{i, 2}: {_triesHistogram[i], 9}");
         }
+    }
+
+    private void PrintHexWeights(uint[] weights)
+    {
+        IEnumerable<string> hexWeights = weights.Select(weight => weight.ToString("x", CultureInfo.InvariantCulture));
+        error.Write($"devices weights (hex): [{string.Join(',', hexWeights)}]\n");
     }
 
     /// <summary>
@@ -304,8 +307,8 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         IEnumerable<CrushStep> chooseSteps = rule.Steps.Where(step => step.IsChoose);
         foreach (IGrouping<int, CrushStep> stepsOfType in chooseSteps.GroupBy(step => step.Arg2))
         {
-            // The tool counts the buckets of a type once for each step that chooses the type, and takes the number
-            // wanted from the last.
+            // The arguments of a choose step are a count (Arg1) and a bucket type (Arg2). Like Ceph's crushtool, this
+            // counts the buckets of a type once per step that chooses it, and uses the count of the last such step.
             int bucketsOfType = map.Buckets.Values.Count(bucket => bucket.Type == stepsOfType.Key);
             int available = bucketsOfType * stepsOfType.Count();
             int wanted = stepsOfType.Last().Arg1;

@@ -67,8 +67,8 @@ public sealed record DataMovementEstimate(
             }
         }
 
-        double ideal = ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights);
-        return new DataMovementEstimate(inputs.Length, replicas, moved, positionsChanged, inputsTouched, ideal);
+        double minimumMovedFraction = ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights);
+        return new DataMovementEstimate(inputs.Length, replicas, moved, positionsChanged, inputsTouched, minimumMovedFraction);
     }
 
     private static int CountMovedReplicas(ReadOnlySpan<int> oldDevices, ReadOnlySpan<int> newDevices)

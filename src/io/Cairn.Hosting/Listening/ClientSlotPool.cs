@@ -37,7 +37,8 @@ public sealed class ClientSlotPool<T>(
     private int _count;
 
     /// <summary>
-    /// Gives a slot to the candidate. If all slots are in use, it tries to take one from the top consumer.
+    /// Gives one of the limited slots to the candidate, such as a new connection of the client. If all slots are in
+    /// use, it tries to take one from the client that holds the most.
     /// </summary>
     /// <param name="evict">
     /// Closes a holder that is evicted to free a slot. It must not block, and is not called for a holder that has
@@ -48,7 +49,7 @@ public sealed class ClientSlotPool<T>(
     {
         lock (_gate)
         {
-            // A client without capabilities gets only a few slots, and may not evict another client.
+            // A client without capabilities (permissions) gets only a few slots, and may not evict another client.
             int ownCount = _slotsByClient.GetValueOrDefault(client)?.Count ?? 0;
             bool needsCapabilities = ownCount >= MaxUnauthorizedSlots || _count >= max;
             if (needsCapabilities && !hasCapabilities(client))

@@ -365,8 +365,8 @@ public sealed class DataListener : IAsyncDisposable
     {
         using TimeoutSource timeout = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
 
-        // When connections run out, the tracker closes the oldest handshake by making its timeout expire. It holds its
-        // lock then, so the cancellation itself is left to the timer thread.
+        // When connections run out, the tracker closes the oldest handshake. Its callback runs under the tracker's
+        // lock, so it only makes the timeout expire, and the timer thread does the cancellation.
         using IDisposable registration = _handshakeTracker.Begin(close: () => timeout.Restart(TimeSpan.Zero));
 
         ConfigureSocket(socket);

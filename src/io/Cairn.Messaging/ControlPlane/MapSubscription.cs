@@ -37,7 +37,7 @@ internal sealed class MapSubscription(
         Subscriber subscriber = new(knownMap, sink, isOsd);
         while (!stopping.IsCancellationRequested)
         {
-            // If a stream is opened, its monitor replaces this one, because the call may have failed over.
+            // A failure is attributed to this monitor. Opening the stream may fail over to another, which replaces it.
             MonitorSelector.Monitor monitor = monitors.Current;
             try
             {
@@ -80,6 +80,7 @@ internal sealed class MapSubscription(
                 ControlPlaneLog.SubscriptionFailed(logger, e);
             }
 
+            // The stream has ended or failed, so the next monitor is tried after a pause.
             monitors.SwitchToNextMonitor(monitor);
             await Task.Delay(subscriber.Backoff, time, CancellationToken.None).ConfigureAwait(false);
             subscriber.Backoff = MonitorBackoff.GetNext(subscriber.Backoff);
@@ -113,7 +114,10 @@ internal sealed class MapSubscription(
         return caller.OpenStreamAsync((client, options) => client.SubscribeMaps(request, options), stopping);
     }
 
-    /// <summary>Verifies the monitor's map history, and then applies its updates until the stream ends.</summary>
+    /// <summary>
+    /// Applies a monitor's map updates until the stream ends. Before the first one, it verifies that the monitor's
+    /// sequence of maps (its history) continues the one that the subscriber knows.
+    /// </summary>
     private async Task ReceiveUpdatesAsync(
         Subscriber subscriber,
         IAsyncStreamReader<MapUpdate> updates,
@@ -163,14 +167,7 @@ internal sealed class MapSubscription(
     private bool HandleCallFailure(Subscriber subscriber, MonitorException failure)
     {
         bool isTransient = RpcFailureClassifier.IsTransient(failure.Status);
-        if (isTransient)
-        {
-            ControlPlaneLog.SubscriptionLost(logger, failure.Message);
-        }
-        else
-        {
-            ControlPlaneLog.SubscriptionRejected(logger, failure.Message);
-        }
+        LogCallFailure(failure);
 
         // Any failure is a reason to look for a new key, because a certificate that is rejected in the TLS handshake
         // looks like an unreachable monitor.
@@ -188,6 +185,18 @@ internal sealed class MapSubscription(
         // An administrator may restore access, so the subscription keeps trying at the slowest rate.
         subscriber.Backoff = MonitorBackoff.Max;
         return true;
+    }
+
+    private void LogCallFailure(MonitorException failure)
+    {
+        if (RpcFailureClassifier.IsTransient(failure.Status))
+        {
+            ControlPlaneLog.SubscriptionLost(logger, failure.Message);
+        }
+        else
+        {
+            ControlPlaneLog.SubscriptionRejected(logger, failure.Message);
+        }
     }
 
     /// <summary>

@@ -80,8 +80,8 @@ internal sealed class MonitorCaller(
     }
 
     /// <summary>
-    /// Starts the call on one monitor after another, until one replies or rejects it, or the call times out. The calls
-    /// that are still pending on other monitors are then canceled.
+    /// Starts the call on one monitor after another, until one replies or rejects it, or the call times out. A slow
+    /// monitor is not abandoned: after a short (hedge) delay the next one is asked too, and the first reply wins.
     /// </summary>
     private async Task<T> CallWithFailoverAsync<T>(
         Func<Monitor, CallOptions, PendingCall<T>> startCall,
@@ -98,24 +98,24 @@ internal sealed class MonitorCaller(
         {
             for (int attempt = 1; ; attempt++)
             {
-                Monitor current = monitors.Current;
+                Monitor target = monitors.Current;
                 CallOptions options = new(deadline: deadline, cancellationToken: cancellationToken);
-                StartUnlessPending(pendingCalls, current, startCall, options);
+                StartUnlessPending(pendingCalls, target, startCall, options);
 
-                Monitor? finished = await WaitForCompletionOrHedgeDelayAsync(pendingCalls).ConfigureAwait(false);
-                if (finished is null)
+                Monitor? finishedMonitor = await WaitForCompletionOrHedgeDelayAsync(pendingCalls).ConfigureAwait(false);
+                if (finishedMonitor is null)
                 {
                     // No monitor has replied yet. The slow calls stay pending while the next monitor is also asked.
-                    monitors.SwitchToNextMonitor(current);
+                    monitors.SwitchToNextMonitor(target);
                     ThrowIfPastDeadline(deadline, errorToReport);
                     continue;
                 }
 
-                pendingCalls.Remove(finished, out PendingCall<T> completed);
+                pendingCalls.Remove(finishedMonitor, out PendingCall<T> completed);
                 try
                 {
                     T result = await completed.Result.ConfigureAwait(false);
-                    _lastResponder = finished;
+                    _lastResponder = finishedMonitor;
                     monitors.RecordSuccess();
                     return result;
                 }
@@ -128,13 +128,13 @@ internal sealed class MonitorCaller(
 
                 // The call failed transiently. The next monitor is tried only if there is time left for a backoff.
                 ThrowIfPastDeadline(deadline - backoff, errorToReport);
-                monitors.SwitchToNextMonitor(finished);
+                monitors.SwitchToNextMonitor(finishedMonitor);
 
                 // Monitors are tried without a pause until each has had its turn.
                 bool isEndOfRound = attempt % monitors.All.Count == 0;
                 if (isEndOfRound)
                 {
-                    await ThrowIfUntrustedAsync(cancellationToken).ConfigureAwait(false);
+                    await ThrowIfCertificateIsUntrustedAsync(cancellationToken).ConfigureAwait(false);
                     await Task.Delay(backoff, time, cancellationToken).ConfigureAwait(false);
                     backoff = MonitorBackoff.GetNext(backoff);
                 }
@@ -193,7 +193,7 @@ internal sealed class MonitorCaller(
     /// certificate during the TLS handshake, which looks as if they were down. Only a renewal, which needs no client
     /// certificate, returns the reason.
     /// </summary>
-    private async Task ThrowIfUntrustedAsync(CancellationToken cancellationToken)
+    private async Task ThrowIfCertificateIsUntrustedAsync(CancellationToken cancellationToken)
     {
         // The check is needed only once, and not at all if a monitor has already accepted the certificate.
         if (_hasCheckedTrust || _lastResponder is not null)

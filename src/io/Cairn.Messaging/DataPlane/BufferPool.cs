@@ -120,8 +120,8 @@ internal sealed class BufferPool
     public void Return(byte[] array) => Return(array, array.Length);
 
     /// <summary>
-    /// Returns an array, which is kept for reuse if the pool has room. Only its used part is poisoned (a debugging
-    /// aid), because writing to the rest would commit memory that no budget covers.
+    /// Returns an array, which is kept for reuse if the pool has room. As a debugging aid, its used part may be
+    /// overwritten. The rest is not, because touching it would commit memory that no budget covers.
     /// </summary>
     public void Return(byte[] array, int usedBytes)
     {
@@ -134,11 +134,11 @@ internal sealed class BufferPool
 
         BufferRelease.OnReleased(array.AsSpan(0, usedBytes));
 
-        // An array that was allocated for an oversized request is not reused.
+        // The pool keeps arrays of fixed sizes (size classes) only. Each array has one extra page for alignment.
         int usableBytes = array.Length - PageBytes;
         int index = GetSizeClass(usableBytes);
-        bool hasSizeClass = index < ClassCount && usableBytes == GetSizeClassBytes(index);
-        if (!hasSizeClass)
+        bool isReusable = index < ClassCount && usableBytes == GetSizeClassBytes(index);
+        if (!isReusable)
         {
             Untrack(array);
             MemoryAdvisor.Decommit(array); // The garbage collector may not run for a long time.
@@ -188,7 +188,10 @@ internal sealed class BufferPool
         }
     }
 
-    /// <summary>Takes an idle or decommitted array, and accounts for any memory that this adds.</summary>
+    /// <summary>
+    /// Takes an idle array, or else a decommitted one (whose pages were returned to the kernel), and accounts for any
+    /// memory that this adds.
+    /// </summary>
     /// <param name="index">The size class. The pool keeps no arrays beyond the largest class.</param>
     /// <param name="arrayBytes">The length of the array.</param>
     /// <param name="hasGrown">Whether the caller must call <see cref="OnGrowth"/>.</param>

@@ -419,7 +419,8 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             throw new FrameFormatException("unexpected handshake frame after the handshake");
         }
 
-        // If a request states the connection's age when it was sent, its time in transit is added to its own age.
+        // A request's age must include its time in transit. That is estimated from ConnectedMs, the time since the
+        // connection was established, which both ends measure on their own clocks.
         if (frame is OsdOpFrame request && request.ConnectedMs > 0)
         {
             long transitMs = _transitEstimator.EstimateMs(sentMs: request.ConnectedMs, receivedMs: ConnectedMs);

@@ -31,7 +31,10 @@ public static class LoopIteration
         ThreadState.Depth++;
     }
 
-    /// <summary>Ends the iteration by running the deferred work, including any work that it defers in turn.</summary>
+    /// <summary>
+    /// Ends this thread's batch of frames (an iteration). It runs the work that was deferred during the batch, and then
+    /// the deferred sends, so that several replies can share one system call.
+    /// </summary>
     public static void End()
     {
         State state = ThreadState!;

@@ -221,7 +221,10 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     /// <summary>Whether no client may add a request. A budget without any request is never full.</summary>
     private bool IsFull => _count > 0 && (_count >= _maxCount || _chargedBytes >= _maxBytes);
 
-    /// <summary>Whether a client may add a request of this size now. The lock must be held.</summary>
+    /// <summary>
+    /// Whether a client may add a request of this size now. All clients share limits on the number of requests and on
+    /// their bytes, and <paramref name="share"/> is what this client holds. The lock must be held.
+    /// </summary>
     private bool CanAdmit(ClientReceiveBudget share, int bytes)
     {
         if (IsFull)

@@ -69,7 +69,10 @@ internal ref struct BatchMapper
         _chosenBuckets = chosenBuckets;
     }
 
-    /// <summary>Maps all inputs, and stores their results and counts.</summary>
+    /// <summary>
+    /// Maps all inputs, and stores their results and counts. Several inputs descend the hierarchy at once, each in its
+    /// own SIMD lane.
+    /// </summary>
     [SkipLocalsInit]
     public void Execute()
     {
@@ -87,23 +90,24 @@ internal ref struct BatchMapper
 
         // In each round, the vector kernel picks one item for every lane. A lane that finishes takes the next input,
         // and becomes inactive when there are no more.
-        Straw2Batch block = default;
+        Straw2Batch batch = default;
         while (_activeLanes > 0)
         {
-            int largestBucketSize = LoadStraw2Batch(lanes, ref block);
+            int largestBucketSize = LoadStraw2Batch(lanes, ref batch);
             if (largestBucketSize > 0)
             {
-                Straw2Kernel.Run(ref block, largestBucketSize, _tables.Ids, _tables.Reciprocals);
+                Straw2Kernel.Run(ref batch, largestBucketSize, _tables.Ids, _tables.Reciprocals);
             }
 
-            AdvanceLanes(lanes, block);
+            AdvanceLanes(lanes, batch);
         }
     }
 
     /// <summary>
-    /// Moves each lane that has an input on from the item that the kernel picked for it in this round.
+    /// Applies the results of one round of the SIMD kernel, which has picked an item from the current bucket of each
+    /// lane. A lane is the state of one input that is being mapped.
     /// </summary>
-    private void AdvanceLanes(scoped Span<Lane> lanes, scoped in Straw2Batch block)
+    private void AdvanceLanes(scoped Span<Lane> lanes, scoped in Straw2Batch batch)
     {
         for (int i = 0; i < lanes.Length; i++)
         {
@@ -113,7 +117,7 @@ internal ref struct BatchMapper
                 continue;
             }
 
-            bool isBucketEmpty = block.Size[i] == 0;
+            bool isBucketEmpty = batch.Size[i] == 0;
             if (isBucketEmpty)
             {
                 HandleRejection(ref lane);
@@ -121,8 +125,8 @@ internal ref struct BatchMapper
             }
 
             // The kernel draws in floating point, so a close result is repeated with exact arithmetic.
-            bool hasClearWinner = Straw2Kernel.HasClearWinner(block.BestDraw[i], block.SecondDraw[i]);
-            int itemIndex = hasClearWinner ? block.IdOffset[i] + block.Best[i] : ChooseExactly(lane);
+            bool hasClearWinner = Straw2Kernel.HasClearWinner(batch.BestDraw[i], batch.SecondDraw[i]);
+            int itemIndex = hasClearWinner ? batch.IdOffset[i] + batch.Best[i] : ChooseExactly(lane);
             Advance(ref lane, laneIndex: i, itemIndex);
         }
     }
@@ -137,9 +141,10 @@ internal ref struct BatchMapper
     }
 
     /// <summary>
-    /// Fills the batch with the next choice of each lane, and returns the size of the largest bucket.
+    /// Copies the arguments of the SIMD kernel into the batch: for each lane, the hash inputs (X and R) and where the
+    /// items of its current bucket are in the flat tables. Returns the size of the largest of those buckets.
     /// </summary>
-    private readonly int LoadStraw2Batch(ReadOnlySpan<Lane> lanes, ref Straw2Batch block)
+    private readonly int LoadStraw2Batch(ReadOnlySpan<Lane> lanes, ref Straw2Batch batch)
     {
         int maxSize = 0;
         for (int i = 0; i < lanes.Length; i++)
@@ -151,21 +156,24 @@ internal ref struct BatchMapper
             // keeps that read inside the tables.
             int offset = node.Size > 0 ? node.Offset : 1;
 
-            // The weights of all positions of a weight set are concatenated in one table.
+            // An item can have a different weight for each result position. Those tables are stored back to back.
             int weightTableOffset = _tables.ClampPosition(lane.Position) * _tables.Stride;
 
-            block.X[i] = lane.X;
-            block.R[i] = (uint)lane.R;
-            block.IdOffset[i] = offset;
-            block.WeightOffset[i] = offset + weightTableOffset;
-            block.Size[i] = node.Size;
+            batch.X[i] = lane.X;
+            batch.R[i] = (uint)lane.R;
+            batch.IdOffset[i] = offset;
+            batch.WeightOffset[i] = offset + weightTableOffset;
+            batch.Size[i] = node.Size;
             maxSize = Math.Max(maxSize, node.Size);
         }
 
         return maxSize;
     }
 
-    /// <summary>Resets a lane and gives it the next input, or makes it idle if there are no more.</summary>
+    /// <summary>
+    /// Resets a lane (the state of one input that is being mapped) for the next input, or makes it idle if there are no
+    /// more.
+    /// </summary>
     private void StartNextInput(ref Lane lane)
     {
         lane = default;
@@ -182,7 +190,8 @@ internal ref struct BatchMapper
         lane.X = _inputs[_nextInput];
         _nextInput++;
 
-        // An indep step starts with all positions undecided, and the lane counts them down as it decides them.
+        // Unless the rule appends its items (FirstN), the result has fixed positions. They start out undecided, and
+        // Count is the number that still are.
         if (!_plan.FirstN)
         {
             lane.Count = _capacity;
@@ -226,8 +235,8 @@ internal ref struct BatchMapper
     }
 
     /// <summary>
-    /// Moves a lane on from the item that it picked in this round: further down the hierarchy, unless the item has the
-    /// type that the lane is looking for.
+    /// Continues the descent of a lane (one input that is being mapped) with the item that it has just picked. The
+    /// descent ends if the item has the wanted type, and otherwise enters it.
     /// </summary>
     private void Advance(ref Lane lane, int laneIndex, int itemIndex)
     {
@@ -238,18 +247,7 @@ internal ref struct BatchMapper
         int wantedType = lane.IsSearchingForLeaf ? 0 : _plan.Type;
         if (_buckets.GetNodeType(itemNode) != wantedType)
         {
-            bool isBucket = itemNode >= 0;
-            if (isBucket)
-            {
-                // The next round picks from this bucket.
-                lane.Node = itemNode;
-            }
-            else
-            {
-                // The item is a device above the requested level.
-                SkipReplica(ref lane);
-            }
-
+            EnterBucketOrSkipReplica(ref lane, itemNode);
             return;
         }
 
@@ -260,6 +258,21 @@ internal ref struct BatchMapper
         else
         {
             HandleItemFound(ref lane, laneIndex, item, itemNode);
+        }
+    }
+
+    /// <summary>Handles an item of another type than the wanted one. A device has nothing below it to search.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void EnterBucketOrSkipReplica(ref Lane lane, int itemNode)
+    {
+        bool isBucket = itemNode >= 0;
+        if (isBucket)
+        {
+            lane.Node = itemNode;
+        }
+        else
+        {
+            SkipReplica(ref lane);
         }
     }
 
@@ -309,27 +322,28 @@ internal ref struct BatchMapper
     /// <summary>Whether the item has already been chosen for another position of the lane's input.</summary>
     private readonly bool HasCollision(in Lane lane, int laneIndex, int item)
     {
-        // A chooseleaf step compares buckets, which are stored separately because its results are devices.
+        // If the rule continues from each bucket down to a device (ToLeaf), the results hold the devices, and the
+        // buckets are stored separately.
         ReadOnlySpan<int> chosen = _plan.ToLeaf ? GetChosenBuckets(laneIndex) : GetResults(lane);
-
-        // A firstn step fills its positions in order, so only the first ones are in use.
         if (_plan.FirstN)
         {
+            // The positions are filled in order, so only the first ones are in use.
             return chosen[..lane.Count].Contains(item);
         }
 
-        // An indep step may have filled any of its positions.
         chosen = chosen[.._capacity];
-        if (!_plan.ToLeaf)
-        {
-            return chosen.Contains(item);
-        }
+        return _plan.ToLeaf ? IsAtFilledPosition(item, chosen, GetResults(lane)) : chosen.Contains(item);
+    }
 
-        // The chosen buckets are not cleared between inputs, so an entry counts only if its position has a device.
-        ReadOnlySpan<int> results = GetResults(lane);
-        for (int i = 0; i < chosen.Length; i++)
+    /// <summary>
+    /// Whether a bucket was chosen for a position that has a device. The chosen buckets are not cleared between inputs,
+    /// so the entries of other positions are stale.
+    /// </summary>
+    private static bool IsAtFilledPosition(int bucket, ReadOnlySpan<int> chosenBuckets, ReadOnlySpan<int> results)
+    {
+        for (int i = 0; i < chosenBuckets.Length; i++)
         {
-            if (chosen[i] == item && IsFilled(results[i]))
+            if (chosenBuckets[i] == bucket && IsFilled(results[i]))
             {
                 return true;
             }
@@ -382,14 +396,20 @@ internal ref struct BatchMapper
             }
         }
 
-        // An indep step retries a position in its next round, after all other positions have had their turn.
-        if (!_plan.FirstN)
+        if (_plan.FirstN)
         {
-            MoveToNextPosition(ref lane);
-            return;
+            RetryOrAbandonReplica(ref lane);
         }
+        else
+        {
+            // With fixed positions, the failed one is retried only after all the others have had their turn.
+            MoveToNextPosition(ref lane);
+        }
+    }
 
-        // A firstn step retries the same replica at once, from the top.
+    /// <summary>Retries a firstn lane's replica at once from the top, unless its tries are used up.</summary>
+    private void RetryOrAbandonReplica(ref Lane lane)
+    {
         lane.Failures++;
         if (lane.Failures < _plan.Tries)
         {
@@ -448,13 +468,13 @@ internal ref struct BatchMapper
     }
 
     /// <summary>
-    /// Moves an indep lane to its next undecided position, in this round or the next, or finishes its input.
+    /// Selects the result position (Replica) that a lane tries to fill next. The undecided positions are visited in
+    /// rounds, until all are decided or the tries run out.
     /// </summary>
     private void MoveToNextPosition(ref Lane lane)
     {
-        // For an indep step, the lane counts the undecided positions.
-        bool allDecided = lane.Count <= 0;
-        if (allDecided)
+        int undecidedPositions = lane.Count;
+        if (undecidedPositions <= 0)
         {
             FinishInput(ref lane);
             return;

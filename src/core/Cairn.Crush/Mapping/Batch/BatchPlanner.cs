@@ -33,7 +33,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             return null;
         }
 
-        // The rule must take a bucket whose entire subtree uses straw2.
+        // The take step names the bucket to start from. Its entire subtree must use the straw2 algorithm.
         CrushStep take = steps[0];
         int start = buckets.FindNode(item: take.Arg1);
         if (start < 0 || !IsAllStraw2(start))
@@ -42,35 +42,40 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
         }
 
         CrushStep choose = steps[1];
-        int count = choose.Arg1;
+        if (IsChooseLeafIndepOfDevices(choose) || MayExceedWorkLimit(choose, context, start))
+        {
+            return null;
+        }
+
         int type = choose.Arg2;
         bool choosesDevices = type == 0;
-        if (choose.Op == CrushOp.ChooseLeafIndep && choosesDevices)
-        {
-            // As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code
-            // implements that quirk.
-            return null;
-        }
-
-        int leafTries = context.GetLeafTries(choose);
-        long descentsPerPosition = (long)context.Tries * (choose.IsChooseLeaf ? leafTries : 1);
-        if (count > MaxCount || descentsPerPosition > CrushMapper.MaxWork / GetLargestBucketSize(start))
-        {
-            // Only the scalar code enforces the work limit.
-            return null;
-        }
-
         return new BatchPlan(
             Start: start,
             Type: type,
-            Count: count,
+            Count: choose.Arg1,
             FirstN: choose.IsFirstN,
             ToLeaf: choose.IsChooseLeaf && !choosesDevices,
             Tries: context.Tries,
-            LeafTries: leafTries,
+            LeafTries: context.GetLeafTries(choose),
             VaryR: context.VaryR,
             Stable: context.Stable
         );
+    }
+
+    /// <summary>
+    /// As in Ceph, "chooseleaf indep 0 type osd" leaves rejected devices in the result. Only the scalar code implements
+    /// that quirk.
+    /// </summary>
+    private static bool IsChooseLeafIndepOfDevices(CrushStep choose) =>
+        choose.Op == CrushOp.ChooseLeafIndep && choose.Arg2 == 0;
+
+    /// <summary>Whether a choose step needs the work limit, which only the scalar code enforces.</summary>
+    private bool MayExceedWorkLimit(CrushStep choose, scoped in RuleContext context, int start)
+    {
+        int count = choose.Arg1;
+        int leafTries = choose.IsChooseLeaf ? context.GetLeafTries(choose) : 1;
+        long descentsPerPosition = (long)context.Tries * leafTries;
+        return count > MaxCount || descentsPerPosition > CrushMapper.MaxWork / GetLargestBucketSize(start);
     }
 
     private static bool IsSetOrNoop(CrushStep step) => step.Op is >= CrushOp.SetChooseTries or CrushOp.Noop;

@@ -164,7 +164,10 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
     }
 
-    /// <summary>Validates the initiator's Hello, replies to it, and verifies the initiator's proof.</summary>
+    /// <summary>
+    /// Performs the accepting end of the handshake: validates the initiator's Hello, replies with a signed Hello, and
+    /// then verifies the initiator's signature (its proof).
+    /// </summary>
     /// <param name="peerHello">The initiator's Hello.</param>
     /// <param name="peerHelloBytes">
     /// The Hello exactly as it was sent. The signatures cover these bytes, and another encoder may serialize the same
@@ -181,13 +184,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         ValidateHello(peerHello);
         EntityName? user = ParseUser(peerHello.User);
 
-        // The initiator considers itself connected as soon as it has sent its proof. An unauthorized initiator is
-        // therefore rejected now, although its certificate has not been verified yet.
-        X509Certificate2 certificate = GetPeerCertificate(peerHello);
-        if (Credential.TryRead(certificate, out Credential claimed))
-        {
-            EnsureAuthorized(claimed with { User = user });
-        }
+        RejectEarlyIfUnauthorized(peerHello, user);
 
         // The reply confirms the user, and proves this daemon's identity with a signature over both Hellos.
         ByteString localHello = CreateHello(target: "", peerHello.User);
@@ -206,6 +203,19 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
             proofFrame.AuthProof.Signature.Span
         );
         return CompleteHandshake(peer with { User = user }, startTimestamp);
+    }
+
+    /// <summary>
+    /// Rejects an unauthorized initiator before its certificate has been verified, because it considers itself
+    /// connected as soon as it has sent its proof.
+    /// </summary>
+    private void RejectEarlyIfUnauthorized(Hello peerHello, EntityName? user)
+    {
+        X509Certificate2 certificate = GetPeerCertificate(peerHello);
+        if (Credential.TryRead(certificate, out Credential claimed))
+        {
+            EnsureAuthorized(claimed with { User = user });
+        }
     }
 
     /// <summary>Checks that the acceptor is the expected peer, if any, and that it has confirmed the user.</summary>

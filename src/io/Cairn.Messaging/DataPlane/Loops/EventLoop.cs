@@ -286,7 +286,10 @@ public sealed class EventLoop
         }
     }
 
-    /// <summary>Offers to flush deferred sends, and waits until there is something to do.</summary>
+    /// <summary>
+    /// Waits for socket events or queued work. Sends that were deferred for batching are flushed before the loop
+    /// sleeps.
+    /// </summary>
     /// <returns>The number of events, which may be 0.</returns>
     private int WaitForEvents(Span<byte> events)
     {

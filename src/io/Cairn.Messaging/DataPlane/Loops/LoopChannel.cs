@@ -70,16 +70,9 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
     )
     {
         socket.Blocking = false;
-        SocketAddress address = endPoint.Serialize();
-        int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
-        int error = Epoll.Connect(descriptor, address.Buffer.Span[..address.Size]);
-        if (error is not (0 or Epoll.InProgress))
-        {
-            throw Epoll.ToSocketException(error);
-        }
+        bool isConnected = StartConnecting(socket, endPoint);
 
         // Register with epoll only now. Before connect is called, a socket is reported as ready for everything.
-        bool isConnected = error == 0;
         Readiness sendReadiness = isConnected ? Readiness.Ready : Readiness.Unknown;
         LoopChannel channel = new(socket, loop, sendReadiness);
         try
@@ -91,7 +84,7 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            error = Epoll.GetSocketError(channel._socket.Descriptor);
+            int error = Epoll.GetSocketError(channel._socket.Descriptor);
             if (error != 0)
             {
                 throw Epoll.ToSocketException(error);
@@ -104,6 +97,20 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
             channel.Dispose();
             throw;
         }
+    }
+
+    /// <returns>True if the socket connected at once, and false if the attempt is still in progress.</returns>
+    private static bool StartConnecting(Socket socket, EndPoint endPoint)
+    {
+        SocketAddress address = endPoint.Serialize();
+        int descriptor = (int)socket.SafeHandle.DangerousGetHandle();
+        int error = Epoll.Connect(descriptor, address.Buffer.Span[..address.Size]);
+        if (error is not (0 or Epoll.InProgress))
+        {
+            throw Epoll.ToSocketException(error);
+        }
+
+        return error == 0;
     }
 
     public void MarkEstablished()

@@ -122,13 +122,14 @@ internal sealed class SocketReceiver(LoopSocket socket)
             received = Epoll.Receive(socket.Descriptor, buffer.Span, out int error);
             if (received < 0)
             {
-                PrepareRetry(error, hadHungUp);
+                ThrowOrPrepareRetry(error, hadHungUp);
                 continue;
             }
 
-            if (received >= buffer.Length)
+            bool mayHaveMoreData = received >= buffer.Length;
+            if (mayHaveMoreData)
             {
-                // The buffer is full, so there may be more data, which epoll will not report again.
+                // Because epoll reports data only once, the next receive must not wait for an event.
                 lock (socket.Lock)
                 {
                     MarkReady();
@@ -139,8 +140,11 @@ internal sealed class SocketReceiver(LoopSocket socket)
         }
     }
 
-    /// <summary>Updates the readiness after a receive call has failed, or throws if the error is permanent.</summary>
-    private void PrepareRetry(int error, bool hadHungUpBeforeCall)
+    /// <summary>
+    /// Throws if a receive call failed permanently. Otherwise it updates the readiness, which determines whether the
+    /// next receive is made at once or waits for an epoll event.
+    /// </summary>
+    private void ThrowOrPrepareRetry(int error, bool hadHungUpBeforeCall)
     {
         if (error is not (Epoll.WouldBlock or Epoll.Interrupted))
         {
@@ -163,7 +167,10 @@ internal sealed class SocketReceiver(LoopSocket socket)
         }
     }
 
-    /// <summary>Decides whether a receive call may be made now. If not, it marks the caller as waiting.</summary>
+    /// <summary>
+    /// Decides whether a receive call may be made now. If not, it marks the caller as waiting. Because epoll reports
+    /// new data only once, the readiness remembers whether the socket may have any.
+    /// </summary>
     /// <param name="buffer">The buffer to wait with.</param>
     /// <param name="hadHungUp">Whether epoll had reported the end of the stream.</param>
     /// <returns>
@@ -175,8 +182,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
         {
             hadHungUp = _readiness == Readiness.Ended;
 
-            // The socket was drained, and epoll has not reported any data since.
-            if (_readiness == Readiness.Unknown)
+            bool isDrained = _readiness == Readiness.Unknown;
+            if (isDrained)
             {
                 UpdateLowWatermark();
                 MarkWaiting(buffer);
@@ -184,7 +191,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
             }
 
             _consecutiveReceives++;
-            if (_consecutiveReceives <= MaxConsecutiveReceives)
+            bool isStillOwnTurn = _consecutiveReceives <= MaxConsecutiveReceives;
+            if (isStillOwnTurn)
             {
                 // The readiness is reset before the call, so that an event during the call is not lost.
                 _readiness = hadHungUp ? Readiness.Ended : Readiness.Unknown;

@@ -46,7 +46,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             total += part.Count;
         }
 
-        long sent = SendNonBlocking(CollectionsMarshal.AsSpan(parts), skip: 0);
+        long sent = SendNonBlocking(CollectionsMarshal.AsSpan(parts), bytesToSkip: 0);
         return sent == total ? ValueTask.CompletedTask : SendRemainderAsync(parts, sent, total);
     }
 
@@ -74,7 +74,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     /// </returns>
     public bool OnEvents(uint events)
     {
-        if ((events & (Epoll.Writable | Epoll.HungUp | Epoll.Failed)) != 0)
+        bool isWritableOrBroken = (events & (Epoll.Writable | Epoll.HungUp | Epoll.Failed)) != 0;
+        if (isWritableOrBroken)
         {
             MarkReady();
         }
@@ -168,8 +169,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     }
 
     /// <summary>
-    /// Sends as much of a file range as the socket accepts now, and returns the number of bytes, which may be 0. An
-    /// interrupted call is repeated.
+    /// Sends as much of a file range as the socket accepts now, and returns the number of bytes, which may be 0. It
+    /// also updates the readiness: Ready lets the next send proceed at once, and Unknown makes it wait for epoll.
     /// </summary>
     private int SendNonBlocking(SafeHandle file, long offset, int length)
     {
@@ -204,10 +205,12 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         }
     }
 
-    /// <summary>Sends as much of the parts as one system call accepts now, and returns the number of bytes.</summary>
+    /// <summary>
+    /// Sends as much of the parts as one scatter-gather system call accepts now, and returns the number of bytes.
+    /// </summary>
     /// <param name="parts">All parts of the send.</param>
-    /// <param name="skip">The number of bytes that have already been sent.</param>
-    private unsafe long SendNonBlocking(Span<ArraySegment<byte>> parts, long skip)
+    /// <param name="bytesToSkip">The number of bytes that have already been sent.</param>
+    private unsafe long SendNonBlocking(Span<ArraySegment<byte>> parts, long bytesToSkip)
     {
         IoVector* vectors = stackalloc IoVector[MaxPartsPerCall];
         GCHandle* pins = stackalloc GCHandle[MaxPartsPerCall];
@@ -219,18 +222,18 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             for (int i = 0; i < parts.Length && vectorCount < MaxPartsPerCall; i++)
             {
                 ArraySegment<byte> part = parts[i];
-                if (skip >= part.Count)
+                if (bytesToSkip >= part.Count)
                 {
-                    skip -= part.Count; // An earlier call has sent all of this part.
+                    bytesToSkip -= part.Count; // An earlier call has sent all of this part.
                     continue;
                 }
 
                 pins[vectorCount] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
                 byte* partStart = (byte*)pins[vectorCount].AddrOfPinnedObject() + part.Offset;
-                vectors[vectorCount] = new IoVector { Start = partStart + skip, Length = part.Count - (nint)skip };
+                vectors[vectorCount] = new IoVector { Start = partStart + bytesToSkip, Length = part.Count - (nint)bytesToSkip };
                 offeredBytes += vectors[vectorCount].Length;
                 vectorCount++;
-                skip = 0; // Only the first vector can start in the middle of its part.
+                bytesToSkip = 0; // Only the first vector can start in the middle of its part.
             }
 
             return SendVectors(new ReadOnlySpan<IoVector>(vectors, vectorCount), offeredBytes);
@@ -245,8 +248,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     }
 
     /// <summary>
-    /// Makes one vectored send, and returns the number of bytes that the socket accepted, which may be 0. An
-    /// interrupted call is repeated.
+    /// Makes one vectored send, and returns the number of bytes that the socket accepted, which may be 0. It also
+    /// updates the readiness: Ready lets the next send proceed at once, and Unknown makes it wait for epoll.
     /// </summary>
     private long SendVectors(ReadOnlySpan<IoVector> vectors, long offeredBytes)
     {
@@ -289,7 +292,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         while (sent < total)
         {
             await WaitUntilWritableAsync(total - sent).ConfigureAwait(false);
-            sent += SendNonBlocking(CollectionsMarshal.AsSpan(parts), skip: sent);
+            sent += SendNonBlocking(CollectionsMarshal.AsSpan(parts), bytesToSkip: sent);
         }
     }
 }

@@ -40,7 +40,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     private int _end;
 
     /// <summary>The buffer growth that has been charged to <see cref="Budget"/>.</summary>
-    private int _grownBytes;
+    private int _chargedGrowthBytes;
     private long _chunkCount;
 
     /// <summary>The sequence number of the payload chunk that is being received, or 0 if there is none.</summary>
@@ -71,7 +71,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
     private int BufferedBytes => _end - _start;
 
-    /// <summary>Reads the next frame. Returns null if the peer closed the stream cleanly.</summary>
+    /// <summary>
+    /// Reads the next frame: a fixed-size preamble with the lengths, then the header, then the payload. Returns null if
+    /// the peer closed the stream cleanly.
+    /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<(Frame Frame, PooledBuffer Payload)?> ReadAsync(CancellationToken cancellationToken)
     {
@@ -97,8 +100,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         VerifyHeader(preamble);
 
-        // Only clients have a budget. If a client's request is too large or unauthorized, a placeholder is returned in
-        // its place, for the handler to reject.
+        // Only clients have a memory budget. If a client's request is too large or unauthorized, its payload is
+        // skipped, and a placeholder is returned for the handler to reject.
         if (Budget is not null && MustDiscardPayload(preamble))
         {
             Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
@@ -140,7 +143,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget);
-        CopyFromBuffer(preamble, payload);
+        MoveBufferedPayload(preamble, payload);
         frame = DecodeOrDisposePayload(preamble, payload);
         return true;
     }
@@ -151,7 +154,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         if (buffer.Length > 0)
         {
             BufferRelease.ReturnToSharedPool(buffer);
-            Budget?.TryResizeBuffer(-_grownBytes, isNeeded: false);
+            Budget?.TryResizeBuffer(-_chargedGrowthBytes, isNeeded: false);
         }
     }
 
@@ -261,7 +264,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         if (Budget is null && !HasLargePayload(preamble))
         {
             PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, share: null);
-            CopyFromBuffer(preamble, payload);
+            MoveBufferedPayload(preamble, payload);
             return ValueTask.FromResult(payload);
         }
 
@@ -294,7 +297,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget, pendingBytes);
         try
         {
-            int filledBytes = CopyFromBuffer(preamble, payload);
+            int filledBytes = MoveBufferedPayload(preamble, payload);
             if (HasLargePayload(preamble))
             {
                 await ReceiveRemainderAsync(payload, filledBytes, cancellationToken).ConfigureAwait(false);
@@ -326,14 +329,12 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         int? previousChunk = null;
         while (filledBytes < payload.Length)
         {
-            // The listener detects a stalled client by watching the current chunk. Only reaching a new chunk counts as
-            // progress, because over TLS a receive may return a single byte.
+            // Only reaching a new chunk counts as progress, because over TLS a receive may return a single byte.
             int chunk = filledBytes / ChunkBytes;
             if (chunk != previousChunk)
             {
                 previousChunk = chunk;
-                _chunkCount++;
-                Volatile.Write(ref _currentChunk, _chunkCount);
+                ReportProgressToStallDetector();
             }
 
             int wanted = Math.Min(payload.Length - filledBytes, ChunkBytes);
@@ -353,9 +354,16 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         payload.SetChecksums(checksummer.Checksums);
     }
 
+    /// <summary>Publishes a new chunk number. The listener detects a stalled client by watching that number.</summary>
+    private void ReportProgressToStallDetector()
+    {
+        _chunkCount++;
+        Volatile.Write(ref _currentChunk, _chunkCount);
+    }
+
     /// <summary>Moves the part of the payload that is in the receive buffer to its own buffer.</summary>
     /// <returns>The number of bytes moved.</returns>
-    private int CopyFromBuffer(FramePreamble preamble, PooledBuffer payload)
+    private int MoveBufferedPayload(FramePreamble preamble, PooledBuffer payload)
     {
         int payloadStart = _start + FramePreamble.Bytes + preamble.HeaderLength;
         int copiedBytes = Math.Min(_end - payloadStart, payload.Length);
@@ -367,15 +375,20 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         if (HasLargePayload(preamble))
         {
-            // A large payload does not count as part of its frame in the receive buffer. Its bytes are therefore
-            // removed, so that the next frame follows the header.
-            int nextFrameStart = payloadStart + copiedBytes;
-            Span<byte> nextFrames = _buffer.AsSpan(nextFrameStart, _end - nextFrameStart);
-            nextFrames.CopyTo(_buffer.AsSpan(payloadStart));
-            _end -= copiedBytes;
+            // Only a small payload stays in the receive buffer. After a large one, the next frame follows the header.
+            RemoveFromBuffer(payloadStart, copiedBytes);
         }
 
         return copiedBytes;
+    }
+
+    /// <summary>Removes a range from the receive buffer by moving the bytes after it down.</summary>
+    private void RemoveFromBuffer(int start, int length)
+    {
+        int rangeEnd = start + length;
+        Span<byte> following = _buffer.AsSpan(rangeEnd, _end - rangeEnd);
+        following.CopyTo(_buffer.AsSpan(start));
+        _end -= length;
     }
 
     /// <summary>
@@ -466,9 +479,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         // Only growth beyond the initial size is charged, and part of that may have been charged already.
         int grownBytes = size - InitialBufferBytes;
-        if (Budget.TryResizeBuffer(grownBytes - _grownBytes, isNeeded))
+        if (Budget.TryResizeBuffer(grownBytes - _chargedGrowthBytes, isNeeded))
         {
-            _grownBytes = grownBytes;
+            _chargedGrowthBytes = grownBytes;
             return true;
         }
 

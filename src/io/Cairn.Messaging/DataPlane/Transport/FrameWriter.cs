@@ -20,37 +20,37 @@ internal sealed class FrameWriter(IByteChannel channel)
     private const int StageBytes = 256 << 10;
 
     /// <summary>Payloads of this size or larger are sent in place.</summary>
-    private const int MinGatherBytes = 16 << 10;
+    private const int MinZeroCopyBytes = 16 << 10;
     private const int MaxParts = 64;
 
     private readonly ProtoWriter _header = new();
 
     /// <summary>The payload of the last encoded frame.</summary>
-    private readonly List<ReadOnlyMemory<byte>> _payload = [];
+    private readonly List<ReadOnlyMemory<byte>> _payloadParts = [];
 
     /// <summary>The parts of the next vectored send.</summary>
-    private readonly List<ArraySegment<byte>> _parts = [];
-    private byte[] _stage = [];
+    private readonly List<ArraySegment<byte>> _partsToSend = [];
+    private byte[] _stagingBuffer = [];
     private int _stagedBytes;
 
     /// <summary>The most that this batch has used of the staging buffer.</summary>
     private int _maxFlushedBytes;
 
-    /// <summary>The offset of the first staged byte that is not in <see cref="_parts"/> yet.</summary>
+    /// <summary>The offset of the first staged byte that is not in <see cref="_partsToSend"/> yet.</summary>
     private int _segmentStart;
     private uint _payloadCrc;
     private long _payloadBytes;
     private long _stagedPayloadBytes;
 
     /// <summary>Rents a staging buffer for one batch, so that idle connections use no memory for it.</summary>
-    public void BeginBatch() => _stage = ArrayPool<byte>.Shared.Rent(StageBytes);
+    public void BeginBatch() => _stagingBuffer = ArrayPool<byte>.Shared.Rent(StageBytes);
 
     public void EndBatch()
     {
-        BufferRelease.ReturnToSharedPool(_stage, _maxFlushedBytes);
-        _stage = [];
+        BufferRelease.ReturnToSharedPool(_stagingBuffer, _maxFlushedBytes);
+        _stagingBuffer = [];
         _maxFlushedBytes = 0;
-        _payload.Clear();
+        _payloadParts.Clear();
         _header.TrimExcess();
     }
 
@@ -86,14 +86,14 @@ internal sealed class FrameWriter(IByteChannel channel)
         }
 
         int frameBytes = FramePreamble.Bytes + _header.Length + payloadLength;
-        bool fitsInStagingBuffer = frameBytes <= _stage.Length - _stagedBytes;
-        if (payloadLength >= MinGatherBytes || !fitsInStagingBuffer)
+        bool fitsInStagingBuffer = frameBytes <= _stagingBuffer.Length - _stagedBytes;
+        if (payloadLength >= MinZeroCopyBytes || !fitsInStagingBuffer)
         {
             return false;
         }
 
         WriteHeader(payloadLength);
-        foreach (ReadOnlyMemory<byte> part in _payload)
+        foreach (ReadOnlyMemory<byte> part in _payloadParts)
         {
             CopyToStagingBuffer(part.Span);
         }
@@ -102,26 +102,23 @@ internal sealed class FrameWriter(IByteChannel channel)
     }
 
     /// <summary>
-    /// Finishes adding the frame that <see cref="TryAdd"/> has encoded. It flushes the batch whenever it needs room.
+    /// Finishes adding the frame that <see cref="TryAdd"/> has encoded. The header and small parts of the payload are
+    /// copied to the staging buffer, and large parts are sent without a copy. The batch is flushed whenever it is full.
     /// </summary>
     public async ValueTask AddLargeFrameAsync(CancellationToken cancellationToken)
     {
-        int payloadLength = _payload.Sum(static p => p.Length);
+        int payloadLength = _payloadParts.Sum(static p => p.Length);
 
         // The header must be contiguous in the staging buffer, which is emptied or enlarged if necessary.
         int headerBytes = FramePreamble.Bytes + _header.Length;
-        if (headerBytes > _stage.Length - _stagedBytes)
+        if (headerBytes > _stagingBuffer.Length - _stagedBytes)
         {
             await FlushAsync(cancellationToken).ConfigureAwait(false);
-            if (headerBytes > _stage.Length)
-            {
-                BufferRelease.ReturnToSharedPool(_stage);
-                _stage = ArrayPool<byte>.Shared.Rent(headerBytes);
-            }
+            EnsureStagingCapacity(headerBytes);
         }
 
         WriteHeader(payloadLength);
-        foreach (ReadOnlyMemory<byte> part in _payload)
+        foreach (ReadOnlyMemory<byte> part in _payloadParts)
         {
             // Data that is still on disk is either sent directly from its file or read into memory now.
             IDeferredData? unread = ChecksummedMemory.GetDeferredData(part, out bool isEntireBuffer);
@@ -137,7 +134,7 @@ internal sealed class FrameWriter(IByteChannel channel)
             }
 
             // A part is copied if it is small, or if it is not in an array.
-            if (part.Length < MinGatherBytes || !MemoryMarshal.TryGetArray(part, out ArraySegment<byte> segment))
+            if (part.Length < MinZeroCopyBytes || !MemoryMarshal.TryGetArray(part, out ArraySegment<byte> segment))
             {
                 await CopyToStagingBufferAsync(part, cancellationToken).ConfigureAwait(false);
                 continue;
@@ -145,11 +142,21 @@ internal sealed class FrameWriter(IByteChannel channel)
 
             // A large part is sent in place, after the bytes that were staged before it.
             CompleteStagedSegment();
-            _parts.Add(segment);
-            if (_parts.Count >= MaxParts)
+            _partsToSend.Add(segment);
+            if (_partsToSend.Count >= MaxParts)
             {
                 await FlushAsync(cancellationToken).ConfigureAwait(false);
             }
+        }
+    }
+
+    /// <summary>Replaces the staging buffer, which must be empty, if it is too small.</summary>
+    private void EnsureStagingCapacity(int bytes)
+    {
+        if (bytes > _stagingBuffer.Length)
+        {
+            BufferRelease.ReturnToSharedPool(_stagingBuffer);
+            _stagingBuffer = ArrayPool<byte>.Shared.Rent(bytes);
         }
     }
 
@@ -157,7 +164,7 @@ internal sealed class FrameWriter(IByteChannel channel)
     public ValueTask FlushAsync(CancellationToken cancellationToken)
     {
         _maxFlushedBytes = Math.Max(_maxFlushedBytes, _stagedBytes);
-        if (_parts.Count > 0)
+        if (_partsToSend.Count > 0)
         {
             return FlushPartsAsync(cancellationToken);
         }
@@ -169,7 +176,7 @@ internal sealed class FrameWriter(IByteChannel channel)
             return ValueTask.CompletedTask;
         }
 
-        return channel.SendAsync(_stage.AsMemory(0, length), cancellationToken);
+        return channel.SendAsync(_stagingBuffer.AsMemory(0, length), cancellationToken);
     }
 
     private static bool IsWithdrawn(Frame frame) =>
@@ -180,12 +187,12 @@ internal sealed class FrameWriter(IByteChannel channel)
     private int EncodeAndChecksum(Frame frame)
     {
         _header.Clear();
-        _payload.Clear();
-        frame.Encode(_header, _payload);
+        _payloadParts.Clear();
+        frame.Encode(_header, _payloadParts);
 
         int payloadLength = 0;
         _payloadCrc = 0;
-        foreach (ReadOnlyMemory<byte> part in _payload)
+        foreach (ReadOnlyMemory<byte> part in _payloadParts)
         {
             payloadLength += part.Length;
             _payloadCrc = ChecksummedMemory.AppendCrc(_payloadCrc, part);
@@ -207,12 +214,12 @@ internal sealed class FrameWriter(IByteChannel channel)
     {
         while (part.Length > 0)
         {
-            if (_stagedBytes == _stage.Length)
+            if (_stagedBytes == _stagingBuffer.Length)
             {
                 await FlushAsync(cancellationToken).ConfigureAwait(false);
             }
 
-            int length = Math.Min(part.Length, _stage.Length - _stagedBytes);
+            int length = Math.Min(part.Length, _stagingBuffer.Length - _stagedBytes);
             CopyToStagingBuffer(part.Span[..length]);
             part = part[length..];
         }
@@ -221,13 +228,13 @@ internal sealed class FrameWriter(IByteChannel channel)
     private void WriteHeader(int payloadLength)
     {
         _payloadBytes += payloadLength;
-        FramePreamble.Write(_stage.AsSpan(_stagedBytes), _header.Written, payloadLength, _payloadCrc);
+        FramePreamble.Write(_stagingBuffer.AsSpan(_stagedBytes), _header.Written, payloadLength, _payloadCrc);
         _stagedBytes += FramePreamble.Bytes + _header.Length;
     }
 
     private void CopyToStagingBuffer(ReadOnlySpan<byte> bytes)
     {
-        bytes.CopyTo(_stage.AsSpan(_stagedBytes));
+        bytes.CopyTo(_stagingBuffer.AsSpan(_stagedBytes));
         _stagedBytes += bytes.Length;
         _stagedPayloadBytes += bytes.Length;
     }
@@ -244,7 +251,7 @@ internal sealed class FrameWriter(IByteChannel channel)
     {
         if (_stagedBytes > _segmentStart)
         {
-            _parts.Add(new ArraySegment<byte>(_stage, _segmentStart, _stagedBytes - _segmentStart));
+            _partsToSend.Add(new ArraySegment<byte>(_stagingBuffer, _segmentStart, _stagedBytes - _segmentStart));
             _segmentStart = _stagedBytes;
         }
     }
@@ -252,8 +259,8 @@ internal sealed class FrameWriter(IByteChannel channel)
     private async ValueTask FlushPartsAsync(CancellationToken cancellationToken)
     {
         CompleteStagedSegment();
-        await channel.SendAsync(_parts, cancellationToken).ConfigureAwait(false);
-        _parts.Clear();
+        await channel.SendAsync(_partsToSend, cancellationToken).ConfigureAwait(false);
+        _partsToSend.Clear();
         ResetStagingBuffer();
     }
 
