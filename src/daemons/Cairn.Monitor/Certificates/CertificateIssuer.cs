@@ -194,7 +194,8 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder.
+    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder. An entity's
+    /// certificates have numbered generations, by which they are revoked.
     /// </summary>
     private Credential RequireRenewable(X509Certificate2 certificate)
     {
@@ -255,17 +256,7 @@ internal sealed class CertificateIssuer(
 
             // The token is checked before the command is submitted, because unauthenticated peers must not be able to
             // fill the log.
-            bool isTokenInMap = state.Map!.Revocations.JoinTokens.Any(token =>
-                token.TokenHash == tokenHash && token.Entity == claim.Entity && token.Hosts.Equals(claim.Hosts)
-            );
-            if (!isTokenInMap)
-            {
-                throw CreateDeniedException(
-                    ErrorCode.TokenInvalid,
-                    "the token has already been used, has expired, or was revoked; "
-                        + "create a new one with 'cairn auth token'"
-                );
-            }
+            RequireTokenInMap(state.Map!, tokenHash, claim);
 
             AuthRedeemToken redeem = new()
             {
@@ -287,6 +278,22 @@ internal sealed class CertificateIssuer(
         catch (MonitorException e)
         {
             throw CreateRpcException(StatusCode.Unavailable, e.Message);
+        }
+    }
+
+    /// <summary>Requires that the map lists an unused token for the claimed entity and hosts.</summary>
+    private static void RequireTokenInMap(OsdMap map, ByteString tokenHash, Claim claim)
+    {
+        bool isTokenInMap = map.Revocations.JoinTokens.Any(token =>
+            token.TokenHash == tokenHash && token.Entity == claim.Entity && token.Hosts.Equals(claim.Hosts)
+        );
+        if (!isTokenInMap)
+        {
+            throw CreateDeniedException(
+                ErrorCode.TokenInvalid,
+                "the token has already been used, has expired, or was revoked; "
+                    + "create a new one with 'cairn auth token'"
+            );
         }
     }
 

@@ -327,7 +327,7 @@ internal sealed class MonitorDaemon(
     {
         return new Proposer(
             node.Cluster,
-            leadTerm: () => node.LeaderTerm,
+            getLeaderTerm: () => node.LeaderTerm,
             feed,
             limits: () => settingsProvider.Current.Limits,
             featureLevel: () => featureLevels.NegotiatedLevel,
@@ -398,17 +398,23 @@ internal sealed class MonitorDaemon(
             // After an entry could not be applied, other failures only follow from that one, and are not logged.
             if (!_hasApplyFailed)
             {
-                MonitorLog.BackgroundTaskFailed(_logger, e);
-
-                // After an IOException the disk is at fault, and writing a crash report to it could block.
-                if (e is not IOException)
-                {
-                    crashes.Write(e);
-                }
+                RecordTaskFailure(e);
             }
 
             await ReportExitAsync(e.Message);
             StopWithExitCode(MonitorExitCode.Failed);
+        }
+    }
+
+    /// <summary>Logs the failure of a background task, and writes a crash report.</summary>
+    private void RecordTaskFailure(Exception error)
+    {
+        MonitorLog.BackgroundTaskFailed(_logger, error);
+
+        // After an IOException the disk is at fault, and writing a crash report to it could block.
+        if (error is not IOException)
+        {
+            crashes.Write(error);
         }
     }
 

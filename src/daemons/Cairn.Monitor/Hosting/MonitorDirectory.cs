@@ -21,7 +21,10 @@ internal static class MonitorDirectory
     /// <summary>The marker file that exists until a new cluster has its first map.</summary>
     private const string NewClusterFile = "new-cluster";
 
-    /// <summary>Creates the data directory of a new monitor.</summary>
+    /// <summary>
+    /// Creates the data directory of a new monitor, with its identity and with marker files that record that the
+    /// monitor, and possibly the cluster, is new.
+    /// </summary>
     /// <param name="isNewCluster">
     /// Whether the cluster is new as well. This can also be declared later, as long as the directory has no state.
     /// </param>
@@ -31,9 +34,9 @@ internal static class MonitorDirectory
         try
         {
             // An existing monitor that has no state yet can still be declared to belong to a new cluster.
-            bool isLateDeclaration = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
+            bool onlyAddsClusterMarker = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
             bool isEmpty = IsEmptyExceptForLeftovers(path);
-            if (!isLateDeclaration && !isEmpty)
+            if (!onlyAddsClusterMarker && !isEmpty)
             {
                 throw new MonitorStartupException(
                     ErrorCode.NotEmpty,
@@ -51,7 +54,7 @@ internal static class MonitorDirectory
                 );
             }
 
-            if (isLateDeclaration)
+            if (onlyAddsClusterMarker)
             {
                 return; // The directory already has the remaining files.
             }

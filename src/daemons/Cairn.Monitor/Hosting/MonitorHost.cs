@@ -51,17 +51,22 @@ internal static class MonitorHost
         }
         catch (Exception e) when (e is not (OperationCanceledException or DataDirectoryInUseException))
         {
-            IEnumerable<MonitorPeer> others = settings.Members.Where(member => member.Name != settings.Name);
-            await ExitReasonReporter.ReportAsync(others.Select(static member => member.Address), identity, e.Message);
-
-            bool isExpected =
-                MonitorCommandLine.IsOperationalError(e) || e.GetBaseException() is UnsupportedFeatureLevelException;
-            if (!isExpected)
-            {
-                CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
-            }
-
+            await ReportFailureAsync(e, settings, identity);
             throw;
+        }
+    }
+
+    /// <summary>Notifies the other monitors of why this one exits, and writes a crash report for a bug.</summary>
+    private static async Task ReportFailureAsync(Exception e, MonitorSettings settings, EntityIdentity identity)
+    {
+        IEnumerable<MonitorPeer> others = settings.Members.Where(member => member.Name != settings.Name);
+        await ExitReasonReporter.ReportAsync(others.Select(static member => member.Address), identity, e.Message);
+
+        bool isExpected =
+            MonitorCommandLine.IsOperationalError(e) || e.GetBaseException() is UnsupportedFeatureLevelException;
+        if (!isExpected)
+        {
+            CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
         }
     }
 

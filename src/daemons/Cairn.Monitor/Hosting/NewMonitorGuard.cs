@@ -50,23 +50,23 @@ internal sealed class NewMonitorGuard(
         }
 
         // This is the log index that the monitor must reach, or null while that is unknown.
-        long? commitIndex;
+        long? targetIndex;
         if (members.Members.Count == 1 && node.IsMember)
         {
             // A single monitor is already the leader, and has no other log to catch up with.
             await clusterBootstrapGuard.WaitForMapAsync(stop);
-            commitIndex = 0;
+            targetIndex = 0;
         }
         else
         {
-            commitIndex = await QueryCommitIndexAsync(knownIndex: null, stop);
+            targetIndex = await QueryCommitIndexAsync(knownIndex: null, stop);
         }
 
-        while (!HasCaughtUp(commitIndex))
+        while (!HasCaughtUp(targetIndex))
         {
             TimeSpan interval = node.IsMember ? PollInterval : NonMemberPollInterval;
             await Task.Delay(interval, time, stop);
-            commitIndex = await QueryCommitIndexAsync(commitIndex, stop);
+            targetIndex = await QueryCommitIndexAsync(targetIndex, stop);
         }
 
         MonitorDirectory.ClearNewMonitorMarker(settings.DataDirectory);
@@ -161,29 +161,37 @@ internal sealed class NewMonitorGuard(
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
 
         // An established monitor is one that is not new, so its log has every entry that it has acknowledged.
-        ProbeReply[] established = [.. received.Where(static reply => !reply.IsNew)];
+        int establishedCount = received.Count(static reply => !reply.IsNew);
         int memberCount = members.Members.Count;
-        int half = memberCount / 2;
+        int quorumSize = (memberCount / 2) + 1;
 
         bool haveAllReplied = received.Length == others.Length;
-        bool overlapsEveryQuorum = established.Length >= memberCount - half;
+        bool overlapsEveryQuorum = establishedCount + quorumSize > memberCount;
         bool hasEnoughReplies = haveAllReplied || overlapsEveryQuorum;
         if (received.Length == 0 || !hasEnoughReplies)
         {
             return; // The previous restriction stays in effect.
         }
 
-        bool othersHaveQuorum = established.Length > half;
+        bool othersHaveQuorum = establishedCount >= quorumSize;
         if (othersHaveQuorum)
         {
             Abstain();
             return;
         }
 
+        VoteForNewestLogs(others, replies);
+    }
+
+    /// <summary>Restricts the votes to the monitors whose logs end at the newest position.</summary>
+    private void VoteForNewestLogs(MonitorPeer[] others, ProbeReply?[] replies)
+    {
+        ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
+        (ulong Term, ulong Index) newest = received.Max(GetLastLogPosition);
+
         // A monitor that is behind may always be the first candidate. Abstaining half of the time gives the newest one
         // a chance.
-        (ulong Term, ulong Index) newest = received.Max(GetLastLogPosition);
-        bool isAnyBehind = established.Any(reply => GetLastLogPosition(reply) != newest);
+        bool isAnyBehind = received.Any(reply => !reply.IsNew && GetLastLogPosition(reply) != newest);
         if (isAnyBehind && Random.Shared.Next(2) != 0)
         {
             Abstain();

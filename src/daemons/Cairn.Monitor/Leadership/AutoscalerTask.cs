@@ -49,7 +49,10 @@ internal sealed class AutoscalerTask(
             stop
         );
 
-    /// <summary>Proposes the next step for the first pool that is due for scaling, and logs the outcome.</summary>
+    /// <summary>
+    /// Proposes the next change of the PG count for the first pool that needs one, unless moving data is unsafe now.
+    /// The outcome is logged in either case.
+    /// </summary>
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
         // A new leader has valid statistics only after it has begun its term.

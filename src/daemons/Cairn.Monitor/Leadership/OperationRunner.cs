@@ -34,7 +34,7 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     /// <summary>
     /// The OSDs that are being asked to stop, each with the reason for the failure, or null if there is none.
     /// </summary>
-    private readonly ConcurrentDictionary<OsdId, string?> _stopFailures = [];
+    private readonly ConcurrentDictionary<OsdId, string?> _stopRequests = [];
 
     /// <summary>
     /// The last evaluation of each active operation, by ID. The dictionary is replaced, never modified.
@@ -89,7 +89,8 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     }
 
     /// <summary>
-    /// Plans the operation's next step, starts stopping the OSDs that it needs stopped, and tracks its progress.
+    /// Plans the next step of a long-running administrative operation, starts stopping the OSDs that it needs stopped,
+    /// and determines whether it has stalled.
     /// </summary>
     private Evaluation EvaluateOperation(MonitorState state, OperationRecord operation, ClusterObservation cluster)
     {
@@ -97,14 +98,13 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         StartStopping(plan.OsdsToStop, state);
 
         // If an OSD cannot be stopped, that is what the operation is waiting for.
-        string? stopFailure = plan
-            .OsdsToStop.Select(_stopFailures.GetValueOrDefault)
-            .FirstOrDefault(static failure => failure is not null);
+        string? stopFailure = FindStopFailure(plan.OsdsToStop);
         if (stopFailure is not null)
         {
             plan = plan with { Blocker = stopFailure };
         }
 
+        // The operation has made progress if any of these values has changed since its last evaluation.
         long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
         ProgressMark mark = new(plan.Progress, operation.Phase, recoveredBytes);
         long lastProgressAt = GetLastProgressTimestamp(operation.Id, mark);
@@ -114,12 +114,18 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         return new Evaluation(plan, mark, lastProgressAt, isStalled);
     }
 
+    /// <summary>Returns why one of these OSDs cannot be stopped, or null if no request has failed.</summary>
+    private string? FindStopFailure(IReadOnlyList<OsdId> osds)
+    {
+        return osds.Select(_stopRequests.GetValueOrDefault).FirstOrDefault(static failure => failure is not null);
+    }
+
     /// <summary>Asks OSDs in the background to stop, except those that are already being asked.</summary>
     private void StartStopping(IReadOnlyList<OsdId> osds, MonitorState state)
     {
         foreach (OsdId osd in osds)
         {
-            if (_stopFailures.TryAdd(osd, null))
+            if (_stopRequests.TryAdd(osd, null))
             {
                 _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
             }
@@ -127,7 +133,7 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     }
 
     /// <summary>Whether the OSD is being asked to stop, and that request has not failed.</summary>
-    private bool IsShuttingDown(OsdId osd) => _stopFailures.TryGetValue(osd, out string? failure) && failure is null;
+    private bool IsShuttingDown(OsdId osd) => _stopRequests.TryGetValue(osd, out string? failure) && failure is null;
 
     /// <summary>Returns the timestamp since which the operation has had this mark.</summary>
     private long GetLastProgressTimestamp(ulong operationId, ProgressMark mark)
@@ -184,20 +190,20 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         }
         catch (RpcException) when (wasEverAccepted)
         {
-            // The OSD accepted the request and no longer responds, so it has stopped without a failure.
-            _stopFailures[osd] = null;
+            // The OSD accepted the request and no longer responds, so it has stopped. Null means no failure.
+            _stopRequests[osd] = null;
         }
         catch (RpcException e)
         {
             // The failure is shown as the operation's blocker during the delay. After it, an evaluation tries again.
-            _stopFailures[osd] =
+            _stopRequests[osd] =
                 $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
             await Task.Delay(RetryInterval, time);
         }
         finally
         {
             // The entry exists only while a request is in progress, so that a later evaluation can start another.
-            _stopFailures.TryRemove(osd, out _);
+            _stopRequests.TryRemove(osd, out _);
         }
     }
 

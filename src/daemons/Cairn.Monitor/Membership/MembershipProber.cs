@@ -53,11 +53,7 @@ internal sealed class MembershipProber(
     private async Task CheckMembershipAsync(CancellationToken stop)
     {
         MonitorPeer[] peers = [.. members.KnownPeers];
-        ProbeReply?[] replies = await Task.WhenAll(peers.Select(m => gateway.TryProbeAsync(m, confirm: false, stop)));
-        foreach (ProbeReply reply in replies.OfType<ProbeReply>())
-        {
-            members.UpdateFromProbe(reply);
-        }
+        ProbeReply?[] replies = await ProbeAndUpdateMembershipAsync(peers, stop);
 
         MonitorMap newest = members.Newest;
         MonitorEntry self = members.Self.ToEntry();
@@ -67,9 +63,6 @@ internal sealed class MembershipProber(
         {
             return;
         }
-
-        MonitorEntry? sameNameEntry = FindEntryWithOwnName(newest);
-        MonitorEntry? stored = members.Local.FindMember(settings.Name);
 
         // A new monitor that was once listed as joining must exit if its entry disappears, instead of waiting to be
         // added.
@@ -82,21 +75,47 @@ internal sealed class MembershipProber(
         {
             _wasJoining = true;
             await FetchStateIfBehindAsync(peers, replies, stop);
+            return;
         }
-        else if (sameNameEntry is null)
+
+        ExitOrWarn(newest, self, replies);
+    }
+
+    /// <summary>Queries monitors, and records the membership that they report.</summary>
+    private async Task<ProbeReply?[]> ProbeAndUpdateMembershipAsync(MonitorPeer[] peers, CancellationToken stop)
+    {
+        ProbeReply?[] replies = await Task.WhenAll(peers.Select(m => gateway.TryProbeAsync(m, confirm: false, stop)));
+        foreach (ProbeReply reply in replies.OfType<ProbeReply>())
+        {
+            members.UpdateFromProbe(reply);
+        }
+
+        return replies;
+    }
+
+    /// <summary>
+    /// Handles a monitor that the newest map does not list at its current address. It exits if it was removed or
+    /// replaced, and otherwise logs what the administrator has to do.
+    /// </summary>
+    private void ExitOrWarn(MonitorMap newest, MonitorEntry self, ProbeReply?[] replies)
+    {
+        MonitorEntry? entryAtOtherAddress = FindEntryWithOwnName(newest);
+        if (entryAtOtherAddress is null)
         {
             HandleNotListed(newest, self);
+            return;
         }
-        else if (WasReplaced(stored, self))
+
+        MonitorEntry? entryInOwnState = members.Local.FindMember(settings.Name);
+        if (WasReplaced(entryInOwnState, self))
         {
-            ExitAsReplaced(sameNameEntry, self);
+            ExitAsReplaced(entryAtOtherAddress, self);
+            return;
         }
-        else
-        {
-            // This monitor's address has changed, and the map still has the old one.
-            bool hasQuorum = replies.Any(static reply => reply is { HasLeader: true });
-            WarnAboutAddressMismatch(sameNameEntry, self, hasQuorum);
-        }
+
+        // This monitor's address has changed, and the map still has the old one.
+        bool hasQuorum = replies.Any(static reply => reply is { HasLeader: true });
+        WarnAboutAddressMismatch(entryAtOtherAddress, self, hasQuorum);
     }
 
     /// <summary>Returns the entry that has this monitor's name, at any address, or null if there is none.</summary>

@@ -134,7 +134,15 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         }
 
         MonitorPeer.RequireDistinctAddresses(peers.Values);
+        RequireMatchesConfiguration(peers, self);
 
+        IEnumerable<MonitorEntry> entries = peers.Values.Select(static peer => peer.ToEntry());
+        return new MonitorRelocation(MonitorMap.Create(entries, current.Version));
+    }
+
+    /// <summary>Requires that this monitor's new addresses are the ones that it is configured with.</summary>
+    private static void RequireMatchesConfiguration(Dictionary<string, MonitorPeer> peers, MonitorPeer self)
+    {
         // This monitor listens on the addresses in its configuration file, so the list must agree with that file.
         if (peers.TryGetValue(self.Name, out MonitorPeer? listed) && listed != self)
         {
@@ -145,9 +153,6 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
                     + $"and {self.RaftAddress} (mon_raft_addr); correct the file or the list. Nothing was changed"
             );
         }
-
-        IEnumerable<MonitorEntry> entries = peers.Values.Select(static peer => peer.ToEntry());
-        return new MonitorRelocation(MonitorMap.Create(entries, current.Version));
     }
 
     /// <summary>Parses NAME=HOST. The brackets around an IPv6 address are optional.</summary>

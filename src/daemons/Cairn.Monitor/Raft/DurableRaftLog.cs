@@ -228,26 +228,34 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     public async ValueTask CommitUpToLastMembershipChangeAsync(CancellationToken token)
     {
         long firstUncommitted = LastCommittedEntryIndex + 1;
-
-        // This becomes the index just before the last uncommitted membership change. It stays 0 if there is none.
-        long impliedCommitIndex = 0;
-        if (firstUncommitted <= LastEntryIndex)
-        {
-            using LogEntryReader uncommitted = await ReadAsync(firstUncommitted, LastEntryIndex, token);
-            foreach (WalEntry entry in uncommitted)
-            {
-                if (entry.CommandId == MembershipChangeCommandId)
-                {
-                    impliedCommitIndex = entry.Index - 1;
-                }
-            }
-        }
-
+        long lastChangeIndex = await FindLastMembershipChangeAsync(firstUncommitted, token);
+        long impliedCommitIndex = lastChangeIndex - 1;
         if (impliedCommitIndex >= firstUncommitted)
         {
             await CommitAsync(impliedCommitIndex, token);
             await WaitForApplyAsync(impliedCommitIndex, token);
         }
+    }
+
+    /// <summary>Returns the index of the last membership change at or after an index, or 0 if there is none.</summary>
+    private async ValueTask<long> FindLastMembershipChangeAsync(long firstIndex, CancellationToken token)
+    {
+        if (firstIndex > LastEntryIndex)
+        {
+            return 0;
+        }
+
+        long lastChangeIndex = 0;
+        using LogEntryReader entries = await ReadAsync(firstIndex, LastEntryIndex, token);
+        foreach (WalEntry entry in entries)
+        {
+            if (entry.CommandId == MembershipChangeCommandId)
+            {
+                lastChangeIndex = entry.Index;
+            }
+        }
+
+        return lastChangeIndex;
     }
 
     /// <summary>Reads the term and index of the last entry that is on disk.</summary>
@@ -466,7 +474,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     )
     {
         // The committed entries were already compared by ValidateAgainstCommittedAsync.
-        int matching = (int)Math.Clamp(LastCommittedEntryIndex + 1 - startIndex, 0, entries.Count);
+        long firstUncommitted = LastCommittedEntryIndex + 1;
+        int matching = (int)Math.Clamp(firstUncommitted - startIndex, 0, entries.Count);
 
         // The rest are compared by term, as far as both logs have them.
         long firstToCompare = startIndex + matching;
@@ -541,8 +550,9 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         public bool LogEntryMetadataOnly => follower.LogEntryMetadataOnly;
 
         /// <summary>
-        /// Sends the entries to the follower and returns its reply. If they include a snapshot, the reply is changed so
-        /// that it does not count toward a commit.
+        /// Sends log entries to a follower and returns its reply. If they include a snapshot, the reply is downgraded
+        /// so that DotNext, the Raft library, does not count it toward a commit: the follower may lack the later
+        /// entries.
         /// </summary>
         public async ValueTask<TResult> ReadAsync<TEntry, TList>(
             TList entries,

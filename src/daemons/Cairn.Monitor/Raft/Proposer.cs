@@ -26,7 +26,7 @@ namespace Cairn.Monitor.Raft;
 /// </remarks>
 internal sealed class Proposer(
     IRaftCluster cluster,
-    Func<long> leadTerm,
+    Func<long> getLeaderTerm,
     StateFeed feed,
     Func<Limits> limits,
     Func<uint> featureLevel,
@@ -125,9 +125,9 @@ internal sealed class Proposer(
             batch.Clear();
             TakePendingProposals(batch);
 
-            // The leader refuses changes while its map history is incomplete. On any other monitor, the batch fails
-            // when it is replicated.
-            bool isLeader = leadTerm() != 0;
+            // The term is 0 unless this monitor is the leader. The leader refuses changes while its map history is
+            // incomplete. On any other monitor, the batch fails when it is replicated.
+            bool isLeader = getLeaderTerm() != 0;
             string? refusalReason = isLeader ? await GetRefusalReasonAsync(stop) : null;
             if (refusalReason is not null)
             {
@@ -204,7 +204,8 @@ internal sealed class Proposer(
     private async Task ProposeBatchAsync(List<Proposal> batch, CancellationToken stop)
     {
         // A membership change can begin only after the previous one has taken effect.
-        if (batch.Exists(static proposal => MembershipChangeClassifier.IsMembershipChange(proposal.Change)))
+        bool changesMembership = batch.Exists(static p => MembershipChangeClassifier.IsMembershipChange(p.Change));
+        if (changesMembership)
         {
             bool isStable = await TryWaitForStableMembershipAsync(batch, stop);
             if (!isStable)
@@ -236,7 +237,7 @@ internal sealed class Proposer(
             return;
         }
 
-        ProposalBatch proposals = new([.. batch], before, trial, leadTerm());
+        ProposalBatch proposals = new([.. batch], before, trial, getLeaderTerm());
         await ReplicateAsync(entry, proposals, stop);
     }
 
@@ -341,14 +342,7 @@ internal sealed class Proposer(
         using TimeoutSource limit = new(timeout, clock.Time, stop);
         try
         {
-            bool changesMembership = entry.Changes.Any(MembershipChangeClassifier.IsMembershipChange);
-            BinaryLogEntry raftEntry = new()
-            {
-                Content = entry.ToByteArray(),
-                Term = proposals.Term,
-                CommandId = changesMembership ? DurableRaftLog.MembershipChangeCommandId : null,
-                Context = proposals,
-            };
+            BinaryLogEntry raftEntry = CreateRaftEntry(entry, proposals);
             await cluster.ReplicateAsync(raftEntry, limit.Token);
 
             // Normally the entry has been applied and its proposals are complete, so failing them has no effect. They
@@ -364,10 +358,7 @@ internal sealed class Proposer(
         }
         catch (OperationCanceledException) when (!stop.IsCancellationRequested)
         {
-            string message =
-                $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; "
-                + "it may still take effect";
-            proposals.Fail(new TimeoutException(message));
+            proposals.Fail(CreateQuorumTimeout());
         }
         catch (Exception e) when (e is InvalidOperationException or ConsensusProtocolException)
         {
@@ -379,5 +370,27 @@ internal sealed class Proposer(
             proposals.Fail(e);
             throw;
         }
+    }
+
+    /// <summary>Creates the error for a change whose outcome is unknown.</summary>
+    private TimeoutException CreateQuorumTimeout()
+    {
+        string message =
+            $"the change was not confirmed by a quorum of monitors within {timeout.TotalSeconds:0.#} s; "
+            + "it may still take effect";
+        return new TimeoutException(message);
+    }
+
+    /// <summary>Wraps an entry for Raft, with the proposals that are completed when it is applied.</summary>
+    private static BinaryLogEntry CreateRaftEntry(LogEntry entry, ProposalBatch proposals)
+    {
+        bool changesMembership = entry.Changes.Any(MembershipChangeClassifier.IsMembershipChange);
+        return new BinaryLogEntry
+        {
+            Content = entry.ToByteArray(),
+            Term = proposals.Term,
+            CommandId = changesMembership ? DurableRaftLog.MembershipChangeCommandId : null,
+            Context = proposals,
+        };
     }
 }

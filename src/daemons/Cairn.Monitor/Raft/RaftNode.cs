@@ -130,12 +130,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         CancellationToken cancellationToken
     )
     {
-        await machine.RestoreAsync(cancellationToken);
-        DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
-
-        // A new monitor starts with no candidates to vote for. Null allows any candidate.
-        log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
-        await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
+        DurableRaftLog log = await RecoverLogAsync(settings, machine, cancellationToken);
 
         IReadOnlyList<MonitorPeer> members = GetMembersAtStartup(machine.State, settings);
         IPEndPoint self = await settings.Self.RaftAddress.ResolveAsync(cancellationToken);
@@ -152,11 +147,12 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             await log.SkipTermsOnceAsync(cancellationToken);
         }
 
-        (int lowerTimeoutMs, int upperTimeoutMs) = settings.GetElectionTimeoutRange(members);
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
         HandshakeLog handshakeLog = new("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor"));
         RaftTransport transport = new(tls, handshakeLog, identity.Time);
+
+        (int lowerTimeoutMs, int upperTimeoutMs) = settings.GetElectionTimeoutRange(members);
         RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
         {
             ColdStart = false,
@@ -174,6 +170,22 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         };
         RaftCluster cluster = new(configuration) { AuditTrail = log };
         return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
+    }
+
+    /// <summary>Restores the snapshot, opens the log, and applies the entries that are known to be committed.</summary>
+    private static async Task<DurableRaftLog> RecoverLogAsync(
+        RaftSettings settings,
+        MonitorStateMachine machine,
+        CancellationToken cancellationToken
+    )
+    {
+        await machine.RestoreAsync(cancellationToken);
+        DurableRaftLog log = await DurableRaftLog.OpenAsync(settings.Directory, machine, cancellationToken);
+
+        // A new monitor starts with no candidates to vote for. Null allows any candidate.
+        log.Candidates = settings.IsNew ? new HashSet<ClusterMemberId>() : null;
+        await log.CommitUpToLastMembershipChangeAsync(cancellationToken);
+        return log;
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);

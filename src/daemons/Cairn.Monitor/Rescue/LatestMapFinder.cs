@@ -233,6 +233,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
             cancellationToken
         );
 
+    /// <summary>Makes one call to an OSD's admin service, with a timeout.</summary>
     /// <returns>The reply, or null if the OSD did not respond.</returns>
     private async Task<T?> TryCallAsync<T>(
         HostPort address,

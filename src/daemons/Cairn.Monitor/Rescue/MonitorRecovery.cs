@@ -30,7 +30,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         Path.GetFullPath(config.GetText("mon_data"))
     );
 
-    /// <summary>Recreates a monitor from what remains of a state that no monitor has any longer.</summary>
+    /// <summary>
+    /// Recreates a monitor after all monitors have been lost, from the OSDs' maps and a backup if there is one.
+    /// </summary>
     /// <param name="saved">
     /// The remaining state, with sealed secrets, or <see cref="MonitorState.Empty"/> if there is none.
     /// </param>
@@ -39,9 +41,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         RequireSameCluster(saved);
 
         // A data directory may exist, but it must not contain a map.
-        using DataDirectoryLock? directoryLock = LockDirectoryIfExists();
+        using DataDirectoryLock? existingDirectoryLock = LockDirectoryIfExists();
         OfflineMonitorStore existing = OfflineMonitorStore.Empty;
-        if (directoryLock is not null)
+        if (existingDirectoryLock is not null)
         {
             existing = await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
         }
@@ -62,7 +64,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         RequireClientSecrets(plan);
 
         // A missing directory is created only after all checks, so that a refused command leaves nothing behind.
-        using DataDirectoryLock? newLock = directoryLock is null ? CreateAndLockDirectory() : null;
+        using DataDirectoryLock? newDirectoryLock = existingDirectoryLock is null ? CreateAndLockDirectory() : null;
         await WriteStateAsync(existing, plan, cancellationToken);
     }
 

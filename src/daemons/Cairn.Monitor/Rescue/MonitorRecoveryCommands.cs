@@ -51,6 +51,7 @@ internal static class MonitorRecoveryCommands
 
     private static readonly Option[] CommonOptions = [Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets];
 
+    /// <summary>Creates the commands that recover a lost quorum: restore, promote and rebuild.</summary>
     /// <param name="load">Loads the configuration that a command line specifies.</param>
     /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
     public static IEnumerable<Command> Create(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
@@ -60,7 +61,7 @@ internal static class MonitorRecoveryCommands
             Description = "Backup file created by 'cairn mon backup', or - for standard input.",
         };
         Command restore = new("restore", "Restore a monitor from a backup after all monitors have been lost.") { file };
-        Configure(restore, (recovery, parsed, stop) => RestoreAsync(recovery, parsed.GetRequiredValue(file), stop));
+        SetOptionsAndAction(restore, (recovery, parsed, stop) => RestoreAsync(recovery, parsed.GetRequiredValue(file), stop));
 
         Option<bool> confirm = new("--yes-i-really-mean-it")
         {
@@ -73,14 +74,14 @@ internal static class MonitorRecoveryCommands
         {
             confirm,
         };
-        Configure(promote, (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
+        SetOptionsAndAction(promote, (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
 
         Command rebuild = new("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost.");
-        Configure(rebuild, (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
+        SetOptionsAndAction(rebuild, (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
 
         return [restore, promote, rebuild];
 
-        void Configure(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
+        void SetOptionsAndAction(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
         {
             foreach (Option option in CommonOptions)
             {

@@ -49,8 +49,8 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
     }
 
     /// <summary>
-    /// Rebuilds a monitor's data directory from a state. The old contents are moved to a subdirectory, because the
-    /// directory may be a mount point.
+    /// Rebuilds a monitor's data directory from a state, with a Raft index and term that are higher than those of any
+    /// old monitor. The old contents are moved to a subdirectory, because the directory may be a mount point.
     /// </summary>
     /// <returns>The path of that subdirectory, or null if the directory contained no state.</returns>
     public async Task<string?> ReplaceAsync(

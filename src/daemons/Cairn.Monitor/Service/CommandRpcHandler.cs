@@ -66,7 +66,8 @@ internal sealed class CommandRpcHandler(
             return invalid.ToWire();
         }
 
-        // The command is rewritten into the form in which it is logged.
+        // The command is rewritten for the log. Its ID is combined with the caller's name, so that the IDs of different
+        // callers cannot collide.
         NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
         command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
@@ -84,6 +85,17 @@ internal sealed class CommandRpcHandler(
             return await volumes.SubmitAsync(command, sender, cancellationToken);
         }
 
+        return await CheckAndCommitAsync(command, caller, sender, cancellationToken);
+    }
+
+    /// <summary>Checks a command's preconditions and safety, commits it, and logs its success.</summary>
+    private async Task<CommandResult> CheckAndCommitAsync(
+        Command command,
+        RpcCaller caller,
+        Sender sender,
+        CancellationToken cancellationToken
+    )
+    {
         // A retried command skips the checks and gets its earlier result again.
         bool isRetry = HasValidId(command) && HasCachedResult(command);
         if (!isRetry)
@@ -215,7 +227,7 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        // IsForced returns null for a command that is not destructive, which needs no check either.
+        // IsForced is true if the check is overridden, null if the command is not destructive, and otherwise false.
         bool needsSafetyCheck = SafetyPolicy.IsForced(command) == false;
 
         // A client may send copies of a command through several monitors. They must all get the same result, although

@@ -10,6 +10,7 @@ namespace Cairn.Monitor.Service;
 /// <summary>Builds the space usage report, by OSD and by pool.</summary>
 internal static class DfReplyBuilder
 {
+    /// <summary>Reports the space usage of each OSD and each pool.</summary>
     public static DfReply Build(OsdMap map, ClusterStats stats, IReadOnlyList<PgView> pgs, long nowMs)
     {
         DfReply reply = new();
@@ -72,6 +73,7 @@ internal static class DfReplyBuilder
         }
     }
 
+    /// <summary>Builds a pool's row from the statistics of its PGs and its I/O rates.</summary>
     private static DfReply.Types.Pool BuildPoolUsage(
         OsdMap map,
         Pool pool,

@@ -116,35 +116,13 @@ internal sealed class LeaderGateway(
         {
             while (true)
             {
-                try
+                RouteAttempt<TReply> attempt = await TryRouteAsync(context, local, remote, deadline, limit.Token);
+                if (attempt.IsAnswered)
                 {
-                    (bool isAnswered, TReply reply) = await TryRouteAsync(
-                        context,
-                        local,
-                        remote,
-                        deadline,
-                        limit.Token
-                    );
-                    if (isAnswered)
-                    {
-                        return reply;
-                    }
-                }
-                catch (NotRaftLeaderException e)
-                {
-                    lastProblem = e.Message;
-                }
-                catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
-                {
-                    // This monitor was just removed and does not know it yet. Its callers should try another monitor
-                    // rather than see a permission error.
-                    throw CreateUnavailableException($"the leader no longer accepts requests from mon.{settings.Name}");
-                }
-                catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
-                {
-                    lastProblem = e.Status.Detail;
+                    return attempt.Reply;
                 }
 
+                lastProblem = attempt.Problem ?? lastProblem;
                 if (isForwarded)
                 {
                     // A request is never forwarded twice. The monitor that sent it will look for the leader again.
@@ -248,7 +226,7 @@ internal sealed class LeaderGateway(
     }
 
     /// <summary>Makes one attempt to have the leader handle a request, either here or on another monitor.</summary>
-    private async Task<(bool IsAnswered, TReply Reply)> TryRouteAsync<TReply>(
+    private async Task<RouteAttempt<TReply>> TryRouteAsync<TReply>(
         ServerCallContext context,
         Func<CancellationToken, Task<TReply>> local,
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote,
@@ -256,18 +234,38 @@ internal sealed class LeaderGateway(
         CancellationToken cancellationToken
     )
     {
-        if (node.IsLeader)
+        try
         {
-            TReply reply = await local(cancellationToken);
-            return (IsAnswered: true, reply);
+            if (node.IsLeader)
+            {
+                TReply localReply = await local(cancellationToken);
+                return new RouteAttempt<TReply>(IsAnswered: true, localReply);
+            }
+
+            if (IsForwarded(context))
+            {
+                return Unanswered(problem: null);
+            }
+
+            (bool isAnswered, TReply reply) = await TryForwardAsync(context, remote, deadline, cancellationToken);
+            return new RouteAttempt<TReply>(isAnswered, reply);
+        }
+        catch (NotRaftLeaderException e)
+        {
+            return Unanswered(e.Message);
+        }
+        catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
+        {
+            // This monitor was just removed and does not know it yet. Its callers should try another monitor rather
+            // than see a permission error.
+            throw CreateUnavailableException($"the leader no longer accepts requests from mon.{settings.Name}");
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
+        {
+            return Unanswered(e.Status.Detail);
         }
 
-        if (IsForwarded(context))
-        {
-            return (IsAnswered: false, default!);
-        }
-
-        return await TryForwardAsync(context, remote, deadline, cancellationToken);
+        static RouteAttempt<TReply> Unanswered(string? problem) => new(IsAnswered: false, Reply: default!, problem);
     }
 
     /// <summary>
@@ -366,4 +364,8 @@ internal sealed class LeaderGateway(
         where T : struct, IParsable<T> => T.TryParse(text, CultureInfo.InvariantCulture, out T value) ? value : default;
 
     private static DateTime Min(DateTime a, DateTime b) => a < b ? a : b;
+
+    /// <summary>The outcome of one attempt to have the leader handle a request.</summary>
+    /// <param name="Problem">Why the request was not answered, if that is known.</param>
+    private readonly record struct RouteAttempt<TReply>(bool IsAnswered, TReply Reply, string? Problem = null);
 }

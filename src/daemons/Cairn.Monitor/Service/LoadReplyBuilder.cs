@@ -12,8 +12,8 @@ internal static class LoadReplyBuilder
     private const uint MaxRows = 1000;
 
     /// <summary>
-    /// Builds the tables, each with the highest load first. All but the pool table are limited to the requested number
-    /// of rows.
+    /// Builds the tables of I/O load by pool, client, volume and OSD, each with the highest load first. All but the
+    /// pool table are limited to the requested number of rows.
     /// </summary>
     public static LoadReply Build(
         OsdMap map,

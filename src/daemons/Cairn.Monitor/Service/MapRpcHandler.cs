@@ -97,6 +97,23 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     {
         MonitorState state = feed.State;
         Epoch first = request.FirstEpoch == 0 ? state.Epoch : new Epoch(request.FirstEpoch);
+        RequireAvailable(state, first, request);
+
+        MapUpdate update = CreateUpdate(state);
+        if (!request.IncrementalsOnly)
+        {
+            AddFullMap(update, state, first, request.Newest);
+        }
+
+        Epoch firstIncremental = request.IncrementalsOnly ? first : first.Next;
+        Epoch last = new(Math.Min(request.LastEpoch, state.Epoch.Value));
+        AddIncrementals(update, state, firstIncremental, last);
+        return update;
+    }
+
+    /// <summary>Requires that the first epoch of a request is neither too new nor too old for this monitor.</summary>
+    private void RequireAvailable(MonitorState state, Epoch first, GetMapsRequest request)
+    {
         Epoch oldest = state.History.Oldest;
         if (first > state.Epoch)
         {
@@ -115,17 +132,6 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
                 + $"mon.{settings.Name} has epochs {oldest} to {state.Epoch}";
             throw new RpcException(new Status(StatusCode.NotFound, message));
         }
-
-        MapUpdate update = CreateUpdate(state);
-        if (!request.IncrementalsOnly)
-        {
-            AddFullMap(update, state, first, request.Newest);
-        }
-
-        Epoch firstIncremental = request.IncrementalsOnly ? first : first.Next;
-        Epoch last = new(Math.Min(request.LastEpoch, state.Epoch.Value));
-        AddIncrementals(update, state, firstIncremental, last);
-        return update;
     }
 
     /// <summary>Returns the incrementals that a subscriber lacks, or the newest map if it is too far behind.</summary>

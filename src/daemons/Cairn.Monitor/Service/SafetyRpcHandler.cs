@@ -200,7 +200,8 @@ internal sealed class SafetyRpcHandler(
         bool lacksPgStats = needsPgs && pgs.Any(static pg => pg.Stat is null);
         bool lacksHosts =
             needsHosts && observedMonitors.Any(m => m.IsInQuorum && !statPoller.Stats.ContainsKey(m.Name));
-        if (status.IsProvisional && (lacksPgStats || lacksHosts))
+        bool isNewLeader = status.IsProvisional;
+        if (isNewLeader && (lacksPgStats || lacksHosts))
         {
             throw new NotRaftLeaderException("the new leader has not received reports from all daemons yet");
         }
@@ -221,7 +222,7 @@ internal sealed class SafetyRpcHandler(
     private static string[] ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation observation)
     {
         string[] members = [.. observation.Monitors.Select(m => m.Name)];
-        List<string> candidates = [.. request.Monitors];
+        List<string> monitorAndHostNames = [.. request.Monitors];
 
         // A name that is not a monitor's must be that of a monitor's host.
         foreach (string host in request.Monitors.Except(members))
@@ -235,15 +236,15 @@ internal sealed class SafetyRpcHandler(
                 );
             }
 
-            candidates.AddRange(onHost);
+            monitorAndHostNames.AddRange(onHost);
         }
 
         List<OsdId> osdsInBuckets = GetOsdsInBuckets(request.Buckets, map);
-        candidates.AddRange(request.Buckets.SelectMany(observation.GetMonitorsOnHost));
-        candidates.AddRange(observation.GetColocatedMonitors(map, osdsInBuckets));
+        monitorAndHostNames.AddRange(request.Buckets.SelectMany(observation.GetMonitorsOnHost));
+        monitorAndHostNames.AddRange(observation.GetColocatedMonitors(map, osdsInBuckets));
 
         // The intersection removes the host names and the duplicates.
-        return [.. candidates.Intersect(members)];
+        return [.. monitorAndHostNames.Intersect(members)];
     }
 
     /// <summary>Returns the OSDs that were specified by ID or by bucket, without duplicates.</summary>
@@ -265,6 +266,7 @@ internal sealed class SafetyRpcHandler(
         return [.. osds.Distinct()];
     }
 
+    /// <summary>Returns the existing OSDs under the named CRUSH buckets, such as hosts or racks.</summary>
     private static List<OsdId> GetOsdsInBuckets(IEnumerable<string> buckets, OsdMap map)
     {
         List<OsdId> osds = [];

@@ -43,8 +43,8 @@ internal sealed class VolumeDirectorySynchronizer(
     public ulong? SavedVersion => _savedCatalog?.Version;
 
     /// <summary>
-    /// Takes the next step. If the pool's catalog has been loaded, it is saved to the directory. Otherwise the
-    /// directory is frozen or loaded.
+    /// Takes one step to synchronize the monitors' catalog of a pool's volumes with its copy in the pool, the volume
+    /// directory. A loaded catalog is saved there. Otherwise the directory is frozen (made read-only) or loaded.
     /// </summary>
     /// <exception cref="IOException">The step failed, and can be retried.</exception>
     public async Task RunOnceAsync(CancellationToken stop)
@@ -104,8 +104,8 @@ internal sealed class VolumeDirectorySynchronizer(
     }
 
     /// <summary>
-    /// Proposes the changes that load the directory into the catalog. If the pool has volumes and its directory is not
-    /// frozen yet, this step only freezes it.
+    /// Loads a pool's volume directory, an object that lists its volumes, into the monitors' catalog. If the pool has
+    /// volumes and clients can still write to the directory, this step only freezes it.
     /// </summary>
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
@@ -117,7 +117,8 @@ internal sealed class VolumeDirectorySynchronizer(
 
         // A frozen directory rejects writes from clients.
         bool isFrozen = map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog);
-        if (!isFrozen && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool)))
+        bool mustFreezeFirst = !isFrozen && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool));
+        if (mustFreezeFirst)
         {
             // Clients may change the directory until it is frozen, so the next step reads it again.
             await ProposeAsync(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool } }, stop);
@@ -133,8 +134,8 @@ internal sealed class VolumeDirectorySynchronizer(
     }
 
     /// <summary>
-    /// Writes the difference between the catalog and the directory. The writes succeed only if the directory still has
-    /// the version against which the difference was computed.
+    /// Backs up the monitors' catalog of a pool's volumes to the volume directory, an object in that pool. Only the
+    /// difference is written, and only if the directory still has the version against which it was computed.
     /// </summary>
     private async Task SaveAsync(PoolContext context, CancellationToken stop)
     {

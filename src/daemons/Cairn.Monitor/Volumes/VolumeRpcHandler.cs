@@ -40,7 +40,7 @@ internal sealed class VolumeRpcHandler(
         bool needsReadBarrier = isQuery && VolumeService.NeedsReadBarrier(command);
 
         // If the client's map is missing from the history, this monitor may only be behind, so it confirms that it is
-        // the leader before it refuses the command.
+        // the leader and checks again before it refuses the command.
         if (needsReadBarrier || VolumeService.CheckHistory(feed.State, command) is not null)
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
@@ -57,6 +57,13 @@ internal sealed class VolumeRpcHandler(
             return WithService(service => service.Answer(feed.State, sender.Entity, command, time.GetMonotonicMs()));
         }
 
+        return await CommitAsync(envelope, sender, cancellationToken);
+    }
+
+    /// <summary>Commits a command that changes volumes, and returns its result.</summary>
+    private async Task<CommandResult> CommitAsync(Command envelope, Sender sender, CancellationToken cancellationToken)
+    {
+        VolumeCommand command = envelope.Volume;
         Change change = new() { Command = envelope, Sender = sender };
         ChangeResult result = await proposer.ProposeAsync(change, cancellationToken);
 

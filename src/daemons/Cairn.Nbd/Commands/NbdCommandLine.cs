@@ -94,6 +94,7 @@ internal static class NbdCommandLine
             "Print the listening addresses as JSON when the server is ready. Fatal errors are also printed as JSON.",
     };
 
+    /// <summary>Defines the command line of cairn-nbd.</summary>
     /// <param name="driver">See <see cref="NbdOptions.Driver"/>.</param>
     public static RootCommand Build(INbdDriver? driver = null)
     {
@@ -141,6 +142,7 @@ internal static class NbdCommandLine
         }
     }
 
+    /// <summary>Converts the parsed command line into the server's options.</summary>
     private static NbdOptions CreateOptions(ParseResult parsed, INbdDriver? driver)
     {
         string? id = parsed.GetValue(Id);

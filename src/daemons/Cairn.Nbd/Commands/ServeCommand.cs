@@ -60,7 +60,8 @@ internal static class ServeCommand
     }
 
     /// <summary>
-    /// Connects to the cluster, and then serves NBD clients and attached devices until it is stopped.
+    /// Connects to the cluster, and serves NBD clients until the process is stopped. If attaching is allowed, it also
+    /// runs the attach server, which provides volumes as block devices of this host.
     /// </summary>
     private static async Task ConnectAndServeAsync(
         NbdOptions options,

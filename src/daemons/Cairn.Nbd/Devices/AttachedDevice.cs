@@ -92,9 +92,9 @@ internal sealed class AttachedDevice
     /// <summary>Completes when this device no longer holds the volume open.</summary>
     public Task Closed { get; set; } = Task.CompletedTask;
 
-    /// <summary>Creates a device in the kernel, and starts serving its requests over a new socket pair.</summary>
+    /// <summary>Creates a block device in the kernel, and starts serving its requests over a new socket pair.</summary>
     /// <param name="export">The export, which must stay open until <see cref="Stopped"/>.</param>
-    /// <param name="handoverSources">The endpoints for <see cref="Handover"/>, if any.</param>
+    /// <param name="handoverSources">The endpoints from which a migrating guest takes over the lock, if any.</param>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
     public static async Task<AttachedDevice> ConnectAsync(
         DeviceContext context,
@@ -241,8 +241,8 @@ internal sealed class AttachedDevice
     {
         EventLoop loop = EventLoop.GetNextClientLoop();
         using LoopChannel channel = new(socket, loop);
-        RequestBudget.Share share = _context.Budget.CreateShare();
-        ReplySender sender = new(channel, loop, share.Release);
+        RequestBudget.Share budgetShare = _context.Budget.CreateShare();
+        ReplySender sender = new(channel, loop, budgetShare.Release);
         using CancellationTokenSource linked = CreateLinkedStopSource();
 
         // During a migration, writes wait for the handover of the lock. Any other device may write immediately.
@@ -255,7 +255,7 @@ internal sealed class AttachedDevice
             sender,
             Export,
             negotiatedOptions: default,
-            share,
+            budgetShare,
             isAuthorized: () => !IsLockLost,
             admit: admitWriter,
             onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason)
@@ -263,8 +263,10 @@ internal sealed class AttachedDevice
 
         // When the process shuts down, the requests that were received are still answered. When only this device is
         // stopped, they are not.
-        using (_context.Stopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
-        using (_stopping.Token.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
+        CancellationToken processStopping = _context.Stopping;
+        CancellationToken deviceStopping = _stopping.Token;
+        using (processStopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
+        using (deviceStopping.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
         {
             try
             {

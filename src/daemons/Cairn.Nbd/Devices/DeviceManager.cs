@@ -66,7 +66,10 @@ internal sealed class DeviceManager(
     /// <summary>Returns the names of the virtual machines that use a device.</summary>
     public string[] GetGuests(int device) => markers.Guests.Get(device);
 
-    /// <summary>Attaches a volume as a block device. If it is already attached, nothing changes.</summary>
+    /// <summary>
+    /// Attaches a volume as a block device: opens it, acquires its lock if needed, creates the device unless one
+    /// exists, and adds its symlink. A volume that is already attached keeps its device.
+    /// </summary>
     /// <param name="volume">The volume, in the form of an export name.</param>
     /// <param name="takeOver">Whether to take over the lock if another process owns it.</param>
     /// <param name="guest">The virtual machine that will use the device, or null.</param>
@@ -91,21 +94,15 @@ internal sealed class DeviceManager(
             await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
             RegisterWriter(volume, backend);
 
-            // An existing device with a handover acquires the lock by itself.
-            bool needsLock = !backend.IsReadOnly && FindServed(backend)?.Handover is null;
-            string[] handoverSources = [];
-            if (needsLock)
-            {
-                handoverSources = await LockOrPlanHandoverAsync(
-                        volumes,
-                        export,
-                        backend,
-                        guest,
-                        takeOver,
-                        cancellationToken
-                    )
-                    .ConfigureAwait(false);
-            }
+            string[] handoverSources = await LockOrPlanHandoverAsync(
+                    volumes,
+                    export,
+                    backend,
+                    guest,
+                    takeOver,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
 
             await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
             try
@@ -173,7 +170,7 @@ internal sealed class DeviceManager(
                     volumesClosed.Add(volumeClosed);
                 }
 
-                markers.Guests.Add(number, otherGuests); // This replaces the list.
+                markers.Guests.Add(number, otherGuests); // This replaces the list of guests that is stored.
             }
         }
         finally
@@ -269,9 +266,12 @@ internal sealed class DeviceManager(
         };
     }
 
-    /// <summary>Acquires the lock for a writable device, unless its guest is migrating to this host.</summary>
-    /// <returns>The endpoints from which the lock is taken over later, or none if it has been acquired.</returns>
-    private static async Task<string[]> LockOrPlanHandoverAsync(
+    /// <summary>
+    /// Acquires the volume's lock for a writable device. If the device's guest (virtual machine) is migrating to this
+    /// host, the old host keeps the lock for now, and hands it over later.
+    /// </summary>
+    /// <returns>The endpoints from which the lock is taken over later, or none without a new handover.</returns>
+    private async Task<string[]> LockOrPlanHandoverAsync(
         IDeviceVolumeProvider volumes,
         Export export,
         DeviceBackendId backend,
@@ -280,7 +280,13 @@ internal sealed class DeviceManager(
         CancellationToken token
     )
     {
-        bool force = takeOver;
+        // A read-only device needs no lock, and an existing device with a handover acquires it by itself.
+        if (backend.IsReadOnly || FindServed(backend)?.Handover is not null)
+        {
+            return [];
+        }
+
+        bool breakLock = takeOver;
         if (guest is not null && backend.IsExclusive && !takeOver)
         {
             // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
@@ -298,10 +304,23 @@ internal sealed class DeviceManager(
 
             // If no process on another host has the volume open for writing, its lock can safely be taken over.
             RequireNoOtherWriter(export, backend, otherWriters);
-            force = true;
+            breakLock = true;
         }
 
-        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, force, token).ConfigureAwait(false);
+        await AcquireLockAsync(volumes, export, backend, breakLock, token).ConfigureAwait(false);
+        return [];
+    }
+
+    /// <summary>Acquires a volume's lock, or throws if its current owner prevents that.</summary>
+    private static async Task AcquireLockAsync(
+        IDeviceVolumeProvider volumes,
+        Export export,
+        DeviceBackendId backend,
+        bool breakLock,
+        CancellationToken token
+    )
+    {
+        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, breakLock, token).ConfigureAwait(false);
         if (conflict is not null)
         {
             throw new AttachException(
@@ -309,8 +328,6 @@ internal sealed class DeviceManager(
                 $"volume {backend.Volume} {conflict}; detach it on that host, or use --break-lock to take over the lock"
             );
         }
-
-        return [];
     }
 
     private static void RequireNoOtherWriter(Export export, DeviceBackendId backend, VolumeHandle[] otherWriters)
@@ -662,9 +679,7 @@ internal sealed class DeviceManager(
 
             if (markers.Detached.Contains(number))
             {
-                // The previous process may have died before it disconnected the device.
-                await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
-                links.Remove(number, backend);
+                await CompleteDetachAsync(number, backend).ConfigureAwait(false);
                 return true;
             }
 
@@ -689,7 +704,18 @@ internal sealed class DeviceManager(
         return true;
     }
 
-    /// <summary>Opens the volume of a device from the previous process, and starts serving the device.</summary>
+    /// <summary>Removes a device that is marked as detached from the kernel, and deletes its symlink.</summary>
+    private async Task CompleteDetachAsync(int number, DeviceBackendId backend)
+    {
+        // The previous process may have died before it disconnected the device.
+        await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
+        links.Remove(number, backend);
+    }
+
+    /// <summary>
+    /// Opens the volume of a device from the previous process, and starts serving the device. That process's markers
+    /// record whether the volume's lock was lost, or is to be handed over by a migrating virtual machine's old host.
+    /// </summary>
     private async Task ServeInheritedDeviceAsync(int number, DeviceBackendId backend)
     {
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
@@ -754,7 +780,10 @@ internal sealed class DeviceManager(
         device.Closed = CloseWhenStoppedAsync(volumes, device);
     }
 
-    /// <summary>Runs a device's handover, if it has one, and marks the device if it loses its lock.</summary>
+    /// <summary>
+    /// Follows a device's lock on its volume until the device stops: acquires it if a migration has yet to hand it
+    /// over, and records its loss for the next process.
+    /// </summary>
     private async Task WatchLockAsync(AttachedDevice device)
     {
         if (device.Handover is not null)

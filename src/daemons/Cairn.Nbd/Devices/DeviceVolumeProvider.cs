@@ -19,7 +19,8 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
 
     /// <summary>
-    /// Acquires the volume's lock for a device, and marks the NBD clients that this new writer displaces.
+    /// Acquires the volume's lock for a device. NBD clients that wrote to the volume earlier may now have stale caches,
+    /// so they are marked as displaced, which keeps them from writing again.
     /// </summary>
     /// <inheritdoc/>
     public async Task<string?> AcquireLockOrGetConflictAsync(

@@ -44,7 +44,8 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     }
 
     /// <summary>
-    /// Acquires the lock if the migration has completed, and passes the outcome to the writes that wait for it.
+    /// Acquires the volume's lock if the virtual machine's migration has completed, that is, if the source host has
+    /// released the lock or the guest has written here. The outcome is passed to the writes that wait for it.
     /// </summary>
     /// <param name="hasGuestWritten">Whether the virtual machine has tried to write on this host.</param>
     /// <returns>True if the lock was acquired or is lost, and false if the attempt has to be repeated.</returns>
@@ -52,7 +53,7 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     {
         // This flag describes the state of the lock that was checked last, either here or by AcquireLockAsync.
         bool isLostToThirdHost = false;
-        string? CheckLockState(NamespaceLock state)
+        string? FindRefusal(NamespaceLock state)
         {
             isLostToThirdHost = IsOwnedByThirdHost(state);
             bool isStillMigrating = !hasGuestWritten && IsOwnedBySource(state);
@@ -62,14 +63,14 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
         try
         {
             // If the lock is lost, the attempt is made anyway, and its exception fails the waiting writes.
-            string? refusal = CheckLockState(volume.Objects.GetLock());
+            string? refusal = FindRefusal(volume.Objects.GetLock());
             bool mustWaitForMigration = refusal is not null && !isLostToThirdHost;
             if (mustWaitForMigration)
             {
                 return false;
             }
 
-            await volume.AcquireLockAsync(CheckLockState).ConfigureAwait(false);
+            await volume.AcquireLockAsync(FindRefusal).ConfigureAwait(false);
             onAcquired();
             _acquired.SetResult();
             return true;

@@ -38,7 +38,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     private State _state = State.Flags;
     private bool _hasTls;
     private bool _omitsZeroes;
-    private bool _structured;
+    private bool _hasStructuredReplies;
 
     // These fields describe the option that is being processed.
     private OptionCode _option;
@@ -91,7 +91,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     public void OnTlsStarted()
     {
         _hasTls = true;
-        _structured = false;
+        _hasStructuredReplies = false;
         _selectedContextsExport = null;
         _state = State.Header;
     }
@@ -219,7 +219,7 @@ internal sealed class NbdHandshake(bool requiresTls)
             return ReplyWithInvalidOption();
         }
 
-        _structured = true;
+        _hasStructuredReplies = true;
         return ReplyAndContinue(WriteAck());
     }
 
@@ -260,14 +260,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     private HandshakeStep HandleMetaContextOption(OptionReader data)
     {
         string name = data.ReadString();
-
-        // Each query takes at least four bytes, so a larger count cannot be valid.
-        uint count = Math.Min(data.ReadUInt32(), MaxOptionBytes);
-        List<string> queries = [];
-        for (uint i = 0; i < count; i++)
-        {
-            queries.Add(data.ReadString());
-        }
+        List<string> queries = ReadQueries(ref data);
 
         // A new selection discards the previous one, even if it fails.
         if (_option == OptionCode.SetMetaContext)
@@ -276,7 +269,7 @@ internal sealed class NbdHandshake(bool requiresTls)
         }
 
         _queries = queries;
-        if (!data.IsComplete || !_structured)
+        if (!data.IsComplete || !_hasStructuredReplies)
         {
             return ReplyWithError(
                 OptionReplyType.Invalid,
@@ -291,6 +284,20 @@ internal sealed class NbdHandshake(bool requiresTls)
         return lookup with { IncludeSnapshots = queriesDirtyBitmaps || listsAllContexts };
     }
 
+    /// <summary>Reads a count, followed by that many queries.</summary>
+    private static List<string> ReadQueries(ref OptionReader data)
+    {
+        // Each query takes at least four bytes, so a larger count cannot be valid.
+        uint count = Math.Min(data.ReadUInt32(), MaxOptionBytes);
+        List<string> queries = [];
+        for (uint i = 0; i < count; i++)
+        {
+            queries.Add(data.ReadString());
+        }
+
+        return queries;
+    }
+
     private FindExportStep BeginExportLookup(string name, bool isForTransmission)
     {
         _state = State.AwaitingLookup;
@@ -303,7 +310,7 @@ internal sealed class NbdHandshake(bool requiresTls)
     {
         OptionWriter reply = new();
         reply.Add((ulong)export.Size);
-        reply.Add((ushort)export.GetFlags(_structured));
+        reply.Add((ushort)export.GetFlags(_hasStructuredReplies));
         if (!_omitsZeroes)
         {
             reply.AddZeroes(ExportNamePaddingBytes);
@@ -320,7 +327,7 @@ internal sealed class NbdHandshake(bool requiresTls)
         OptionWriter sizeAndFlags = new OptionWriter()
             .Add((ushort)InfoKind.Export)
             .Add((ulong)export.Size)
-            .Add((ushort)export.GetFlags(_structured));
+            .Add((ushort)export.GetFlags(_hasStructuredReplies));
         replies.AddReply(_option, OptionReplyType.Info, sizeAndFlags);
 
         if (_requestedInfo.Contains(InfoKind.Name))
@@ -416,10 +423,10 @@ internal sealed class NbdHandshake(bool requiresTls)
         // Contexts that were selected for one export do not apply to another.
         if (_selectedContextsExport != _exportName)
         {
-            return new NegotiatedOptions(_structured, HasAllocation: false);
+            return new NegotiatedOptions(_hasStructuredReplies, HasAllocation: false);
         }
 
-        return new NegotiatedOptions(_structured, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps };
+        return new NegotiatedOptions(_hasStructuredReplies, _hasAllocation) { DirtyBitmaps = _dirtyBitmaps };
     }
 
     private OptionWriter WriteAck() => new OptionWriter().AddReply(_option, OptionReplyType.Ack);

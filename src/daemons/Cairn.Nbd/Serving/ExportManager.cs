@@ -186,8 +186,8 @@ internal sealed class ExportManager(
             }
         }
 
-        // If the lock is released while a writer may still return, the monitors have to record whether another writer
-        // intervenes.
+        // Closing the volume releases its lock. If a writer may still reconnect, the monitors have to record whether
+        // another writer uses the volume in the meantime.
         Volume volume = export.Volume;
         volume.ClientsMayReconnect =
             mayReconnect || (OwnsLock(volume) && WriterAdmissionPolicy.HasRecordedWriter(volume));
@@ -322,7 +322,8 @@ internal sealed class ExportManager(
     }
 
     /// <summary>
-    /// Brings an open export up to date for a new client. If the client cannot use it, its reference is dropped.
+    /// Refreshes an open export for another client, for which the caller has already added a reference. If the client
+    /// cannot use the export, that reference is dropped.
     /// </summary>
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
     private async Task<bool> TryReuseExportAsync(Export export, OpenRequest request)
@@ -384,7 +385,10 @@ internal sealed class ExportManager(
         return request.Pool.OpenAsync(request.Info, snapshot, request.Mode, open, cancellationToken);
     }
 
-    /// <summary>Adds a reference to the export with this key, if it is open and usable.</summary>
+    /// <summary>
+    /// Adds a reference to the export with this key, if it is open and usable. An export without references is being
+    /// closed.
+    /// </summary>
     /// <param name="export">The export, if a reference was added.</param>
     /// <param name="closing">Otherwise, an export of the same volume that is being closed, if there is one.</param>
     private bool TryAddReference(ExportKey key, [NotNullWhen(true)] out Export? export, out Export? closing)

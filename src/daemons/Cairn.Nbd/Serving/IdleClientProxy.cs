@@ -74,21 +74,15 @@ internal sealed class IdleClientProxy(
     }
 
     /// <summary>
-    /// Opens the volume in the client's place, reacquires the lock if the client was a writer, and closes the volume
-    /// when the proxy is no longer needed.
+    /// Stands in for an idle client that has not reconnected since this server restarted: opens its volume, reacquires
+    /// the lock if it was a writer, and closes the volume when the proxy is no longer needed.
     /// </summary>
     private async Task KeepVolumeOpenAsync(CancellationToken stopping)
     {
         Export export = await exports
             .OpenAsync(binding.Name, caller: null, isNewClient: static () => false, resumed: binding, stopping)
             .ConfigureAwait(false);
-        VolumeClient client = exports.WriterAdmissionPolicy.Register(
-            export.Volume,
-            findStartTime: () => binding.Process.StartTime,
-            PeerName.OfProcess(binding.Process.Id)
-        );
-        client.Record = (registry, binding);
-        client.IsProxy = true;
+        VolumeClient client = RegisterAsClient(export);
 
         if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
         {
@@ -98,7 +92,7 @@ internal sealed class IdleClientProxy(
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        using CancellationTokenRegistration watch = export.Volume.ExclusiveLock.LostToken.Register(() =>
+        using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
             client.AdvanceRole(ClientRole.Displaced)
         );
         _ready.TrySetResult();
@@ -106,6 +100,19 @@ internal sealed class IdleClientProxy(
 
         exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
         await exports.CloseAsync(export).ConfigureAwait(false);
+    }
+
+    /// <summary>Registers this proxy as a client of the volume, under the idle client's process.</summary>
+    private VolumeClient RegisterAsClient(Export export)
+    {
+        VolumeClient client = exports.WriterAdmissionPolicy.Register(
+            export.Volume,
+            findStartTime: () => binding.Process.StartTime,
+            PeerName.OfProcess(binding.Process.Id)
+        );
+        client.Record = (registry, binding);
+        client.IsProxy = true;
+        return client;
     }
 
     /// <summary>Returns when the client no longer needs the proxy, or the volume's lock is lost.</summary>

@@ -103,7 +103,8 @@ internal sealed class NbdConnection(
 
         logger.ClientDisconnected(_client, export.Volume.Info.ToString());
 
-        // A strict lock is not released for a restart of the server. The next server takes it over, as after a crash.
+        // A strict lock keeps other writers out, so it is not released for a restart of the server. The next server
+        // takes it over, as after a crash.
         bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
         if (!keepsLock)
         {
@@ -122,8 +123,8 @@ internal sealed class NbdConnection(
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         _channel.MarkEstablished();
 
-        RequestBudget.Share share = budget.CreateShare(_usage);
-        ReplySender sender = new(_channel, loop, share.Release);
+        RequestBudget.Share budgetShare = budget.CreateShare(_usage);
+        ReplySender sender = new(_channel, loop, budgetShare.Release);
         VolumeClient client = RegisterVolumeClient(export.Volume);
         using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
             client.AdvanceRole(ClientRole.Displaced)
@@ -134,7 +135,7 @@ internal sealed class NbdConnection(
             sender,
             export,
             negotiatedOptions,
-            share,
+            budgetShare,
             isAuthorized: () => exportManager.IsAuthorized(export.Volume, _caller),
             admit: () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
             onLockLost: OnLockLostAsync,
@@ -148,7 +149,7 @@ internal sealed class NbdConnection(
             {
                 await transmission.RunAsync().ConfigureAwait(false);
                 Invariant.Require(
-                    share.Requests == 0 && share.Bytes == 0,
+                    budgetShare.Requests == 0 && budgetShare.Bytes == 0,
                     $"the connection of {_client} has ended without exactly one reply to each request"
                 );
             }
@@ -156,15 +157,21 @@ internal sealed class NbdConnection(
             {
                 exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
 
-                // A client may come back after a shutdown of this server or a network failure. Otherwise a local
-                // connection breaks only if its client has closed it or exited.
-                bool wasInterrupted =
-                    !transmission.DisconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
-                if (wasInterrupted)
-                {
-                    _mayReconnect = true;
-                }
+                RecordWhetherClientMayReconnect(transmission.DisconnectedCleanly, stopping);
             }
+        }
+    }
+
+    /// <summary>Records that the client may reconnect, if its connection was interrupted.</summary>
+    private void RecordWhetherClientMayReconnect(bool disconnectedCleanly, CancellationToken stopping)
+    {
+        // A client may come back after a shutdown of this server or a network failure. Otherwise a local
+        // connection breaks only if its client has closed it or exited.
+        bool wasInterrupted =
+            !disconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
+        if (wasInterrupted)
+        {
+            _mayReconnect = true;
         }
     }
 

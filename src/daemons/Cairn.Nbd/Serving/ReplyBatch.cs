@@ -18,13 +18,13 @@ internal sealed class ReplyBatch
     private static readonly byte[] Zeroes = new byte[256 << 10];
 
     /// <summary>The pooled staging buffers, into which small replies are copied.</summary>
-    private readonly List<byte[]> _stages = [];
+    private readonly List<byte[]> _stagingBuffers = [];
 
     /// <summary>The owners of the buffers that are sent without a copy.</summary>
-    private readonly List<IDisposable> _borrowed = [];
+    private readonly List<IDisposable> _zeroCopyOwners = [];
 
     // The open segment is the part of the current staging buffer that is filled but not yet listed in Segments.
-    private byte[] _stage = [];
+    private byte[] _currentStagingBuffer = [];
     private int _segmentStart;
     private int _segmentEnd;
 
@@ -44,17 +44,17 @@ internal sealed class ReplyBatch
     {
         while (!bytes.IsEmpty)
         {
-            if (_segmentEnd == _stage.Length)
+            if (_segmentEnd == _currentStagingBuffer.Length)
             {
                 SealSegment();
-                _stage = ArrayPool<byte>.Shared.Rent(StageBytes);
-                _stages.Add(_stage);
+                _currentStagingBuffer = ArrayPool<byte>.Shared.Rent(StageBytes);
+                _stagingBuffers.Add(_currentStagingBuffer);
                 _segmentStart = 0;
                 _segmentEnd = 0;
             }
 
-            int count = Math.Min(bytes.Length, _stage.Length - _segmentEnd);
-            bytes[..count].CopyTo(_stage.AsSpan(_segmentEnd));
+            int count = Math.Min(bytes.Length, _currentStagingBuffer.Length - _segmentEnd);
+            bytes[..count].CopyTo(_currentStagingBuffer.AsSpan(_segmentEnd));
             _segmentEnd += count;
             bytes = bytes[count..];
         }
@@ -74,7 +74,7 @@ internal sealed class ReplyBatch
 
         SealSegment();
         Segments.Add(segment);
-        _borrowed.Add(owner);
+        _zeroCopyOwners.Add(owner);
     }
 
     /// <summary>Adds the given number of zero bytes.</summary>
@@ -102,7 +102,7 @@ internal sealed class ReplyBatch
     {
         if (_segmentEnd > _segmentStart)
         {
-            Segments.Add(new ArraySegment<byte>(_stage, _segmentStart, _segmentEnd - _segmentStart));
+            Segments.Add(new ArraySegment<byte>(_currentStagingBuffer, _segmentStart, _segmentEnd - _segmentStart));
             _segmentStart = _segmentEnd;
         }
     }
@@ -112,22 +112,22 @@ internal sealed class ReplyBatch
     {
         Segments.Clear();
 
-        foreach (byte[] stage in _stages)
+        foreach (byte[] buffer in _stagingBuffers)
         {
-            BufferRelease.ReturnToSharedPool(stage);
+            BufferRelease.ReturnToSharedPool(buffer);
         }
 
-        _stages.Clear();
-        _stage = [];
+        _stagingBuffers.Clear();
+        _currentStagingBuffer = [];
         _segmentStart = 0;
         _segmentEnd = 0;
 
-        foreach (IDisposable owner in _borrowed)
+        foreach (IDisposable owner in _zeroCopyOwners)
         {
             owner.Dispose();
         }
 
-        _borrowed.Clear();
+        _zeroCopyOwners.Clear();
         Requests = 0;
         RequestBytes = 0;
     }

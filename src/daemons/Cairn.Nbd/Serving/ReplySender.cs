@@ -127,7 +127,10 @@ internal sealed class ReplySender(IByteChannel channel, EventLoop? loop, Action<
         }
     }
 
-    /// <summary>Makes the queued replies the batch to send.</summary>
+    /// <summary>
+    /// Swaps the two batches: the one that has collected the queued replies is sent next, and the emptied one collects
+    /// new replies.
+    /// </summary>
     /// <returns>False if nothing is left to send. The sender is then idle.</returns>
     private bool TryTakeBatch()
     {

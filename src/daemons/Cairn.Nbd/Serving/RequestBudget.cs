@@ -55,7 +55,8 @@ internal sealed class RequestBudget(long maxBytes)
     }
 
     /// <summary>
-    /// Returns the budget of completed requests, to the reserve first, and resumes the waiting requests that now fit.
+    /// Releases the memory that one connection's completed requests were charged, and resumes the waiting requests that
+    /// now fit. What the connection has taken from the emergency reserve is repaid first.
     /// </summary>
     private void Release(Share share, int requests, long bytes)
     {

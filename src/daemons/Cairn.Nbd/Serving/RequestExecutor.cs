@@ -106,14 +106,8 @@ internal sealed class RequestExecutor(
         }
         catch (Exception e)
         {
-            NbdError error = MapError(e);
             string reason = e.Message;
-            if (error == NbdError.Io)
-            {
-                ReportFirstIoError(reason);
-            }
-
-            SendStatusReply(request, reservedBytes, error, reason);
+            SendErrorReply(request, reservedBytes, MapError(e), reason);
             if (e is VolumeLockException && onLockLost is not null)
             {
                 await onLockLost(reason).ConfigureAwait(false);
@@ -121,9 +115,21 @@ internal sealed class RequestExecutor(
         }
         finally
         {
-            writePayload.Abandon(); // The payload of a failed write may still be in use.
+            // The buffer of a failed write may still be in use, so it is not returned to its pool.
+            writePayload.Abandon();
             DecrementInFlight();
         }
+    }
+
+    /// <summary>Replies with an error. The connection's first I/O error is also reported.</summary>
+    private void SendErrorReply(NbdRequest request, long reservedBytes, NbdError error, string reason)
+    {
+        if (error == NbdError.Io)
+        {
+            ReportFirstIoError(reason);
+        }
+
+        SendStatusReply(request, reservedBytes, error, reason);
     }
 
     private void ReportFirstIoError(string reason)

@@ -88,11 +88,11 @@ internal sealed class TransmissionLoop(
             return false;
         }
 
-        // A write's data arrives before the request is validated, so it is always charged to the budget.
+        // The memory budget is reserved even for a request that turns out to be invalid. Its reply releases it, so each
+        // path below that sends no reply has to release it instead.
         long reservedBytes = GetBytesToReserve(request);
         await budget.AcquireAsync(reservedBytes).ConfigureAwait(false);
 
-        // The payload of a rejected request is skipped, so that the next request can be read.
         NbdError error;
         WritePayload writePayload = default;
         bool isPayloadReceived;
@@ -108,6 +108,7 @@ internal sealed class TransmissionLoop(
             }
             else
             {
+                // The payload of a rejected request is skipped, so that the next request can be read.
                 isPayloadReceived = await input
                     .SkipAsync(request.PayloadLength, CancellationToken.None)
                     .ConfigureAwait(false);

@@ -11,13 +11,13 @@ namespace Cairn.Nbd.Serving;
 /// <remarks>Source: <c>sock_diag(7)</c>. The structures are written as 32-bit words, for little-endian hosts.</remarks>
 internal static class UnixSocketDiagnostics
 {
-    private const int Netlink = 16;
+    private const int NetlinkFamily = 16;
     private const int RawCloseOnExec = 3 | 0x80000;
-    private const int SockDiag = 4;
+    private const int SockDiagProtocol = 4;
     private const int DontWait = 0x40; // The kernel replies before send returns.
-    private const uint ByFamily = 20;
+    private const uint SockDiagByFamily = 20;
     private const uint RequestFlag = 1 << 16;
-    private const uint Unix = 1;
+    private const uint UnixFamily = 1;
     private const uint ShowPeer = 4;
     private const uint PeerAttribute = 8 | (2 << 16); // Its length and type.
 
@@ -39,21 +39,24 @@ internal static class UnixSocketDiagnostics
     /// <summary>Whether any process still has this socket open, even if its peer has been closed.</summary>
     public static bool IsOpen(uint inode) => inode != 0 && Query(inode) is not null;
 
-    /// <summary>Asks the kernel for the peer of the socket with this inode number.</summary>
+    /// <summary>
+    /// Asks the kernel for the peer of the Unix socket with this inode number, with a sock_diag(7) netlink request. The
+    /// request and the reply are C structures, which are accessed as arrays of 32-bit words.
+    /// </summary>
     /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
     private static unsafe uint? Query(uint inode)
     {
-        using SafeFileHandle kernel = new(Libc.socket(Netlink, RawCloseOnExec, SockDiag), ownsHandle: true);
+        using SafeFileHandle kernel = new(Libc.socket(NetlinkFamily, RawCloseOnExec, SockDiagProtocol), ownsHandle: true);
         const uint Any = uint.MaxValue;
         const int RequestBytes = 40;
         const int ReplyWords = 32;
         uint* request = stackalloc uint[]
         {
             RequestBytes, // nlmsg_len
-            ByFamily | RequestFlag, // nlmsg_type and nlmsg_flags
+            SockDiagByFamily | RequestFlag, // nlmsg_type and nlmsg_flags
             0, // nlmsg_seq
             0, // nlmsg_pid
-            Unix, // sdiag_family
+            UnixFamily, // sdiag_family
             Any, // udiag_states
             inode, // udiag_ino
             ShowPeer, // udiag_show
@@ -67,7 +70,7 @@ internal static class UnixSocketDiagnostics
 
         uint* reply = stackalloc uint[ReplyWords];
         nint receivedBytes = Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait);
-        bool isFound = receivedBytes >= AttributeWord * sizeof(uint) && (ushort)reply[TypeWord] == ByFamily;
+        bool isFound = receivedBytes >= AttributeWord * sizeof(uint) && (ushort)reply[TypeWord] == SockDiagByFamily;
         if (!isFound)
         {
             return null;

@@ -32,7 +32,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// The processes that had a volume open when its lock was lost, and whose connection has since ended without a
     /// clean disconnect. Each is identified by the volume ID and its own start time.
     /// </summary>
-    private readonly HashSet<((long, string) Volume, TimeSpan Start)> _stale = [];
+    private readonly HashSet<((long, string) Volume, TimeSpan Start)> _staleProcesses = [];
 
     /// <summary>
     /// Whether the lock's state shows that another writer may have intervened since a client of an endpoint last wrote.
@@ -133,8 +133,9 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>
-    /// Removes a client whose connection has ended. If it was displaced and did not disconnect cleanly, its process is
-    /// remembered as stale, so that it cannot write again after it reconnects.
+    /// Removes a client whose connection has ended. If it was displaced (the lock was lost while it had the volume
+    /// open) and did not disconnect cleanly, its process is remembered as stale, so that it cannot write again after it
+    /// reconnects. A process is identified by its start time.
     /// </summary>
     /// <param name="disconnectedCleanly">
     /// Whether the client disconnected cleanly, in which case it opens the volume from scratch if it returns.
@@ -160,11 +161,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
             if (disconnectedCleanly)
             {
-                _stale.Remove((volume, processStart.Value));
+                _staleProcesses.Remove((volume, processStart.Value));
             }
             else if (isDisplaced)
             {
-                _stale.Add((volume, processStart.Value));
+                _staleProcesses.Add((volume, processStart.Value));
             }
         }
     }
@@ -180,7 +181,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 throw new VolumeLockException(DisplacedReason);
             }
 
-            // To the monitors, all clients of this server are one writer, so a strict lock is enforced among them here.
+            // To the monitors, all clients of this server are one writer, so a strict lock, which allows only one
+            // writer, is enforced among them here.
             bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
             if (isStrict && _admitted.Any(other => IsRivalWriter(other, client)))
             {
@@ -192,8 +194,10 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
             _admitted.Add(client);
 
-            // Without a strict lock, clients that wrote side by side before a restart resume in any order.
-            if (isStrict || client.Role != ClientRole.Writer)
+            // Earlier writers that have not reconnected yet must not write after this one. The exception is a writer
+            // that resumes after a restart: without a strict lock, those that wrote side by side return in any order.
+            bool isResumingWriter = client.Role == ClientRole.Writer;
+            if (isStrict || !isResumingWriter)
             {
                 DisplaceAbsentWriters(client.Volume);
             }
@@ -211,30 +215,42 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         && admitted is not { IsProxy: true, Record.Binding.Process.IsRunning: false };
 
     /// <summary>
-    /// Returns why a client must not acquire the lock. If it may, this marks the stale clients as displaced and returns
+    /// Returns why a client must not acquire the lock, which is the case if it is stale: another writer may have
+    /// changed the volume since it cached its data. Otherwise this bars the stale clients from writing, and returns
     /// null.
     /// </summary>
     private string? RefuseOrDisplaceOthers(VolumeClient client, NamespaceLock state)
     {
-        TimeSpan[] stale = FindStaleProcesses(client.VolumeId);
-        if (stale.Length > 0 && client.StartTime is { } start && stale.Contains(start))
+        if (IsFromStaleProcess(client))
         {
             return DisplacedReason;
         }
 
         ClientRole role = client.Role;
-        bool mayBeStale = IsStale(role, endpointId, state);
-        if (!mayBeStale || (role == ClientRole.Unknown && StartedAfterThisServer(client)))
+        if (IsStale(role, endpointId, state))
         {
-            DisplaceStaleClients(client.Volume, state);
-            return null;
+            if (role != ClientRole.Unknown)
+            {
+                return DisplacedReason;
+            }
+
+            // A client that is older than this server may have had the volume open through the previous server.
+            if (!StartedAfterThisServer(client))
+            {
+                return "another client has written to the volume, so this client's cached data may be stale; "
+                    + "restart this client, and if the error persists, run 'cairn volume break-lock'";
+            }
         }
 
-        // A client that is older than this server may have had the volume open through the previous server.
-        return role != ClientRole.Unknown
-            ? DisplacedReason
-            : "another client has written to the volume, so this client's cached data may be stale; "
-                + "restart this client, and if the error persists, run 'cairn volume break-lock'";
+        DisplaceStaleClients(client.Volume, state);
+        return null;
+    }
+
+    /// <summary>Whether the client's process had the volume open when its lock was lost.</summary>
+    private bool IsFromStaleProcess(VolumeClient client)
+    {
+        TimeSpan[] staleStartTimes = FindStaleProcesses(client.VolumeId);
+        return staleStartTimes.Length > 0 && client.StartTime is { } start && staleStartTimes.Contains(start);
     }
 
     private static bool StartedAfterThisServer(VolumeClient client) => client.StartTime > ClientProcess.OwnStartTime;
@@ -270,7 +286,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         lock (_lock)
         {
             connected = [.. _clients.Where(c => c.VolumeId == volume && c.IsDisplaced)];
-            disconnected = [.. _stale.Where(o => o.Volume == volume).Select(static o => o.Start)];
+            disconnected = [.. _staleProcesses.Where(o => o.Volume == volume).Select(static o => o.Start)];
         }
 
         return [.. disconnected, .. connected.Select(static c => c.StartTime).OfType<TimeSpan>()];
