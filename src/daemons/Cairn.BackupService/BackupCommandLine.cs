@@ -96,10 +96,7 @@ internal static class BackupCommandLine
         BackupStatusPublisher publisher
     )
     {
-        return new()
-        {
-            ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())),
-        };
+        return new() { ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())) };
     }
 
     /// <summary>

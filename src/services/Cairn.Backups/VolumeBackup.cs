@@ -59,7 +59,9 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
 
         // An incremental backup stores the changes since its parent's snapshot, so the volume must still have that.
-        BackupInfo? newestUsableParent = backups.LastOrDefault(backup => backup.CanBeParent && HasSnapshot(backup, snapshots));
+        BackupInfo? newestUsableParent = backups.LastOrDefault(backup =>
+            backup.CanBeParent && HasSnapshot(backup, snapshots)
+        );
 
         // At most one interrupted backup is resumed. The others are removed, and the next pruning frees their space.
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];

@@ -71,9 +71,7 @@ internal static class JoinTokenFactory
     private static IEnumerable<string> GetMonitorAddresses(OsdMap map, CairnConfig config)
     {
         bool hasMonitorMap = map.Monitors.Version > 0;
-        return hasMonitorMap
-            ? map.Monitors.Members.Select(m => m.Address)
-            : config.MonitorHosts.Select(h => $"{h}");
+        return hasMonitorMap ? map.Monitors.Members.Select(m => m.Address) : config.MonitorHosts.Select(h => $"{h}");
     }
 
     /// <summary>Encodes a new random secret together with the names that are to be certified.</summary>

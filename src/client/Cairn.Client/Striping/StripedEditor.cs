@@ -132,7 +132,11 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// <param name="intent">Holds the lock, and removes the stripe units that end up unreferenced.</param>
     /// <param name="before">The state of the object before the edit, as read under the lock.</param>
     /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
-    private async Task<long?> TryEditUnderLockAsync(StripeIntent intent, ObjectState before, CancellationToken cancellationToken)
+    private async Task<long?> TryEditUnderLockAsync(
+        StripeIntent intent,
+        ObjectState before,
+        CancellationToken cancellationToken
+    )
     {
         int objectSize = before.Layout?.ObjectSize ?? StripedObject.ObjectSize;
         StripeLayout newLayout = new(GetNewSize(before), objectSize, intent.Generation);

@@ -67,7 +67,8 @@ internal sealed class StripedObjectReader(
             // A short read is damage, unless the striped object has been replaced or truncated.
             if (layout is not null)
             {
-                await RefreshLayoutAndThrowIfChangedAsync(CairnStatus.CompareFailed, cause: null, cancellationToken).NoContext();
+                await RefreshLayoutAndThrowIfChangedAsync(CairnStatus.CompareFailed, cause: null, cancellationToken)
+                    .NoContext();
             }
 
             throw CreateShortReadError(actualLength, length);

@@ -23,7 +23,8 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     public VolumeMirrorRole Role => State.Role;
 
     /// <summary>Whether this copy holds the right to write, so that it can be promoted without force.</summary>
-    public bool HasRightToWrite => Role is VolumeMirrorRole.Primary or VolumeMirrorRole.Demoted or VolumeMirrorRole.Ready;
+    public bool HasRightToWrite =>
+        Role is VolumeMirrorRole.Primary or VolumeMirrorRole.Demoted or VolumeMirrorRole.Ready;
 
     /// <summary>The mirror's snapshots, oldest first.</summary>
     public SnapshotDescription[] Snapshots { get; } = [.. description.Snapshots.Where(static s => IsReserved(s.Name))];

@@ -98,10 +98,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
     {
         if (bytesRead > size)
         {
-            throw new VolumeException(
-                ErrorCode.InvalidArgument,
-                $"the input is longer than the volume ({size} bytes)"
-            );
+            throw new VolumeException(ErrorCode.InvalidArgument, $"the input is longer than the volume ({size} bytes)");
         }
     }
 

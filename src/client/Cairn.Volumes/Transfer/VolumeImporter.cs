@@ -196,8 +196,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         if (import.Job.Kind == VolumeJobKind.ImportDiff)
         {
             Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
-            await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken)
-                .NoContext();
+            await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken).NoContext();
         }
 
         IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(cancellationToken);

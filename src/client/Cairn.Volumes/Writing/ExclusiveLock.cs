@@ -983,7 +983,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return ReferenceEquals(registered, this);
     }
 
-    private void UnregisterAsProcessWriter() => catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
+    private void UnregisterAsProcessWriter() =>
+        catalog.LockOwners.TryRemove(new KeyValuePair<(long, string), object>(_key, this));
 
     /// <summary>A write in flight. See <see cref="BeginWrite"/>.</summary>
     public readonly struct WriteScope(ExclusiveLock owner) : IDisposable

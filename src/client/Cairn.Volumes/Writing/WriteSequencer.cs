@@ -53,7 +53,10 @@ internal sealed class WriteSequencer
             _tickets.Remove(ticket.Node);
             if (_tickets.Count == 0)
             {
-                Invariant.Require(_blockedWriteCount == 0, $"{_blockedWriteCount} writes count as blocked, but none is queued");
+                Invariant.Require(
+                    _blockedWriteCount == 0,
+                    $"{_blockedWriteCount} writes count as blocked, but none is queued"
+                );
                 idle = _idle;
                 _idle = null;
             }

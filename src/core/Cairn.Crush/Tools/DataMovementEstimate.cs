@@ -68,7 +68,14 @@ public sealed record DataMovementEstimate(
         }
 
         double minimumMovedFraction = ComputeMinimumMovedFraction(before, beforeWeights, after, afterWeights);
-        return new DataMovementEstimate(inputs.Length, replicas, moved, positionsChanged, inputsTouched, minimumMovedFraction);
+        return new DataMovementEstimate(
+            inputs.Length,
+            replicas,
+            moved,
+            positionsChanged,
+            inputsTouched,
+            minimumMovedFraction
+        );
     }
 
     private static int CountMovedReplicas(ReadOnlySpan<int> oldDevices, ReadOnlySpan<int> newDevices)

@@ -34,7 +34,8 @@ internal static class MonitorDirectory
         try
         {
             // An existing monitor that has no state yet can still be declared to belong to a new cluster.
-            bool onlyAddsClusterMarker = isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
+            bool onlyAddsClusterMarker =
+                isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
             bool isEmpty = IsEmptyExceptForLeftovers(path);
             if (!onlyAddsClusterMarker && !isEmpty)
             {

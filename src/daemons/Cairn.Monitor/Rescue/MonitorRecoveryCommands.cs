@@ -61,7 +61,9 @@ internal static class MonitorRecoveryCommands
             Description = "Backup file created by 'cairn mon backup', or - for standard input.",
         };
         Command restore = new("restore", "Restore a monitor from a backup after all monitors have been lost.") { file };
-        SetOptionsAndAction(restore, (recovery, parsed, stop) => RestoreAsync(recovery, parsed.GetRequiredValue(file), stop));
+        SetOptionsAndAction(restore, (recovery, parsed, stop) =>
+            RestoreAsync(recovery, parsed.GetRequiredValue(file), stop)
+        );
 
         Option<bool> confirm = new("--yes-i-really-mean-it")
         {

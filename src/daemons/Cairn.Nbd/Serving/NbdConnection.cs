@@ -167,8 +167,7 @@ internal sealed class NbdConnection(
     {
         // A client may come back after a shutdown of this server or a network failure. Otherwise a local
         // connection breaks only if its client has closed it or exited.
-        bool wasInterrupted =
-            !disconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
+        bool wasInterrupted = !disconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
         if (wasInterrupted)
         {
             _mayReconnect = true;

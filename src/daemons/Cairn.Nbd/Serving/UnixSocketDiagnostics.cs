@@ -46,7 +46,10 @@ internal static class UnixSocketDiagnostics
     /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
     private static unsafe uint? Query(uint inode)
     {
-        using SafeFileHandle kernel = new(Libc.socket(NetlinkFamily, RawCloseOnExec, SockDiagProtocol), ownsHandle: true);
+        using SafeFileHandle kernel = new(
+            Libc.socket(NetlinkFamily, RawCloseOnExec, SockDiagProtocol),
+            ownsHandle: true
+        );
         const uint Any = uint.MaxValue;
         const int RequestBytes = 40;
         const int ReplyWords = 32;

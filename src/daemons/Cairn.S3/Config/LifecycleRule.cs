@@ -203,7 +203,11 @@ internal sealed class LifecycleRule
             InvalidArgument,
             "A number of days must be between 1 and 365,000, and a number of versions cannot be negative."
         );
-        Require(_expirationDays is null || _expirationDateMs is null, MalformedXML, "An expiration cannot have both days and a date.");
+        Require(
+            _expirationDays is null || _expirationDateMs is null,
+            MalformedXML,
+            "An expiration cannot have both days and a date."
+        );
         Require(
             noncurrent is null || _noncurrentDays is not null,
             MalformedXML,
@@ -216,7 +220,8 @@ internal sealed class LifecycleRule
             Require(hasOnlyPrefix, InvalidRequest, "A rule for delete markers or uploads can filter only by prefix.");
         }
 
-        bool hasAction = expiration is { HasElements: true } || _noncurrentDays is not null || _abortUploadDays is not null;
+        bool hasAction =
+            expiration is { HasElements: true } || _noncurrentDays is not null || _abortUploadDays is not null;
         Require(hasAction, InvalidRequest, "A rule needs an action.");
     }
 

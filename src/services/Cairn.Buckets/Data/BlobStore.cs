@@ -74,7 +74,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 finally
                 {
                     // A large buffer goes back to the budget after its write, or at once if none was started.
-                    Task inFlight = largeBuffer is null ? Task.CompletedTask : ReturnBufferAfterWriteAsync(write, largeBuffer);
+                    Task inFlight = largeBuffer is null
+                        ? Task.CompletedTask
+                        : ReturnBufferAfterWriteAsync(write, largeBuffer);
                     writesInFlight.Enqueue(inFlight);
                 }
 

@@ -230,7 +230,11 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
 
                 pins[vectorCount] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
                 byte* partStart = (byte*)pins[vectorCount].AddrOfPinnedObject() + part.Offset;
-                vectors[vectorCount] = new IoVector { Start = partStart + bytesToSkip, Length = part.Count - (nint)bytesToSkip };
+                vectors[vectorCount] = new IoVector
+                {
+                    Start = partStart + bytesToSkip,
+                    Length = part.Count - (nint)bytesToSkip,
+                };
                 offeredBytes += vectors[vectorCount].Length;
                 vectorCount++;
                 bytesToSkip = 0; // Only the first vector can start in the middle of its part.
