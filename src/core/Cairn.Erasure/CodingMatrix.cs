@@ -66,7 +66,8 @@ public sealed unsafe class CodingMatrix
     }
 
     /// <summary>
-    /// Computes the outputs from the inputs, with the vector instructions of <typeparamref name="T"/>.
+    /// Multiplies this matrix by the input shards and stores the products in the output shards, with the vector
+    /// instructions of <typeparamref name="T"/>. The buffers are pinned meanwhile.
     /// </summary>
     internal void Apply<T>(ReadOnlySpan<ReadOnlyMemory<byte>> inputs, ReadOnlySpan<Memory<byte>> outputs)
         where T : unmanaged, IMultiplier<T>

@@ -15,25 +15,25 @@ public readonly record struct ByteRange(ulong From, ulong To)
         List<ByteRange> merged = [.. ranges];
         merged.Sort(static (a, b) => a.From.CompareTo(b.From));
 
-        // The list is compacted in place. Its first `count` entries are the result so far.
-        int count = 0;
+        // The list is compacted in place. Its first mergedCount entries are the result so far.
+        int mergedCount = 0;
         for (int i = 0; i < merged.Count; i++)
         {
             ByteRange next = merged[i];
-            bool touchesLast = count > 0 && next.From <= merged[count - 1].To;
+            bool touchesLast = mergedCount > 0 && next.From <= merged[mergedCount - 1].To;
             if (touchesLast)
             {
-                ByteRange last = merged[count - 1];
-                merged[count - 1] = new ByteRange(last.From, Math.Max(last.To, next.To));
+                ByteRange last = merged[mergedCount - 1];
+                merged[mergedCount - 1] = new ByteRange(last.From, Math.Max(last.To, next.To));
             }
             else if (!next.IsEmpty)
             {
-                merged[count] = next;
-                count++;
+                merged[mergedCount] = next;
+                mergedCount++;
             }
         }
 
-        merged.RemoveRange(count, merged.Count - count);
+        merged.RemoveRange(mergedCount, merged.Count - mergedCount);
         return merged;
     }
 

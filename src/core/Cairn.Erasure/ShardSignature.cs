@@ -39,7 +39,10 @@ public static class ShardSignature
         }
     }
 
-    /// <summary>Whether shards, or their signatures, belong to one codeword. Any k or fewer do.</summary>
+    /// <summary>
+    /// Whether shards, or their signatures, agree with each other: decoding from k of them must reproduce the others,
+    /// where k is the number of data shards. Fewer than k different shards cannot disagree.
+    /// </summary>
     /// <param name="shards">Buffers of the same length, by the number of their shard, which may be repeated.</param>
     public static bool AreConsistent(ReedSolomon code, IReadOnlyList<(int Shard, ReadOnlyMemory<byte> Bytes)> shards)
     {

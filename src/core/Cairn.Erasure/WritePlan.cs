@@ -60,7 +60,8 @@ public sealed class WritePlan
     private readonly bool _updatesParity;
 
     /// <summary>
-    /// Works out which ranges of the shards change, and chooses the cheaper way to compute their parity.
+    /// Works out which ranges of the shards change, and chooses the cheaper way to compute their parity. A stripe is
+    /// the bytes at the same offsets of all shards, and its parity depends on all of its data.
     /// </summary>
     /// <param name="oldSize">The object's size before the changes. It reads as zeroes beyond that.</param>
     /// <param name="writes">
@@ -153,13 +154,7 @@ public sealed class WritePlan
     {
         // A parity update needs only the data shards that change, whereas encoding needs all of them.
         int[] dataShards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
-        var newData = new ReadOnlyMemory<byte>[dataShards.Length];
-        for (int i = 0; i < dataShards.Length; i++)
-        {
-            Memory<byte> bytes = LoadOldContent(dataShards[i], range, old, allocate);
-            ApplyWrites(dataShards[i], range, bytes);
-            newData[i] = bytes;
-        }
+        ReadOnlyMemory<byte>[] newData = BuildNewData(dataShards, range, old, allocate);
 
         var newParity = new Memory<byte>[_code.ParityShards];
         for (int i = 0; i < newParity.Length; i++)
@@ -169,17 +164,8 @@ public sealed class WritePlan
 
         if (_updatesParity)
         {
-            ReadOnlyMemory<byte> LoadOld(int shard) => LoadOldContent(shard, range, old, allocate);
-
             CodingMatrix updater = _code.GetParityUpdater(dataShards);
-
-            // The updater's inputs are the old data, the new data and the old parity, in that order.
-            ReadOnlyMemory<byte>[] inputs =
-            [
-                .. dataShards.Select(LoadOld),
-                .. newData,
-                .. GetParityShards().Select(LoadOld),
-            ];
+            ReadOnlyMemory<byte>[] inputs = LoadUpdaterInputs(dataShards, newData, range, old, allocate);
             updater.Apply(inputs, newParity);
         }
         else
@@ -197,6 +183,39 @@ public sealed class WritePlan
         {
             AddParityWrites(writesByShard[_code.DataShards + i], new RangeWrite(range, newParity[i]));
         }
+    }
+
+    /// <summary>Returns the content that each of the data shards has in a range after the writes.</summary>
+    private ReadOnlyMemory<byte>[] BuildNewData(
+        int[] dataShards,
+        ByteRange range,
+        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        Func<int, Memory<byte>> allocate
+    )
+    {
+        var newData = new ReadOnlyMemory<byte>[dataShards.Length];
+        for (int i = 0; i < dataShards.Length; i++)
+        {
+            Memory<byte> bytes = LoadOldContent(dataShards[i], range, old, allocate);
+            ApplyWrites(dataShards[i], range, bytes);
+            newData[i] = bytes;
+        }
+
+        return newData;
+    }
+
+    /// <summary>Returns the inputs of a parity update: the old data, the new data and the old parity.</summary>
+    private ReadOnlyMemory<byte>[] LoadUpdaterInputs(
+        int[] dataShards,
+        ReadOnlyMemory<byte>[] newData,
+        ByteRange range,
+        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        Func<int, Memory<byte>> allocate
+    )
+    {
+        ReadOnlyMemory<byte> LoadOld(int shard) => LoadOldContent(shard, range, old, allocate);
+
+        return [.. dataShards.Select(LoadOld), .. newData, .. GetParityShards().Select(LoadOld)];
     }
 
     /// <summary>Adds the parts of a data shard's new content that the changes to the object have written.</summary>
@@ -256,6 +275,17 @@ public sealed class WritePlan
     /// </summary>
     private ShardChanges FindChanges(int shard)
     {
+        List<ByteRange> written = FindWrittenRanges(shard);
+
+        // Beyond the old size, a shard already reads as zeroes, so only new data changes it there.
+        IEnumerable<ByteRange> overwritten = _writes.Select(w => ClipToOldSize(shard, _layout.ToShard(shard, w.Range)));
+        List<ByteRange> changed = ByteRange.Merge(overwritten.Concat(written));
+        return new ShardChanges(changed, written);
+    }
+
+    /// <summary>Returns the ranges of a data shard that hold new data after all writes, in order.</summary>
+    private List<ByteRange> FindWrittenRanges(int shard)
+    {
         List<ByteRange> written = [];
         foreach (RangeWrite write in _writes)
         {
@@ -277,10 +307,7 @@ public sealed class WritePlan
             }
         }
 
-        // Beyond the old size, a shard already reads as zeroes, so only new data changes it there.
-        IEnumerable<ByteRange> overwritten = _writes.Select(w => ClipToOldSize(shard, _layout.ToShard(shard, w.Range)));
-        List<ByteRange> changed = ByteRange.Merge(overwritten.Concat(written));
-        return new ShardChanges(changed, written);
+        return written;
     }
 
     /// <summary>

@@ -374,8 +374,8 @@ public sealed class PlacementGroup
         Invariant.Require(map.Epoch == Map.Epoch.Next, $"pg {Id} must receive every epoch in order");
         if (!map.Pools.ContainsKey(Id.Pool))
         {
-            // The core cannot use a map without its pool. The next ActMap decides whether the PG is removed or
-            // orphaned.
+            // The PG cannot adopt a map that lacks its pool, so the map is set aside. The next ActMap decides whether
+            // the PG is removed or orphaned.
             _mapWithoutPool = map;
             return;
         }

@@ -93,8 +93,8 @@ public static class OpValidator
         }
 
         // An object that was created with a longer name before the limit was lowered can still be read and removed.
-        bool needsSpace = op.Steps.Any(static s => s.IsWrite && !s.Traits.HasFlag(StepTraits.FreesSpace));
-        int maxNameBytes = needsSpace ? limits.MaxNameBytes : ObjectLimits.MaxNameBytes;
+        bool addsData = op.Steps.Any(static s => s.IsWrite && !s.Traits.HasFlag(StepTraits.FreesSpace));
+        int maxNameBytes = addsData ? limits.MaxNameBytes : ObjectLimits.MaxNameBytes;
         int nameBytes = OmapKeyEncoding.GetByteCount(id.Name);
         if (nameBytes > maxNameBytes)
         {

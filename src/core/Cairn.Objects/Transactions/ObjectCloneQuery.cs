@@ -26,7 +26,10 @@ public static class ObjectCloneQuery
         }
     }
 
-    /// <summary>Finds the clone or head that serves a snapshot.</summary>
+    /// <summary>
+    /// Finds the object's contents as of a snapshot: in a clone (a preserved older state), or in the head (the current
+    /// state). Each serves the snapshots after its Since, up to and including its own snapshot ID.
+    /// </summary>
     /// <param name="head">The id of the head.</param>
     /// <returns>Null if the object did not exist at that snapshot.</returns>
     public static (ObjectId Id, ObjectStat Stat)? FindAtSnapshot(
@@ -53,7 +56,7 @@ public static class ObjectCloneQuery
             return null;
         }
 
-        // A whiteout marks a removed object, and a head or clone serves only the snapshots after its Since.
+        // A whiteout marks a removed object.
         ObjectStat stat = found.Value.Stat;
         bool existedAtSnapshot = !stat.IsWhiteout && stat.Since < snapshot;
         return existedAtSnapshot ? found : null;

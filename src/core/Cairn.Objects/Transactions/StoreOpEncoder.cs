@@ -178,7 +178,10 @@ internal struct StoreOpEncoder
         WriteObjectId(op.Object, writer);
     }
 
-    /// <summary>Writes either a one-based reference to an earlier ID, or 0 followed by the ID.</summary>
+    /// <summary>
+    /// Writes an object ID. One that this transaction has recently written is abbreviated to its one-based index. Any
+    /// other is written as 0 followed by its fields, and is remembered.
+    /// </summary>
     private void WriteObjectId(ObjectId id, ByteWriter writer)
     {
         // Search backwards, since most operations are on the most recent object. A transaction has few objects, so a

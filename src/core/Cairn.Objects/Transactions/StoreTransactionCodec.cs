@@ -51,26 +51,26 @@ public static class StoreTransactionCodec
     /// </exception>
     public static StoreTransaction Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
-        ReadOnlyMemory<byte> rest = payload;
-        StoreTransaction transaction = Decode(header, TakeData);
-        if (!rest.IsEmpty)
+        ReadOnlyMemory<byte> unreadPayload = payload;
+        StoreTransaction transaction = Decode(header, TakeNextWriteData);
+        if (!unreadPayload.IsEmpty)
         {
-            throw new MalformedDataException($"{rest.Length} unexpected trailing byte(s) in the payload");
+            throw new MalformedDataException($"{unreadPayload.Length} unexpected trailing byte(s) in the payload");
         }
 
         return transaction;
 
-        ReadOnlyMemory<byte> TakeData(int length)
+        ReadOnlyMemory<byte> TakeNextWriteData(int length)
         {
-            if (length > rest.Length)
+            if (length > unreadPayload.Length)
             {
                 throw new MalformedDataException(
-                    $"truncated payload: a write needs {length} byte(s), but only {rest.Length} remain"
+                    $"truncated payload: a write needs {length} byte(s), but only {unreadPayload.Length} remain"
                 );
             }
 
-            ReadOnlyMemory<byte> data = rest[..length];
-            rest = rest[length..];
+            ReadOnlyMemory<byte> data = unreadPayload[..length];
+            unreadPayload = unreadPayload[length..];
             return data;
         }
     }

@@ -45,7 +45,7 @@ internal sealed class LostObjectHandler(
     {
         MissingItem[] unfound = [.. missingLocator.Unfound];
         RecordLoss(unfound.Length, "delete");
-        ForgetRevert();
+        ClearRevertState();
         foreach (MissingItem item in unfound)
         {
             Delete(item);
@@ -54,6 +54,10 @@ internal sealed class LostObjectHandler(
         pg.ReevaluateRecovery();
     }
 
+    /// <summary>
+    /// Starts reverting each unfound object, whose required version no known OSD has, to its newest surviving version.
+    /// This replaces any revert that is running.
+    /// </summary>
     public void RevertUnfound()
     {
         if (!pg.Backend.HasWholeCopies)
@@ -67,7 +71,7 @@ internal sealed class LostObjectHandler(
 
         MissingItem[] unfound = [.. missingLocator.Unfound];
         RecordLoss(unfound.Length, "revert");
-        ForgetRevert();
+        ClearRevertState();
         foreach (MissingItem item in unfound)
         {
             _lostVersions.Add(item.Object, item.Need);
@@ -119,7 +123,7 @@ internal sealed class LostObjectHandler(
         bool isRevertComplete = _lostVersions.Count == 0;
         if (isRevertComplete)
         {
-            ForgetRevert();
+            ClearRevertState();
         }
 
         pg.ReevaluateRecovery();
@@ -148,8 +152,8 @@ internal sealed class LostObjectHandler(
     }
 
     /// <summary>
-    /// Selects the next objects to revert, so that no more are being read than may be recovered at once. Also reports
-    /// the objects that it passes which no longer need a revert.
+    /// Selects the next objects to revert, so that they and the running transfers stay within the recovery limit.
+    /// Objects that no longer need their lost version are returned separately, as resolved.
     /// </summary>
     private RevertBatch SelectNextBatch()
     {
@@ -198,10 +202,10 @@ internal sealed class LostObjectHandler(
             );
         }
 
-        ForgetRevert();
+        ClearRevertState();
     }
 
-    private void ForgetRevert()
+    private void ClearRevertState()
     {
         _lostVersions.Clear();
         _isReadable.Clear();

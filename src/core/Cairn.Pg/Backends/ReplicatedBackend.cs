@@ -91,8 +91,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
-        // The shell may defer filling a buffer only if it goes straight into the reply. That rules out a write or an
-        // operation with several reads, which reply in a later input, and steps that look at the bytes.
+        // With ClientReply, the OSD may put off filling the buffer, so the buffer must go straight into the reply. That
+        // rules out a write or an operation with several reads, which reply later, and steps that look at the bytes.
         bool repliesLater = op.IsWrite || extents.Count > 1;
         ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
 
@@ -111,7 +111,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             firstError ??= GetError(read);
             readsLeft--;
 
-            // The buffer of a store read is borrowed for this input only, so it is copied if the reply comes later.
+            // The store's buffer is valid only while this event is handled, so it is copied if the reply comes later.
             ReadOnlyMemory<byte> bytes = read.Data.GetValueOrDefault();
             bool isNeededLater = op.IsWrite || readsLeft > 0;
             data[index] = isNeededLater ? CopyForRequest(op, bytes) : bytes;

@@ -34,10 +34,10 @@ internal sealed class BackfillTask
     private readonly Peer _target;
 
     /// <summary>The objects that the scan has passed and <see cref="_completedUpTo"/> has not, in order.</summary>
-    private readonly Queue<ObjectId> _scanned = [];
+    private readonly Queue<ObjectId> _scannedNotCompleted = [];
 
     /// <summary>The objects that are being pushed to the target or removed from it.</summary>
-    private readonly SortedSet<ObjectId> _outstanding = [];
+    private readonly SortedSet<ObjectId> _objectsInFlight = [];
 
     /// <summary>The removals that the target has not acknowledged, by sequence number.</summary>
     private readonly SortedDictionary<ulong, PendingRemoval> _removals = [];
@@ -48,7 +48,7 @@ internal sealed class BackfillTask
     /// </summary>
     private IReadOnlyList<ObjectVersion> _digest = [];
     private int _digestIndex;
-    private bool _digestAtEnd;
+    private bool _isLastDigest;
 
     /// <summary>The object after which the target's next batch begins; null at the start.</summary>
     private ObjectId? _digestUpTo;
@@ -117,7 +117,10 @@ internal sealed class BackfillTask
     /// <summary>The number of objects that were copied or found to be identical.</summary>
     public long BackfilledCount { get; private set; }
 
-    /// <summary>Continues the scan until it must wait, or as many objects as allowed are in flight.</summary>
+    /// <summary>
+    /// Continues the scan that compares the primary's objects with the backfill target's, until it must wait or as many
+    /// objects as allowed are in flight.
+    /// </summary>
     public void Advance()
     {
         bool hasEnded = IsFinished || _hasReportedCompletion;
@@ -143,6 +146,11 @@ internal sealed class BackfillTask
             return;
         }
 
+        AdvanceScanAndUnblockWrites();
+    }
+
+    private void AdvanceScanAndUnblockWrites()
+    {
         // The scan blocks writes to the object that it stops at. If that is no longer the same object, the writes to
         // the previous one can resume.
         ObjectId? wasBlockedOn = _blockedOn;
@@ -158,10 +166,10 @@ internal sealed class BackfillTask
     private void AdvanceScan()
     {
         LocalBatch localBatch = ListNextLocalObjects();
-        while (_outstanding.Count < _pg.Options.RecoveryMaxActive)
+        while (_objectsInFlight.Count < _pg.Options.RecoveryMaxActive)
         {
             // The target lists its objects in batches (digests). The scan continues when the next one arrives.
-            bool needsNextDigest = _digestIndex == _digest.Count && !_digestAtEnd;
+            bool needsNextDigest = _digestIndex == _digest.Count && !_isLastDigest;
             if (needsNextDigest)
             {
                 RequestScan();
@@ -192,7 +200,7 @@ internal sealed class BackfillTask
     /// </summary>
     private ScanStep ScanNextObject(LocalBatch localBatch)
     {
-        // Null stands for the end of a list.
+        // Both lists are sorted, and the digest is the target's. Null stands for the end of a list, and sorts last.
         ObjectVersion? local = localBatch.Current;
         ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
         int order = CompareInScanOrder(local?.Object, remote?.Object);
@@ -265,7 +273,7 @@ internal sealed class BackfillTask
     /// from the target, and when it is next and is waiting for in-flight writes; otherwise an object that is written
     /// continuously would never be pushed.
     /// </summary>
-    public bool IsBackfilling(ObjectId id) => (_outstanding.Count > 0 && _outstanding.Contains(id)) || IsBlockedOn(id);
+    public bool IsBackfilling(ObjectId id) => (_objectsInFlight.Count > 0 && _objectsInFlight.Contains(id)) || IsBlockedOn(id);
 
     private bool IsBlockedOn(ObjectId id) => _blockedOn is not null && _blockedOn.Equals(id);
 
@@ -298,7 +306,7 @@ internal sealed class BackfillTask
         _isAwaitingDigest = false;
         _digest = message.Objects;
         _digestIndex = 0;
-        _digestAtEnd = message.AtEnd;
+        _isLastDigest = message.AtEnd;
         if (message.Objects.Count > 0)
         {
             _digestUpTo = message.Objects[^1].Object;
@@ -409,7 +417,7 @@ internal sealed class BackfillTask
     {
         ObjectId id = local.Object;
         MarkScanned(BackfillCursor.FromObject(id));
-        _outstanding.Add(id);
+        _objectsInFlight.Add(id);
         _recoveryManager.StartPush(id, since, [_target.Id], succeeded => OnPushed(local, succeeded));
     }
 
@@ -485,7 +493,7 @@ internal sealed class BackfillTask
         }
 
         MarkScanned(BackfillCursor.FromObject(id));
-        _outstanding.Add(id);
+        _objectsInFlight.Add(id);
         _removalSequence++;
         SendRemoval(_removalSequence, [id]);
         return ScanStep.Passed;
@@ -511,29 +519,32 @@ internal sealed class BackfillTask
         _target.SetLastBackfillStarted(cursor);
         if (cursor.Last is not null)
         {
-            _scanned.Enqueue(cursor.Last);
+            _scannedNotCompleted.Enqueue(cursor.Last);
         }
     }
 
     private void CompleteObject(ObjectId id)
     {
-        _outstanding.Remove(id);
+        _objectsInFlight.Remove(id);
         UpdateProgress();
     }
 
-    /// <summary>Advances the completed position, and reports it to the target periodically and at the end.</summary>
+    /// <summary>
+    /// Moves the completed position over the scanned objects that the target now has, and reports it to the target
+    /// periodically and at the end.
+    /// </summary>
     private void UpdateProgress()
     {
         // The cursor must not pass an object that the target is still missing; otherwise the target would not know that
         // it is missing after this interval.
-        while (_scanned.TryPeek(out ObjectId? next) && IsCompleteOnTarget(next))
+        while (_scannedNotCompleted.TryPeek(out ObjectId? next) && IsCompleteOnTarget(next))
         {
-            _scanned.Dequeue();
+            _scannedNotCompleted.Dequeue();
             _completedUpTo = BackfillCursor.FromObject(next);
             _completedSinceReport++;
         }
 
-        bool isEverythingComplete = _target.LastBackfillStarted.IsComplete && _scanned.Count == 0;
+        bool isEverythingComplete = _target.LastBackfillStarted.IsComplete && _scannedNotCompleted.Count == 0;
         if (isEverythingComplete && !_hasReportedCompletion)
         {
             _hasReportedCompletion = true;
@@ -550,7 +561,7 @@ internal sealed class BackfillTask
         }
     }
 
-    private bool IsCompleteOnTarget(ObjectId id) => !_outstanding.Contains(id) && !_target.Missing!.Contains(id);
+    private bool IsCompleteOnTarget(ObjectId id) => !_objectsInFlight.Contains(id) && !_target.Missing!.Contains(id);
 
     private void SendProgress()
     {

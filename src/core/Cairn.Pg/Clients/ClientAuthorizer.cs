@@ -175,7 +175,10 @@ public static class ClientAuthorizer
         return target.Pool == op.Pg.Pool && caps.Allows(needed, pool, target.Namespace, target.Name);
     }
 
-    /// <summary>Whether the operation accesses a volume or snapshot that is published to the entity.</summary>
+    /// <summary>
+    /// Whether a publication allows the operation. A publication grants an entity read-only or writable access to a
+    /// volume, or read access to one of its snapshots.
+    /// </summary>
     private static bool IsPublished(OsdMap map, string entity, OsdOp op, Access needed)
     {
         string? ns = FindAccessedNamespace(op);

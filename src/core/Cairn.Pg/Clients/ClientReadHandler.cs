@@ -74,15 +74,15 @@ internal sealed class ClientReadHandler(
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
             // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
-            uint failuresBeforeRead = BeginRead(op, lockState);
-            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, failuresBeforeRead, error, fetched));
+            uint corruptionCountAtStart = BeginRead(op, lockState);
+            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, corruptionCountAtStart, error, fetched));
         }
         else if (outcome.NeedsData)
         {
             // The execution has only determined which of the object's data must be read.
-            uint failuresBeforeRead = BeginRead(op, lockState);
+            uint corruptionCountAtStart = BeginRead(op, lockState);
             fetcher.Fetch(op, target, outcome, (error, data) =>
-                OnFetched(op, id, lockState, failuresBeforeRead, error, data)
+                OnFetched(op, id, lockState, corruptionCountAtStart, error, data)
             );
         }
         else
@@ -245,7 +245,7 @@ internal sealed class ClientReadHandler(
         WaitingOp op,
         ObjectId id,
         ObjectLockState lockState,
-        uint failuresBeforeRead,
+        uint corruptionCountAtStart,
         string? error,
         FetchedData? fetched
     )
@@ -253,7 +253,7 @@ internal sealed class ClientReadHandler(
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
 
-        bool wasCopyFoundCorruptMeanwhile = failuresBeforeRead != lockState.LocalCopyFailures;
+        bool wasCopyFoundCorruptMeanwhile = corruptionCountAtStart != lockState.LocalCopyFailures;
         if (wasCopyFoundCorruptMeanwhile)
         {
             // The data may come from a partly replaced copy, so the read starts over.

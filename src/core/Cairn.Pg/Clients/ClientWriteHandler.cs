@@ -49,6 +49,7 @@ internal sealed class ClientWriteHandler(
     [Borrows(Until.RequestEnds)]
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
+        // A resent write that is already in the log gets its original result.
         if (TryFindOriginal(op, out DupEntry original))
         {
             replies.ReplyToDuplicate(op, original);

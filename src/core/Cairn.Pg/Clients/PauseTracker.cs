@@ -24,7 +24,8 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
     public ulong Newest { get; private set; }
 
     /// <summary>
-    /// Begins a pause of the step's namespaces. The reply's version is the pause's ID, with which the client ends it.
+    /// Begins a pause of the step's namespaces for a snapshot operation. The reply's version field carries the pause's
+    /// ID, with which the client ends it.
     /// </summary>
     public void HandlePause(WaitingOp op, PauseOp step)
     {

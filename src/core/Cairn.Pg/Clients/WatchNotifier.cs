@@ -58,7 +58,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     /// Passes a notification to the object's watchers. The operation is answered when all of them have acknowledged it,
     /// or when it times out.
     /// </summary>
-    /// <param name="live">The object's leases.</param>
+    /// <param name="live">The object's current leases, which are its locks and watches.</param>
     public void OnNotify(WaitingOp op, ObjectId id, NotifyOp notify, LeaseList live)
     {
         string entity = op.Client.Entity;
@@ -116,7 +116,9 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         }
     }
 
-    /// <summary>Returns the waiting operations to their clients. The shell no longer has their payloads.</summary>
+    /// <summary>
+    /// Drops all waiting notifications and polls, which their clients must resend, and releases their memory budget.
+    /// </summary>
     public void EndInterval()
     {
         foreach (Notification notification in _notifications.Values)
@@ -308,6 +310,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications
     )
     {
+        // The poll names the last sequence number that the client has received, and the interval that assigned it.
         // The numbers of an earlier interval mean nothing in this one.
         bool isSameInterval = poll.Received.Epoch == pg.Interval.Since;
         ulong coveredSequence = isSameInterval ? Math.Min(poll.Received.Version, watcher.Sequence) : 0;

@@ -123,8 +123,8 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
     }
 
     /// <summary>
-    /// Returns the size of the entries that the operation overwrites or removes, as far as the comparisons before its
-    /// first write step prove their current values.
+    /// Returns the bytes of omap entries that the operation is known to overwrite or remove. The store is not read: an
+    /// entry counts only if an equality condition before the first write step states its value.
     /// </summary>
     private static long CountReplacedOmapBytes(IReadOnlyList<ObjectOp> steps)
     {

@@ -109,7 +109,8 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
             return new StoreFullnessChanged(Fullness);
         }
 
-        // The PG receives ActMap once for the newest map, unless that map shows this OSD's previous process as up.
+        // ActMap makes the PG act on the newest map. It is delivered once for that map, unless the map shows this
+        // OSD's previous process as up (CanAct is false).
         if (pg.ActMapEpoch == map.Epoch || !CanAct)
         {
             return null;

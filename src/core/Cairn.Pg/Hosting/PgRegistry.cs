@@ -416,7 +416,8 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Handles a message for a PG that does not exist here, by creating the PG or by replying on its behalf.
+    /// Handles a message for a PG that does not exist here, by creating the PG or by replying on its behalf. The shards
+    /// here are the partitions of this OSD's PGs, each with its own registry.
     /// </summary>
     private RoutingResult RouteToAbsentPg(OsdId from, PgMessage message, IPendingItem item)
     {

@@ -55,7 +55,10 @@ internal sealed class IntervalTracker
             SamePrimarySince = SamePrimarySince,
         };
 
-    /// <summary>Moves to a newer map, which must contain the PG's pool.</summary>
+    /// <summary>
+    /// Moves to a newer map, which must contain the PG's pool. An interval is a run of map epochs in which the PG's
+    /// OSDs and its pool's size settings stay the same.
+    /// </summary>
     /// <returns>
     /// The interval that ended with the epoch before <paramref name="next"/>, or null if the interval continues.
     /// </returns>
@@ -75,14 +78,14 @@ internal sealed class IntervalTracker
         Interval ended = Current;
         BeginInterval(next.Epoch, mapping);
 
-        bool maybeWentRw = MaybeWentRw(ended, lastMap, lastPool, lastEpochClean);
+        bool mayHaveAcceptedWrites = MaybeWentRw(ended, lastMap, lastPool, lastEpochClean);
         return new PastInterval(
             First: ended.Since,
             Last: lastMap.Epoch,
             ended.UpOsds,
             ended.ActingOsds,
             ended.Primary.Osd,
-            maybeWentRw
+            mayHaveAcceptedWrites
         );
     }
 

@@ -30,8 +30,8 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
     /// <summary>
-    /// Builds the prior set from the current interval and, newest first, the past intervals back to the last
-    /// activation.
+    /// Determines which OSDs peering must query because they may have the PG's latest writes: the current members, and
+    /// those of each past interval since the last activation that may have accepted writes (MaybeWentRw).
     /// </summary>
     /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
     /// <param name="sharded">The pool if it is erasure-coded, or null if it is replicated.</param>

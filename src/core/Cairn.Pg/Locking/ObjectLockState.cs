@@ -24,9 +24,10 @@ internal sealed class ObjectLockState
     public WaitingOp? Exclusive { get; set; }
 
     /// <summary>
-    /// A write that the PG itself makes when the running operations have ended, before any waiting operation.
+    /// A write of the PG's own that has not started yet. It starts when the running operations allow it, before any
+    /// waiting operation, and this property is cleared then.
     /// </summary>
-    public Action? InternalWrite { get; set; }
+    public Action? WaitingInternalWrite { get; set; }
 
     /// <summary>The waiting operations, in order of arrival.</summary>
     public List<WaitingOp> Waiting { get; } = [];
@@ -55,7 +56,7 @@ internal sealed class ObjectLockState
         _writes.Count == 0
         && _readers.Count == 0
         && Exclusive is null
-        && InternalWrite is null
+        && WaitingInternalWrite is null
         && Waiting.Count == 0
         && !IsDraining;
 

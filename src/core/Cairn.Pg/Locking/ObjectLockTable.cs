@@ -63,7 +63,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// <summary>
     /// Holds back client operations until <see cref="CanStartInternalWrite"/> is true, and then runs the action.
     /// </summary>
-    public void EnqueueInternalWrite(ObjectId id, Action write) => _states[id].InternalWrite = write;
+    public void EnqueueInternalWrite(ObjectId id, Action write) => _states[id].WaitingInternalWrite = write;
 
     /// <summary>Returns the first matching object that has an uncommitted write, or null if there is none.</summary>
     public ObjectId? FindFirstUncommitted(Func<ObjectId, bool> predicate)
@@ -72,7 +72,10 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         return matches.Select(static entry => entry.Key).Min();
     }
 
-    /// <summary>Runs an operation immediately if nothing is ahead of it; otherwise queues it.</summary>
+    /// <summary>
+    /// Starts a client operation now, or adds it to the object's queue if it must wait. It never overtakes a waiting
+    /// internal write, or a waiting operation that it conflicts with.
+    /// </summary>
     public void RunOrEnqueue(WaitingOp op, ObjectId id)
     {
         ObjectLockState lockState = GetOrCreate(id);
@@ -82,12 +85,9 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
 
-        bool mustQueue = lockState.InternalWrite is not null || lockState.ConflictsWithWaiter(op);
-        if (mustQueue)
-        {
-            lockState.Waiting.Add(op);
-        }
-        else if (!tryRun(op, id, lockState))
+        bool mustQueue = lockState.WaitingInternalWrite is not null || lockState.ConflictsWithWaiter(op);
+        bool hasStarted = !mustQueue && tryRun(op, id, lockState);
+        if (!hasStarted)
         {
             lockState.Waiting.Add(op);
         }
@@ -209,7 +209,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
             RunInternalWriteIfReady(id, lockState);
 
             // An internal write that is still waiting holds back all client operations.
-            if (lockState.InternalWrite is null)
+            if (lockState.WaitingInternalWrite is null)
             {
                 RunWaitingOps(id, lockState);
             }
@@ -227,7 +227,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     private void RunInternalWriteIfReady(ObjectId id, ObjectLockState lockState)
     {
-        Action? write = lockState.InternalWrite;
+        Action? write = lockState.WaitingInternalWrite;
         if (write is null || !CanStartInternalWrite(id))
         {
             return;
@@ -238,7 +238,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
             return;
         }
 
-        lockState.InternalWrite = null;
+        lockState.WaitingInternalWrite = null;
         write();
     }
 
@@ -250,13 +250,14 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     {
         // These ranges span the writes and the reads that have been passed over. They are empty at first. Once the
         // writes span the entire object, nothing can overtake them.
-        DataRange waitingWrites = default;
-        DataRange waitingReads = default;
+        DataRange skippedWriteRange = default;
+        DataRange skippedReadRange = default;
 
         int index = 0;
-        while (index < lockState.Waiting.Count && waitingWrites != DataRange.All)
+        while (index < lockState.Waiting.Count && skippedWriteRange != DataRange.All)
         {
-            // No operation can start until the newest write is visible in the catalog, so only the first one is tried.
+            // A write becomes visible only in the PG's next input (event), and nothing can start before then.
+            // Trying the first operation is enough to schedule the retry.
             bool isFirst = index == 0;
             bool wasWrittenInThisInput = lockState.LastWriteInput == pg.InputSerial;
             if (wasWrittenInThisInput && !isFirst)
@@ -265,25 +266,23 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
             }
 
             WaitingOp op = lockState.Waiting[index];
-            bool mayRun = isFirst || !Conflicts(op, waitingWrites, waitingReads);
-            if (mayRun)
+            bool mayRun = isFirst || !Conflicts(op, skippedWriteRange, skippedReadRange);
+            bool hasStarted = mayRun && tryRun(op, id, lockState);
+            if (hasStarted)
             {
-                if (tryRun(op, id, lockState))
-                {
-                    // The next operation moves up to this index.
-                    lockState.Waiting.RemoveAt(index);
-                    continue;
-                }
+                // The next operation moves up to this index.
+                lockState.Waiting.RemoveAt(index);
+                continue;
             }
 
             // The operation keeps waiting, so later ones must not overtake it in its range.
             if (op.IsWrite)
             {
-                waitingWrites = waitingWrites.Union(op.Range);
+                skippedWriteRange = skippedWriteRange.Union(op.Range);
             }
             else
             {
-                waitingReads = waitingReads.Union(op.Range);
+                skippedReadRange = skippedReadRange.Union(op.Range);
             }
 
             index++;

@@ -18,14 +18,16 @@ namespace Cairn.Pg.Log;
 internal static class LogMerger
 {
     /// <summary>
-    /// Updates a log and its missing set in memory, and returns the changes, which the owner of the log must persist.
+    /// Makes a log match the authoritative one: rewinds it to the last version that both share, and appends the
+    /// authoritative entries after that. Objects that thereby become out of date enter the missing set. This happens in
+    /// memory, and the caller must persist the returned changes.
     /// </summary>
     /// <param name="lastBackfill">
     /// The replica's backfill position. Objects beyond it were never stored here, so they cannot be missing.
     /// </param>
     /// <param name="pending">
-    /// The writes that the copy has stored but not applied. Their objects are intact if they are divergent, and not
-    /// missing if they are added.
+    /// The writes that the copy has stored but not applied. Rewinding one does not affect its object, and appending one
+    /// needs no recovery.
     /// </param>
     public static LogMergeResult Merge(
         PgLog log,
@@ -214,8 +216,8 @@ internal static class LogMerger
             return;
         }
 
-        // The divergent version was never recovered here, so the local copy can stay. The object remains missing only
-        // if that copy does not have the agreed version.
+        // The object is missing, so the divergent version never arrived and the local copy (at version Have) can stay.
+        // The object remains missing only if that copy does not have the agreed version.
         if (item.Have == agreed)
         {
             result.Cases |= LogMergeCases.UndoneMissing;

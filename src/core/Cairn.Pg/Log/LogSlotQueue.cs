@@ -136,7 +136,10 @@ internal sealed class LogSlotQueue
     /// <param name="encodedId">The object id, as encoded by <see cref="PgCodec"/>.</param>
     public bool IsForObject(int index, ReadOnlySpan<byte> encodedId) => GetOverflowBytes(index).StartsWith(encodedId);
 
-    /// <summary>Finds the newest slot of a request. The default request id is never found.</summary>
+    /// <summary>
+    /// Finds the newest log record (slot) of a request, through a chained hash table. The default request id is never
+    /// found.
+    /// </summary>
     public bool TryFind(RequestId request, out DupEntry found)
     {
         found = default;
@@ -145,7 +148,8 @@ internal sealed class LogSlotQueue
             return false;
         }
 
-        // The hash table is built by the first lookup. A bucket holds the position of its newest slot.
+        // The table is built by the first lookup. A bucket holds the position of its newest slot. A position also
+        // counts the slots that were dropped from the front of the queue, whereas an index does not.
         uint[] buckets = _buckets ?? BuildIndex(GetInitialBucketCount());
         uint position = buckets[GetBucket(request, buckets)];
 

@@ -333,7 +333,8 @@ internal sealed class PgLog
     }
 
     /// <summary>
-    /// Moves a child's entries into a new log. Both logs keep all dups, because a dup does not identify its object.
+    /// When the PG splits, moves a child PG's entries into a new log. Both logs keep all dups (the records that detect
+    /// resent requests), because a dup does not identify its object.
     /// </summary>
     public PgLog SplitOut(Func<ObjectId, bool> belongsToChild)
     {

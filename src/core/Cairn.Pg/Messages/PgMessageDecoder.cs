@@ -28,6 +28,9 @@ internal static class PgMessageDecoder
 
     private delegate T ElementReader<out T>(ref ByteReader reader);
 
+    /// <summary>
+    /// Reads the fields of the message type that the tag names. Only writes and pushes have a payload.
+    /// </summary>
     public static PgMessage Decode(
         PgMessageTag tag,
         PgId pg,
@@ -119,6 +122,9 @@ internal static class PgMessageDecoder
         return new PgHistoryUpdate(history) { Pg = pg, Epoch = epoch };
     }
 
+    /// <summary>
+    /// Reads a write that the primary sends to a replica. The reader is positioned within the header.
+    /// </summary>
     private static RepOp ReadRepOp(
         PgId pg,
         Epoch epoch,

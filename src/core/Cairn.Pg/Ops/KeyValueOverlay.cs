@@ -52,6 +52,8 @@ internal sealed class KeyValueOverlay
     )
     {
         var merged = new SortedDictionary<string, ReadOnlyMemory<byte>?>(Utf8Order.Instance);
+
+        // If the operation has cleared all entries, the stored ones no longer count.
         if (!Cleared)
         {
             // Each removed entry may hide one stored entry, so read that many more.

@@ -54,8 +54,8 @@ public static class ObjectLister
         int scanned = 0;
         foreach ((ObjectId id, bool isMatch) in candidates)
         {
-            // A scan can stop only between two hashes, because the cursor holds only a hash. The client may not be
-            // allowed to see this object's name.
+            // The client may not be allowed to see this object's name, so the cursor that resumes the scan holds only
+            // a hash. The scan can therefore stop only where the hash changes.
             if (scanned >= MaxScanned && id.Hash != lastHash)
             {
                 return new StepResult(OpStatus.Ok)

@@ -124,6 +124,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         }
 
         length = Math.Min(length, target.Size - offset);
+
+        // Only a part of the range may have to come from the store. The changes of earlier steps are applied on top.
         DataExtent stored = target.Data.GetStoredPart(offset, length);
         ReadOnlyMemory<byte> storedBytes = default;
         if (stored.Length > 0)

@@ -112,6 +112,20 @@ internal static class ReadStepExecutor
             return new OpError(OpStatus.TooLarge, message);
         }
 
+        ArrayBufferWriter<byte> checksums = ComputeChecksums(step, data, chunkBytes, chunkCount);
+
+        result = new StepResult(OpStatus.Ok) { Data = checksums.WrittenMemory };
+        return context.ReserveReplyBytes(checksums.WrittenCount);
+    }
+
+    /// <summary>Encodes the checksum of each chunk of the data, in order.</summary>
+    private static ArrayBufferWriter<byte> ComputeChecksums(
+        ChecksumOp step,
+        ReadOnlySpan<byte> data,
+        int chunkBytes,
+        long chunkCount
+    )
+    {
         ArrayBufferWriter<byte> checksums = new();
         var writer = new ByteWriter(checksums);
         for (int i = 0; i < chunkCount; i++)
@@ -121,8 +135,7 @@ internal static class ReadStepExecutor
             WriteChecksum(writer, step, data.Slice(start, length));
         }
 
-        result = new StepResult(OpStatus.Ok) { Data = checksums.WrittenMemory };
-        return context.ReserveReplyBytes(checksums.WrittenCount);
+        return checksums;
     }
 
     private static void WriteChecksum(ByteWriter writer, ChecksumOp step, ReadOnlySpan<byte> chunk)

@@ -77,7 +77,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         {
             Stored = stat;
 
-            // A whiteout is what remains of a removed object that has clones. To clients, it does not exist.
+            // Stored is what the store has, and Before is what clients see. A whiteout, which remains of a removed
+            // object that has snapshot clones, does not exist for them.
             if (!stat.IsWhiteout)
             {
                 Before = stat with { Version = UserVersion.Get(catalog, pg, id, stat) };

@@ -21,14 +21,14 @@ internal sealed record ActingChoice(
     (Epoch Epoch, Epoch Interval) Started
 )
 {
-    /// <summary>Finds the replica with the authoritative log.</summary>
+    /// <summary>
+    /// Finds the replica with the authoritative log, which all others will adopt. It must be completely backfilled and
+    /// have every acknowledged write. LastEpochStarted is the epoch in which a replica was last activated.
+    /// </summary>
     /// <remarks>
-    /// Source: Ceph, <c>find_best_info</c>. The replicas of the last activation bound what may have been acknowledged.
-    /// A replica behind that bound is not eligible, and neither is one whose backfill is incomplete. Among the rest we
-    /// prefer the later activation, then the newer last_update, then the longer log, then this OSD. Unlike in Ceph, a
-    /// replica with missing objects ranks below replicas of the same activation that have none, because for a write to
-    /// a missing object it has only the log entry. If that were the only trace of the write, no replica would have the
-    /// data that the log describes; such a write was never acknowledged.
+    /// Source: Ceph, <c>find_best_info</c>. Unlike in Ceph, a replica with missing objects ranks below those of the
+    /// same activation that have none. It may have only the log entry of a write, and if no replica has the data, that
+    /// write was never acknowledged.
     /// </remarks>
     /// <returns>Null if no replica is eligible.</returns>
     public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami)
@@ -59,7 +59,10 @@ internal sealed record ActingChoice(
         return bestFirst.First().Osd;
     }
 
-    /// <summary>Chooses the acting set and the backfill targets of a replicated PG.</summary>
+    /// <summary>
+    /// Chooses the OSDs that serve a replicated PG (the acting set), and those that need a full copy (the backfill
+    /// targets). The up set is where the map wants the PG to be.
+    /// </summary>
     /// <param name="maxBehind">
     /// A replica that is behind by more changes than this does not become the primary yet, because clients would wait
     /// for each missing object.

@@ -23,7 +23,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     private bool _isDurable;
 
     /// <summary>Whether this activation settles the log, so that later peering must build on it.</summary>
-    private bool _isBinding;
+    private bool _settlesLog;
 
     /// <summary>The epoch of this activation. The replicas repeat it in their acknowledgements.</summary>
     private Epoch _started;
@@ -33,8 +33,8 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     public override void Enter()
     {
         _started = Pg.Map.Epoch;
-        _isBinding = Pg.Backend.IsActivationBinding;
-        if (_isBinding)
+        _settlesLog = Pg.Backend.IsActivationBinding;
+        if (_settlesLog)
         {
             Pg.SetLastEpochStarted(_started, Pg.Interval.Since);
         }
@@ -151,7 +151,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
             return;
         }
 
-        if (_isBinding)
+        if (_settlesLog)
         {
             // This activation settles the log, so all of its writes are committed. If they are not visible in the
             // catalog yet, a tick follows at once and tries again.
@@ -168,7 +168,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         }
 
         Invariant.Require(Pg.HasUpThru, $"pg {Pg.Id} must not go active before up_thru reaches {Pg.Interval.Since}");
-        if (_isBinding)
+        if (_settlesLog)
         {
             // The shared history records the activation, so that later peering can ignore the earlier intervals.
             Pg.OnAllActivated(_started);

@@ -35,8 +35,8 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     {
         Pg.ProcessNotify(from, message);
 
-        // The message may reveal a later activation, which makes older intervals irrelevant, or a longer history, which
-        // adds intervals.
+        // The prior set lists the OSDs that must be queried. It is rebuilt because the message may reveal a later
+        // activation, which makes older intervals irrelevant, or a longer history, which adds intervals.
         PriorSet updatedPrior = Pg.BuildPriorSet();
         if (updatedPrior.IsBlocked)
         {

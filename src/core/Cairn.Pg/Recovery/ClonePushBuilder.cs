@@ -80,7 +80,10 @@ internal static class ClonePushBuilder
         return !pg.Log.GetChangesBetween(id, since, firstToSend.Stat.Version).IsAll;
     }
 
-    /// <summary>Reads the data for one chunk of a clone or the head, and builds the push.</summary>
+    /// <summary>
+    /// Reads one chunk of an object that has snapshot clones, and builds the recovery message (push) for it. The cursor
+    /// names the state (a clone or the head) and the position in it. Its snapshot is 0 at the start.
+    /// </summary>
     /// <param name="since">The version that the receiver has; zero if it has none.</param>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
     /// <param name="newest">
@@ -288,8 +291,8 @@ internal static class ClonePushBuilder
             omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, afterData, basis: position.PreviousSent?.Id);
         }
 
-        // The next chunk continues the data, or else the omap, or else starts the next state. After the last state,
-        // there is none.
+        // The next chunk continues the data, or else the omap, or else starts the next clone or the head. After the
+        // head, there is none.
         TransferCursor? next = afterData;
         if (isDataDone)
         {

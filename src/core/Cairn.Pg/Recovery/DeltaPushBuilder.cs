@@ -37,7 +37,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
-        DataRange[]? ranges = FindChangedRanges(pg, id, stat, since, readTo: DataRange.Unbounded);
+        DataRange[]? ranges = FindChangedRanges(pg, id, stat, since, sizeAtReadAhead: DataRange.Unbounded);
         if (ranges is null)
         {
             return false;
@@ -52,7 +52,9 @@ internal static class DeltaPushBuilder
         return true;
     }
 
-    /// <summary>Builds a single push that contains all changes since a version.</summary>
+    /// <summary>
+    /// Builds a delta: a single recovery message (push) with all changes since the version that the receiver has.
+    /// </summary>
     /// <param name="ahead">
     /// The data that was read ahead. Only later changes are read now, and the receiver applies them on top.
     /// </param>
@@ -83,8 +85,8 @@ internal static class DeltaPushBuilder
 
         // If data was read ahead, only what has changed since then remains to be read.
         Eversion unreadSince = ahead?.Version ?? since;
-        ulong readTo = ahead?.Size ?? DataRange.Unbounded;
-        DataRange[]? ranges = FindChangedRanges(pg, id, stat, unreadSince, readTo);
+        ulong sizeAtReadAhead = ahead?.Size ?? DataRange.Unbounded;
+        DataRange[]? ranges = FindChangedRanges(pg, id, stat, unreadSince, sizeAtReadAhead);
         if (ranges is null)
         {
             return false;
@@ -143,7 +145,7 @@ internal static class DeltaPushBuilder
         };
     }
 
-    /// <param name="readTo">
+    /// <param name="sizeAtReadAhead">
     /// The object's size when the earlier changes were read. If it has grown since, everything past that point may
     /// differ from the receiver's data, even where nothing was written.
     /// </param>
@@ -153,13 +155,13 @@ internal static class DeltaPushBuilder
         ObjectId id,
         ObjectStat stat,
         Eversion since,
-        ulong readTo
+        ulong sizeAtReadAhead
     )
     {
         ObjectChanges changes = pg.Log.GetChangesBetween(id, since, stat.Version);
         var union = new ObjectChangesBuilder();
         union.Add(changes);
-        union.Add(new DataRange(readTo, DataRange.Unbounded));
+        union.Add(new DataRange(sizeAtReadAhead, DataRange.Unbounded));
 
         DataRange[] ranges = ClipToSize(union.Build().Data, stat.Size);
         bool isTooLarge =

@@ -25,10 +25,9 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     /// A clone whose omap the receiver had when this one began. It is compared if the changed keys are unknown.
     /// </param>
     /// <remarks>
-    /// The changed keys become unknown if the log is trimmed during a transfer. The omap is then sent from its
-    /// beginning, because <see cref="TransferCursor.OmapAfter"/> is still null. An omap that fits in one batch is
-    /// always sent whole, so that a batch that is rebuilt in that way is never the last, and a late reply to the
-    /// earlier one cannot end the transfer.
+    /// If the log is trimmed during a transfer, the changed keys become unknown, and the omap is sent again from its
+    /// beginning. A late reply to the earlier batch must not end that transfer, so the rebuilt batch must not be the
+    /// last. An omap that fits in one batch is therefore always sent whole.
     /// </remarks>
     public static OmapBatch Read(
         PgContext pg,
@@ -62,7 +61,7 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     private static bool FitsInOneBatch(PgContext pg, ObjectId id)
     {
         IEnumerable<Entry> omap = OmapReader.Read(pg, id, after: null);
-        return Fill(pg, omap, xattrs: [], taken: []);
+        return TakeBatch(pg, omap, xattrs: [], taken: []);
     }
 
     /// <summary>Reads the next batch of an omap that replaces the receiver's.</summary>
@@ -75,7 +74,7 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     {
         IEnumerable<Entry> omap = OmapReader.Read(pg, id, start.OmapAfter);
         List<Entry> taken = [];
-        bool isLast = Fill(pg, omap, xattrs, taken);
+        bool isLast = TakeBatch(pg, omap, xattrs, taken);
 
         TransferCursor? next = isLast ? null : GetCursorAfter(taken, start);
         return new OmapBatch(taken, RemovedKeys: null, next);
@@ -96,7 +95,7 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
         // Unchanged entries count toward the size of the batch, so that the work of one step is bounded.
         HashSet<string> unchanged = [];
         List<Entry> taken = [];
-        bool isLast = Fill(pg, Merge(newer, older, unchanged), xattrs, taken);
+        bool isLast = TakeBatch(pg, Merge(newer, older, unchanged), xattrs, taken);
 
         TransferCursor? next = isLast ? null : GetCursorAfter(taken, start);
         return CreateDelta(taken.Where(entry => !unchanged.Contains(entry.Key)), next);
@@ -115,7 +114,7 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
             .Skip(start.OmapKeysDone)
             .Select(key => new Entry(key, pg.Catalog.GetOmap(pg.Id, id, key) ?? Absent));
         List<Entry> taken = [];
-        bool isLast = Fill(pg, changed, xattrs, taken);
+        bool isLast = TakeBatch(pg, changed, xattrs, taken);
 
         TransferCursor? next = isLast ? null : start with { OmapKeysDone = start.OmapKeysDone + taken.Count };
         return CreateDelta(taken, next);
@@ -209,14 +208,14 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     /// one, to guarantee progress.
     /// </summary>
     /// <returns>Whether all entries were taken.</returns>
-    private static bool Fill(PgContext pg, IEnumerable<Entry> omap, IReadOnlyList<Entry> xattrs, List<Entry> taken)
+    private static bool TakeBatch(PgContext pg, IEnumerable<Entry> omap, IReadOnlyList<Entry> xattrs, List<Entry> taken)
     {
         long bytes = xattrs.Sum(GetBytes);
         foreach (Entry entry in omap)
         {
             bytes += GetBytes(entry);
-            bool isFirst = taken.Count == 0 && xattrs.Count == 0;
-            if (bytes > ObjectLimits.MaxAttributeBytes && !isFirst)
+            bool mustTake = taken.Count == 0 && xattrs.Count == 0;
+            if (bytes > ObjectLimits.MaxAttributeBytes && !mustTake)
             {
                 return false;
             }

@@ -36,16 +36,16 @@ internal static class PushExtentMapper
         {
             ulong dataFrom = Math.Max(writtenUpTo, extents[i].From);
             ulong dataTo = Math.Min(partEnd, extents[i].To);
-            AddGap(writtenUpTo, dataFrom);
+            AddWriteForHole(writtenUpTo, dataFrom);
             transaction.Add(new WriteData(push.Object, dataFrom, Slice(dataFrom, dataTo)));
             writtenUpTo = dataTo;
         }
 
-        AddGap(writtenUpTo, partEnd);
+        AddWriteForHole(writtenUpTo, partEnd);
 
         // A gap is a hole on the sender, but it is still written if its bytes are not all zero. They may have been read
         // before the range was zeroed, and in that case a later part of the push zeroes them.
-        void AddGap(ulong from, ulong to)
+        void AddWriteForHole(ulong from, ulong to)
         {
             ReadOnlyMemory<byte> bytes = Slice(from, to);
             if (bytes.Span.ContainsAnyExcept((byte)0))

@@ -21,7 +21,7 @@ namespace Cairn.Pg.Recovery;
 internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 {
     /// <summary>The objects that are partly received, each with the chunk that must come next.</summary>
-    private readonly Dictionary<ObjectId, ChunkId> _partial = [];
+    private readonly Dictionary<ObjectId, ChunkId> _expectedChunks = [];
 
     /// <summary>
     /// The objects whose transfer was discarded. The local copy may have the version that was being sent, if it was
@@ -31,7 +31,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 
     public void EndInterval()
     {
-        _partial.Clear();
+        _expectedChunks.Clear();
         _discarded.Clear();
         tempCopies.DiscardAll();
     }
@@ -39,9 +39,9 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     /// <summary>Removes the temporary copies of abandoned transfers, which a clean PG will never continue.</summary>
     public void OnClean()
     {
-        foreach (ObjectId id in _partial.Keys.Where(tempCopies.Contains).ToArray())
+        foreach (ObjectId id in _expectedChunks.Keys.Where(tempCopies.Contains).ToArray())
         {
-            _partial.Remove(id);
+            _expectedChunks.Remove(id);
             _discarded.Add(id);
         }
 
@@ -94,21 +94,26 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 
         if (push.Next is null)
         {
-            _partial.Remove(push.Object);
+            _expectedChunks.Remove(push.Object);
             CompleteObject(push, transaction);
         }
         else
         {
             // The transfer continues, and only the chunk that this one announces is accepted next.
-            _partial[push.Object] = new ChunkId(push.Version, push.Next);
+            _expectedChunks[push.Object] = new ChunkId(push.Version, push.Next);
         }
 
         pg.Durability.Persist(transaction, onDurable);
         return true;
     }
 
+    /// <summary>
+    /// Whether a chunk fits the local state. A later chunk must be the one that is expected next. A first chunk must
+    /// start an entire object, or a delta from the version that this OSD has.
+    /// </summary>
     private bool CanApply(Push push)
     {
+        // A push of only the clones names the object's newest version, which the local log must have reached.
         if (push.Newest > pg.Log.Head)
         {
             // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
@@ -131,7 +136,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     }
 
     private bool IsExpectedNext(ObjectId id, ChunkId chunk) =>
-        _partial.TryGetValue(id, out ChunkId expected) && expected == chunk;
+        _expectedChunks.TryGetValue(id, out ChunkId expected) && expected == chunk;
 
     /// <summary>
     /// Whether the local copy is at the version that a push builds on, and the push is not newer than the version that
@@ -153,7 +158,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         return !pg.LastBackfill.Covers(push.Object);
     }
 
-    /// <summary>Whether this is the chunk of the object that was applied last.</summary>
+    /// <summary>Whether this chunk is a repetition of the one that was applied last for its object.</summary>
     private bool IsApplied(Push push)
     {
         if (_discarded.Contains(push.Object))
@@ -166,8 +171,10 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return IsExpectedNext(push.Object, new ChunkId(push.Version, push.Next));
         }
 
-        // After a push of only its clones, an object is still missing, unless it is beyond last_backfill.
-        bool shouldBeMissing = push.Newest != Eversion.Zero && pg.LastBackfill.Covers(push.Object);
+        // This is the last chunk, so the object must be in the state that it leaves behind. After a push of only its
+        // clones, an object is still missing, unless backfill has not reached it.
+        bool isOnlyClones = push.Newest != Eversion.Zero;
+        bool shouldBeMissing = isOnlyClones && pg.LastBackfill.Covers(push.Object);
         if (pg.Missing.Contains(push.Object) != shouldBeMissing)
         {
             return false;
@@ -190,7 +197,8 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return;
         }
 
-        if (push.Since == Eversion.Zero)
+        bool isEntireObject = push.Since == Eversion.Zero;
+        if (isEntireObject)
         {
             RecreateObject(push, transaction);
             return;
@@ -244,7 +252,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         AddContents(chunk, transaction);
         if (chunk.CloneInfo is not null)
         {
-            CompleteClone(chunk, chunk.CloneInfo, transaction);
+            CompleteCloneIfLastChunk(chunk, chunk.CloneInfo, transaction);
         }
     }
 
@@ -302,10 +310,10 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     }
 
     /// <summary>
-    /// Completes a clone or the head if this is its last chunk. A clone is created from the data so far, and the next
-    /// one builds on it.
+    /// Completes a snapshot clone or the head (the current state) if this is its last chunk. Clones arrive oldest
+    /// first, and each is written to the head and then cloned from it, so that the next one can build on it.
     /// </summary>
-    private void CompleteClone(Push push, PushedClone clone, StoreTransaction transaction)
+    private void CompleteCloneIfLastChunk(Push push, PushedClone clone, StoreTransaction transaction)
     {
         bool hasMoreChunks = push.Next is not null && push.Next.Snapshot == clone.Snapshot;
         if (hasMoreChunks)

@@ -459,6 +459,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
+        // A delta of several chunks would overwrite the local copy in place, even if it must survive an interruption.
         if (pull.WouldOverwriteKeptCopy(chunk))
         {
             pull.RestartWithEntireObject();
@@ -471,8 +472,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         RecoveredBytes += chunk.DataBytes;
 
         bool isLast = chunk.Next is null;
-        Push marked = pull.WithKeepsOlderCopy(chunk);
-        bool isApplied = receiver.TryApply(marked, onDurable: () => OnPullChunkDurable(pull, isLast));
+        Push chunkToApply = pull.WithKeepsOlderCopy(chunk);
+        bool isApplied = receiver.TryApply(chunkToApply, onDurable: () => OnPullChunkDurable(pull, isLast));
         if (!isApplied)
         {
             // The chunk does not fit the local copy. The request will time out and be repeated.
@@ -635,6 +636,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        // A delta of several chunks would overwrite the targets' copies, even if they must survive an interruption.
         if (push.WouldOverwriteKeptCopy(chunk))
         {
             push.RestartWithEntireObject();

@@ -289,6 +289,10 @@ internal sealed class RecoveryScheduler(
         pg.ReevaluateRecovery();
     }
 
+    /// <summary>
+    /// Records the end of a push. On success, the targets no longer miss the object. A failure means that the local
+    /// copy could not be read.
+    /// </summary>
     private void OnPushed(ObjectId id, SortedSet<PeerId> targets, bool succeeded)
     {
         if (!succeeded)

@@ -288,7 +288,10 @@ internal sealed class ScrubMapBuilder
         return _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value);
     }
 
-    /// <summary>Adds a read of the clone pass, during which the object may be written and its clones trimmed.</summary>
+    /// <summary>
+    /// Returns the scrub entry updated with the result of one read of the clone pass. That pass checks snapshot clones
+    /// without blocking writes, so the object may have been written or its clones trimmed meanwhile.
+    /// </summary>
     /// <param name="data">The bytes, or null if the read failed.</param>
     private ScrubEntry AddCloneRead(ScrubEntry entry, PlannedRead read, ReadOnlyMemory<byte>? data)
     {
@@ -309,9 +312,11 @@ internal sealed class ScrubMapBuilder
             return isExistingClone ? entry with { ReadFailed = true } : ExcludeFromComparison(entry);
         }
 
-        // Replicas may share different data between their clones, so theirs only has to be readable. The data of shards
-        // is compared, unless the entry was excluded, which leaves it without a version.
-        bool isCompared = !_pg.Backend.HasWholeCopies && entry.Version != Eversion.Zero;
+        // Replicas may share different data between their clones, so theirs only has to be readable. The data of
+        // erasure-coded shards is compared.
+        bool isShard = !_pg.Backend.HasWholeCopies;
+        bool wasExcluded = entry.Version == Eversion.Zero;
+        bool isCompared = isShard && !wasExcluded;
         return isCompared ? _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value) : entry;
     }
 
@@ -336,8 +341,9 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Queues the reads of the data that each clone does not share with the next newer state. On a replica, they only
-    /// prove that the data is readable. A shard's reads also form a signature, which is compared with the other shards.
+    /// Queues the reads of the data that each snapshot clone does not share with the next newer clone or the head. On a
+    /// replica, they only prove that the data is readable. On an erasure-coded shard, they are also combined into a
+    /// seeded checksum (the signature), which is compared with the other shards.
     /// </summary>
     private void PlanCloneReads(ScrubEntry entry, ulong seed)
     {

@@ -63,7 +63,7 @@ internal sealed class Scrubber(
     private ulong _chunkSequence;
 
     /// <summary>The serial number of the last input in which scrub maps were requested for a new chunk.</summary>
-    private ulong _requestedInInput;
+    private ulong _inputOfLastRequest;
 
     /// <summary>Whether the OSD's scrub reserver has a request from this PG, either waiting or granted.</summary>
     private bool _isReserving;
@@ -406,8 +406,9 @@ internal sealed class Scrubber(
     }
 
     /// <summary>
-    /// Asks the replicas for their scrub maps of the current chunk, and starts building the primary's own. This happens
-    /// once for each chunk, as soon as all earlier writes are committed.
+    /// Asks the replicas for their scrub maps (summaries of their objects) of the current chunk, and starts building
+    /// the primary's own. This happens once for each chunk, as soon as all earlier writes are committed. An input is
+    /// one event that the PG handles.
     /// </summary>
     private void RequestScrubMapsIfReady()
     {
@@ -427,14 +428,14 @@ internal sealed class Scrubber(
         // The chunk waits for the next input if the catalog does not show the latest write yet. It also waits if this
         // input has already started a chunk, or else a PG without replicas would be scrubbed entirely in one input.
         bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
-        bool hasRequestedInThisInput = _requestedInInput == pg.InputSerial;
+        bool hasRequestedInThisInput = _inputOfLastRequest == pg.InputSerial;
         if (hasWrittenInThisInput || hasRequestedInThisInput)
         {
             pg.WakeAt(pg.NowMs);
             return;
         }
 
-        _requestedInInput = pg.InputSerial;
+        _inputOfLastRequest = pg.InputSerial;
         chunk.IsRequested = true;
         RequestScrubMaps(chunk);
         ScrubMapBuilder.Build(pg, CreateRequest(chunk), entries => OnScrubMapReceived(chunk, pg.Whoami, entries));

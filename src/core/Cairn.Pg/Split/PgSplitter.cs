@@ -24,7 +24,10 @@ namespace Cairn.Pg.Split;
 /// </remarks>
 internal static class PgSplitter
 {
-    /// <summary>Splits the parent, which has already advanced to the map with the larger pg_num.</summary>
+    /// <summary>
+    /// Splits a PG into itself and its children, each of which takes the log entries and objects of its hash range. The
+    /// parent has already advanced to the map with the larger pg_num.
+    /// </summary>
     /// <returns>
     /// The children, whose transactions are held until they receive <see cref="Inputs.SplitDurable"/>.
     /// </returns>
@@ -38,6 +41,7 @@ internal static class PgSplitter
         long bytesPerChild = parent.Bytes / (children.Count + 1);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
+        // The parent's transaction must not reach the store before those of all children are durable.
         Action onChildStored = HoldUntilChildrenAreStored(parent, children.Count);
 
         // Each child stores its own metadata. Its objects are moved later, by the parent's transaction.

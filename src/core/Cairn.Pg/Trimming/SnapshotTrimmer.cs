@@ -286,7 +286,10 @@ internal sealed class SnapshotTrimmer(
         Remove(id, stat);
     }
 
-    /// <summary>Trims obsolete clones of an object, or queues that behind the object's running operations.</summary>
+    /// <summary>
+    /// Removes the clones of an object that no snapshot needs any more, or queues that behind the object's running
+    /// operations.
+    /// </summary>
     /// <param name="previousCursor">The position of the scan before this object.</param>
     /// <returns>
     /// False if the batch must end, because the trim is queued or the object has more clones to trim.
@@ -457,7 +460,8 @@ internal sealed class SnapshotTrimmer(
     }
 
     /// <summary>
-    /// Removes the clones with a single log entry. A whiteout is removed together with its last clone.
+    /// Removes snapshot clones with a single log entry. A whiteout (the head that remains of a removed object) is
+    /// removed together with its last clone.
     /// </summary>
     private void TrimClones(ObjectId id, ObjectStat stat, ObjectId[] obsolete)
     {
@@ -472,6 +476,20 @@ internal sealed class SnapshotTrimmer(
         var changedParts = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false);
         LogEntry entry = CreateLogEntry(LogEntryKind.Modify, id, stat) with { Changes = changedParts };
 
+        StoreTransaction changes = CreateCloneRemovals(id, obsolete);
+
+        if (!stat.IsWhiteout)
+        {
+            changes.Add(UserVersion.Preserve(pg.Catalog, pg.Id, id, stat, entry.Version));
+        }
+
+        changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs));
+        Submit(entry, changes, objectDelta: 0, byteDelta: 0);
+    }
+
+    /// <summary>Returns a transaction that removes the clones, which are listed newest first.</summary>
+    private StoreTransaction CreateCloneRemovals(ObjectId id, ObjectId[] obsolete)
+    {
         // The oldest clone is removed first, because each clone passes the data that it shares on to the next newer
         // one.
         var changes = new StoreTransaction();
@@ -484,13 +502,7 @@ internal sealed class SnapshotTrimmer(
             changes.Add(new RemoveObject(obsolete[i]));
         }
 
-        if (!stat.IsWhiteout)
-        {
-            changes.Add(UserVersion.Preserve(pg.Catalog, pg.Id, id, stat, entry.Version));
-        }
-
-        changes.Add(new SetVersion(id, entry.Version, stat.ModifiedUnixMs));
-        Submit(entry, changes, objectDelta: 0, byteDelta: 0);
+        return changes;
     }
 
     private int CountClones(ObjectId id) => ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Count() - 1;

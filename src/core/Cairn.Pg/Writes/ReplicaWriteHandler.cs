@@ -103,17 +103,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     {
         LogEntry entry = GetEntryWithOmapKeys(message);
 
-        // The primary may leave out the changes only if recovery or backfill will bring the object here later.
-        bool isObjectMissing = message.Have is not null;
-        bool arrivesLater = isObjectMissing || !pg.LastBackfill.Covers(entry.Object);
-        Invariant.Require(
-            !message.LogOnly || arrivesLater,
-            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
-        );
-        Invariant.Require(
-            !message.LogOnly || message.Transaction.IsEmpty,
-            $"the log-only write {entry.Version} of pg {pg.Id} must not change {entry.Object}"
-        );
+        RequireValidIfLogOnly(message, entry);
 
         var transaction = new StoreTransaction();
         pg.Backend.BeginWrite(transaction);
@@ -137,6 +127,22 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         UpdateMissing(entry, message, transaction);
         WriteReplicator.AddLogUpdate(pg, transaction, entry, newestDroppedDup);
         pg.Durability.PersistWrite(transaction, entry.Version);
+    }
+
+    /// <summary>Checks a log-only write, which carries the log entry but not the changes to the object.</summary>
+    private void RequireValidIfLogOnly(RepOp message, LogEntry entry)
+    {
+        // The primary may leave out the changes only if recovery or backfill will bring the object here later.
+        bool isObjectMissing = message.Have is not null;
+        bool arrivesLater = isObjectMissing || !pg.LastBackfill.Covers(entry.Object);
+        Invariant.Require(
+            !message.LogOnly || arrivesLater,
+            $"pg {pg.Id} must not receive a log-only write for an object that is up to date on this replica"
+        );
+        Invariant.Require(
+            !message.LogOnly || message.Transaction.IsEmpty,
+            $"the log-only write {entry.Version} of pg {pg.Id} must not change {entry.Object}"
+        );
     }
 
     /// <summary>

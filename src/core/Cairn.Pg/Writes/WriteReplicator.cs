@@ -100,15 +100,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         StoreTransaction[]? shards = null
     )
     {
-        Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
-        Invariant.Require(
-            entry.Version == NextVersion,
-            $"the next write of pg {pg.Id} must have version {NextVersion}, not {entry.Version}"
-        );
-        Invariant.Require(
-            shards is null || shards.Length == pg.Pool.Size,
-            $"write {entry.Version} of pg {pg.Id} must have changes for every shard"
-        );
+        RequireValidNextWrite(entry, shards);
 
         LastWriteInput = pg.InputSerial;
         pg.ObjectCount += objectDelta;
@@ -116,12 +108,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
 
         Eversion previousHead = pg.Log.Head;
-        Eversion previousTail = pg.Log.Tail;
-        Eversion? newestDroppedDup = TrimPgLog();
-        Invariant.Require(
-            pg.Log.Tail == previousTail || pg.Log.Tail <= Committed,
-            $"pg {pg.Id} must not trim its log to {pg.Log.Tail}, beyond the committed version {Committed}"
-        );
+        Eversion? newestDroppedDup = TrimCommittedEntries();
 
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
@@ -149,6 +136,32 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         AddInFlight(write);
         pg.Durability.PersistWrite(transaction, entry.Version);
         return write;
+    }
+
+    /// <summary>Trims the log, and checks that only committed entries were removed.</summary>
+    private Eversion? TrimCommittedEntries()
+    {
+        Eversion previousTail = pg.Log.Tail;
+        Eversion? newestDroppedDup = TrimPgLog();
+        Invariant.Require(
+            pg.Log.Tail == previousTail || pg.Log.Tail <= Committed,
+            $"pg {pg.Id} must not trim its log to {pg.Log.Tail}, beyond the committed version {Committed}"
+        );
+
+        return newestDroppedDup;
+    }
+
+    private void RequireValidNextWrite(LogEntry entry, StoreTransaction[]? shards)
+    {
+        Invariant.Require(pg.IsActive, $"pg {pg.Id} must be active before it accepts writes");
+        Invariant.Require(
+            entry.Version == NextVersion,
+            $"the next write of pg {pg.Id} must have version {NextVersion}, not {entry.Version}"
+        );
+        Invariant.Require(
+            shards is null || shards.Length == pg.Pool.Size,
+            $"write {entry.Version} of pg {pg.Id} must have changes for every shard"
+        );
     }
 
     /// <summary>Submits a write that no client requested.</summary>
@@ -313,8 +326,8 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Eversion durable = GetVersionDurableEverywhere();
         Invariant.Require(durable <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
 
-        // If the backend applies writes only when they commit, the catalog does not show them until the next input. The
-        // replies then wait for the tick that follows.
+        // An erasure-coded backend applies writes only when they commit, and they become readable in the PG's next
+        // input (event). TryCommit then returns false, and the next tick calls this method again to send the replies.
         _isCommitPostponed = !pg.Backend.TryCommit(durable);
         if (_isCommitPostponed)
         {

@@ -119,6 +119,10 @@ internal sealed class ChunkRebuild(
         Gather([.. _ranges.Select(range => new ShardRange(shard, range))], queries: []);
     }
 
+    /// <summary>
+    /// Finishes the chunk: fills its outline, a push that has only metadata so far, with the bytes that were decoded
+    /// for each of its ranges.
+    /// </summary>
     private void OnDecoded(ReadOnlyMemory<byte>[] decoded)
     {
         Invariant.Require(

@@ -192,8 +192,8 @@ internal sealed class ErasureBackend : PoolBackend
             return true;
         }
 
-        // The message may show that pending writes are committed. It must see their result, which the catalog shows
-        // only in the next input.
+        // The message may show that stored writes are committed, and they are then applied. Their result becomes
+        // readable only in the PG's next input (event), so the message must wait until then.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {

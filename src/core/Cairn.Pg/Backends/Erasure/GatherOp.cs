@@ -30,7 +30,7 @@ internal sealed class GatherOp
     private readonly Stack<HalvedGather> _halved = [];
 
     /// <summary>The failed copies that have not been dealt with yet.</summary>
-    private readonly Queue<PeerId> _failedCopies = [];
+    private readonly Queue<PeerId> _copiesToCheck = [];
 
     private Phase _phase = Phase.Reading;
 
@@ -171,7 +171,8 @@ internal sealed class GatherOp
     {
         _result = result;
 
-        // A gather that excludes a copy belongs to a dry run, which neither reports nor repairs further damage.
+        // A dry run only tests whether the data can be read without one copy. It neither reports nor repairs further
+        // damage.
         bool isDryRun = _request.Without is not null;
         if (isDryRun)
         {
@@ -186,7 +187,7 @@ internal sealed class GatherOp
             if (hasReadEverything)
             {
                 // The other shards sufficed for this request, so it may be possible to rebuild this one from them.
-                _failedCopies.Enqueue(copy);
+                _copiesToCheck.Enqueue(copy);
             }
             else
             {
@@ -195,7 +196,7 @@ internal sealed class GatherOp
             }
         }
 
-        _phase = _failedCopies.Count > 0 ? Phase.CheckingDamage : Phase.Done;
+        _phase = _copiesToCheck.Count > 0 ? Phase.CheckingDamage : Phase.Done;
     }
 
     private void LogFailure(PeerId copy, string error)
@@ -204,7 +205,10 @@ internal sealed class GatherOp
         _pg.LogEvent(level, $"cannot read {_request.State}: {error}");
     }
 
-    /// <summary>Starts the dry run for the next failed copy that needs one, or finishes if there is none.</summary>
+    /// <summary>
+    /// Takes the next copy whose read has failed, and starts a dry run that checks whether its shard can be rebuilt
+    /// from the others. Finishes the gather when no copy is left.
+    /// </summary>
     private void CheckNextFailedCopy()
     {
         Invariant.Require(_request.Without is null, $"a dry run for {_request.State} must not start another dry run");
@@ -213,11 +217,12 @@ internal sealed class GatherOp
             $"a shard of {_request.State} may be given up only if the other shards have provided the data"
         );
 
-        while (_failedCopies.TryDequeue(out PeerId copy))
+        while (_copiesToCheck.TryDequeue(out PeerId copy))
         {
             ObjectShard shard = new(copy, _request.State.HeadId, _request.Version);
 
-            // A stray is not rebuilt. Marking its shard as missing only keeps it from being asked again.
+            // A stray (a copy that no longer takes part in writes) is not rebuilt. Repair only marks its shard as
+            // missing, which keeps it from being asked again.
             bool isStray = copy != _pg.Whoami && !_pg.Replicas.Contains(copy);
             if (isStray)
             {

@@ -69,7 +69,10 @@ internal sealed class PendingWrites
     /// <summary>When the oldest write was stored, or null if there is none.</summary>
     public long? OldestStoredAtMs => _writes.Count > 0 ? _writes[0].StoredAtMs : null;
 
-    /// <summary>Adds a write to the transaction that logs it, in a form that does not change the object yet.</summary>
+    /// <summary>
+    /// Stores a write as pending, in the transaction that logs it. The object does not change until the write is
+    /// committed and applied, so the write can still be discarded.
+    /// </summary>
     public void Add(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
         Invariant.Require(
@@ -132,8 +135,9 @@ internal sealed class PendingWrites
     }
 
     /// <summary>
-    /// Applies or discards consecutive writes, and stops at the first one that must stay pending because it is not
-    /// committed yet. A write is discarded if it is no longer in the log or its object is missing.
+    /// Applies or discards the pending writes from an index on, and stops at the first one that must stay pending
+    /// because it is newer than the committed version. A write is discarded if it is no longer in the log, or if its
+    /// object is missing and will be recovered anyway.
     /// </summary>
     /// <returns>The number of writes that were applied or discarded. The caller removes them from the list.</returns>
     private int ApplyOrDiscard(StoreTransaction transaction, Eversion committed, int firstIndex)
@@ -180,8 +184,8 @@ internal sealed class PendingWrites
     }
 
     /// <summary>
-    /// Moves the writes of a child's objects to that child. The hidden objects have the same hashes as their objects,
-    /// so the store's split moves them along.
+    /// When the PG splits, moves the pending writes of a child PG's objects to that child, in memory and in the
+    /// metadata. The store's own split moves any data that they have staged.
     /// </summary>
     public void SplitOut(
         PendingWrites child,

@@ -35,15 +35,16 @@ internal static class ShardChoice
         CommitPoint? commitPoint
     )
     {
-        (Epoch Epoch, Epoch Interval) started = ActingChoice.GetMaxLastEpochStarted(copies);
-        List<(PeerId Osd, PgInfo Info)> lastActivated = copies
-            .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= started.Epoch)
+        (Epoch Epoch, Epoch Interval) latestActivation = ActingChoice.GetMaxLastEpochStarted(copies);
+        List<(PeerId Osd, PgInfo Info)> activatedCopies = copies
+            .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= latestActivation.Epoch)
             .ToList();
 
-        // The authoritative log is the oldest one of the latest activation that has every write that must be kept.
-        Eversion? lastAcknowledged = FindLastAcknowledged(commitPoint, started.Interval, interval);
-        Eversion newestToKeep = FindNewestWriteToKeep(lastActivated, pool.MinSize, applied, lastAcknowledged);
-        List<(PeerId Osd, PgInfo Info)> eligible = lastActivated.FindAll(c => c.Info.LastUpdate >= newestToKeep);
+        // Writes that too few shards have cannot be decoded. The authoritative log is therefore the oldest one, among
+        // the copies that took part when the PG last became active, that has every write that must be kept.
+        Eversion? lastAcknowledged = FindLastAcknowledged(commitPoint, latestActivation.Interval, interval);
+        Eversion newestToKeep = FindNewestWriteToKeep(activatedCopies, pool.MinSize, applied, lastAcknowledged);
+        List<(PeerId Osd, PgInfo Info)> eligible = activatedCopies.FindAll(c => c.Info.LastUpdate >= newestToKeep);
         if (eligible.Count == 0)
         {
             return null;
@@ -60,7 +61,7 @@ internal static class ShardChoice
         }
 
         ImmutableSortedSet<PeerId> backfill = [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))];
-        return new ActingChoice(authority, acting, backfill, started);
+        return new ActingChoice(authority, acting, backfill, latestActivation);
     }
 
     /// <summary>
@@ -101,18 +102,9 @@ internal static class ShardChoice
         Eversion? lastAcknowledged
     )
     {
-        // A write that min_size shards have is as durable as one that a degraded PG acknowledges, and keeping it has
-        // the same result as if the other shards had started later.
-        Eversion kept = Eversion.Zero;
-        foreach ((_, PgInfo info) in copies)
-        {
-            if (info.LastUpdate > kept && CountIndependentShards(copies, info.LastUpdate) >= minSize)
-            {
-                kept = info.LastUpdate;
-            }
-        }
+        Eversion kept = FindNewestWriteOnEnoughShards(copies, minSize);
 
-        // The object of such a write has less redundancy until the other shards are recovered, so the write is kept
+        // A write that some shards lack leaves its object with less redundancy until they are recovered, so it is kept
         // only if it may have been acknowledged.
         if (lastAcknowledged is { } limit && limit < kept)
         {
@@ -123,6 +115,23 @@ internal static class ShardChoice
         if (applied > kept && copies.Exists(c => c.Info.LastUpdate >= applied))
         {
             return applied;
+        }
+
+        return kept;
+    }
+
+    /// <summary>Returns the newest write that at least min_size shards have, or zero if there is none.</summary>
+    private static Eversion FindNewestWriteOnEnoughShards(List<(PeerId Osd, PgInfo Info)> copies, int minSize)
+    {
+        // A write that min_size shards have is as durable as one that a degraded PG acknowledges, and keeping it has
+        // the same result as if the other shards had started later.
+        Eversion kept = Eversion.Zero;
+        foreach ((_, PgInfo info) in copies)
+        {
+            if (info.LastUpdate > kept && CountIndependentShards(copies, info.LastUpdate) >= minSize)
+            {
+                kept = info.LastUpdate;
+            }
         }
 
         return kept;
@@ -235,7 +244,10 @@ internal static class ShardChoice
         return [.. acting];
     }
 
-    /// <summary>Gives a position an OSD of its own, and moves other positions to other OSDs if necessary.</summary>
+    /// <summary>
+    /// Gives a shard position an OSD of its own, and moves other positions to other OSDs if necessary. This is the
+    /// augmenting-path search of bipartite matching.
+    /// </summary>
     /// <param name="candidates">For each position, its copies, best first.</param>
     /// <param name="position">The position to fill. It equals the number of its shard.</param>
     /// <param name="matched">The copy that each OSD has been chosen for so far. It is updated on success.</param>

@@ -130,7 +130,10 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
         return _appliedInInput != pg.InputSerial;
     }
 
-    /// <summary>Applies the writes that a message from the primary shows to be committed.</summary>
+    /// <summary>
+    /// Before a message from the primary is handled, applies the pending (stored but unapplied) writes that it shows to
+    /// be committed, so that its handler sees them.
+    /// </summary>
     /// <returns>
     /// Whether any write was applied or discarded. If so, the catalog does not show the result until the next input.
     /// </returns>

@@ -194,8 +194,8 @@ internal sealed class ShardGather(
     }
 
     /// <summary>
-    /// Marks a read as answered. The reply's data is only borrowed, so it is either copied for later or passed to the
-    /// request's sink now.
+    /// Marks a read as answered. The reply's buffer is valid only during this call, so its data is either copied for
+    /// later, or written to the request's final destination (its sink) now.
     /// </summary>
     private void RecordReply(Read read, ShardReadReply reply)
     {
@@ -220,28 +220,32 @@ internal sealed class ShardGather(
         read.Reply = reply with { Data = default };
     }
 
-    /// <summary>Ends the gather if the replies suffice or no longer can, and asks further shards if needed.</summary>
+    /// <summary>
+    /// Ends the gather if the replies suffice or no longer can, and asks further shards if needed. A direct read
+    /// fetches a wanted shard itself. A read for decoding fetches one of the k shards from which any other can be
+    /// computed.
+    /// </summary>
     private void Advance()
     {
         // If every wanted shard has answered its direct read, nothing needs to be decoded.
-        List<Read> direct = _reads.FindAll(static r => !r.IsForDecoding);
-        int directReplies = direct.Count(static r => r.Reply is not null);
+        List<Read> directReads = _reads.FindAll(static r => !r.IsForDecoding);
+        int directReplies = directReads.Count(static r => r.Reply is not null);
         if (directReplies == _wantedShards.Length)
         {
-            Complete(direct);
+            Complete(directReads);
             return;
         }
 
         // Otherwise any k different shards suffice to decode the wanted ones.
-        List<Read> sources = ListAnsweredReadsForDecoding();
-        if (sources.Count >= backend.DataShards)
+        List<Read> decodingSources = ListAnsweredReadsForDecoding();
+        if (decodingSources.Count >= backend.DataShards)
         {
-            Complete(sources[..backend.DataShards]);
+            Complete(decodingSources[..backend.DataShards]);
             return;
         }
 
         // A wanted shard has no direct read if its copy is missing or has failed. Only decoding can then provide it.
-        bool mustDecode = direct.Count < _wantedShards.Length;
+        bool mustDecode = directReads.Count < _wantedShards.Length;
         if (mustDecode && !backend.Locator.HasEnoughShards(candidates))
         {
             string reasons = string.Concat(failures.Values.Select(static error => $"; {error}"));
@@ -249,7 +253,7 @@ internal sealed class ShardGather(
             return;
         }
 
-        if (mustDecode || direct.Exists(IsSlow))
+        if (mustDecode || directReads.Exists(IsSlow))
         {
             RequestForDecoding();
         }
@@ -353,7 +357,18 @@ internal sealed class ShardGather(
             AddDecodedShards(shards, absentShards);
         }
 
-        // The data goes into the result, unless the request has a sink for it.
+        ReadOnlyMemory<byte>[] data = DeliverData(reads, shards);
+
+        List<ByteRange>[][] extents = [.. request.Queries.Select((_, query) => MergeExtents(reads, query))];
+        Finish(new GatherResult(Error: null, data, extents));
+    }
+
+    /// <summary>
+    /// Returns the data of each requested range. If the request has a sink, the data goes there instead, and the result
+    /// is empty.
+    /// </summary>
+    private ReadOnlyMemory<byte>[] DeliverData(List<Read> reads, List<ShardData> shards)
+    {
         ReadOnlyMemory<byte>[] data = [];
         if (request.Sink is null)
         {
@@ -368,8 +383,7 @@ internal sealed class ShardGather(
             }
         }
 
-        List<ByteRange>[][] extents = [.. request.Queries.Select((_, query) => MergeExtents(reads, query))];
-        Finish(new GatherResult(Error: null, data, extents));
+        return data;
     }
 
     /// <summary>Decodes the absent shards from the k shards in the list, and appends them to it.</summary>

@@ -15,13 +15,14 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 {
     /// <summary>
-    /// Outlines the chunk that starts at a cursor. If the target has the version <paramref name="since"/> and little
-    /// has changed, a single chunk covers only the changes.
+    /// Describes the recovery chunk that starts at a cursor: its metadata and ranges, but not its data, which is
+    /// decoded later. If the target has the version <paramref name="since"/> and little has changed, a single chunk (a
+    /// delta) covers only the changes.
     /// </summary>
     /// <returns>Null if this shard does not have the version.</returns>
     public Push? Outline(ObjectId id, Eversion version, Eversion since, TransferCursor from)
     {
-        // The clones are transferred oldest first, and the head last.
+        // An object's states are its snapshot clones, which are sent oldest first, and then its current head.
         var states = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Reverse().ToArray();
         if (states.Length == 0)
         {
@@ -49,8 +50,9 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     }
 
     /// <summary>
-    /// Outlines the next chunk of the clone or head at an index. Its xattrs go with the first chunk, and its omap
-    /// starts in the chunk that ends the data.
+    /// Describes the next recovery chunk of the state (a snapshot clone or the head) at an index, without its data. A
+    /// state is sent in this order: xattrs with the first chunk, the data, and then the omap, which starts in the chunk
+    /// that ends the data.
     /// </summary>
     private Push OutlineChunk(ObjectId id, (ObjectId Id, ObjectStat Stat)[] states, int index, TransferCursor from)
     {
@@ -64,9 +66,9 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 
         // A push with snapshot history overwrites the previous clone. An empty list would clear its xattrs or omap,
         // whereas null leaves them unchanged.
-        Entries? noEntries = head.HasSnapshotHistory ? null : [];
+        Entries? nothingToSend = head.HasSnapshotHistory ? null : [];
         bool isFirstChunk = from.DataOffset == 0 && !from.DataDone;
-        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : noEntries;
+        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : nothingToSend;
 
         // The next chunk continues this state's data, or else its omap, or else starts the next state. After the last
         // state, there is none.
@@ -75,7 +77,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             Snapshot = head.HasSnapshotHistory ? stateId.Snapshot : 0,
         };
         TransferCursor? next = afterData;
-        Entries? omap = noEntries;
+        Entries? omap = nothingToSend;
         if (afterData.DataDone)
         {
             OmapBatch batch = OmapBatch.Read(pg, stateId, changedKeys: null, xattrs, afterData);

@@ -23,11 +23,7 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
     )
     {
         // Without the signature of their data, the entries must be identical, like those of replicas.
-        SortedDictionary<PeerId, ScrubEntry> metadata = [];
-        foreach ((PeerId copy, ScrubEntry entry) in copies)
-        {
-            metadata.Add(copy, entry with { Signature = null });
-        }
+        SortedDictionary<PeerId, ScrubEntry> metadata = RemoveDataSignatures(copies);
 
         InconsistentObject? metadataMismatch = ScrubMapComparer.CompareCopies(id, pg.Whoami, metadata, all);
         var errors = metadataMismatch?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
@@ -51,6 +47,19 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
         PeerId? authority = canRepair ? goodShards[0] : (PeerId?)null;
         Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
         return new InconsistentObject(id, authority, version, errors);
+    }
+
+    private static SortedDictionary<PeerId, ScrubEntry> RemoveDataSignatures(
+        SortedDictionary<PeerId, ScrubEntry> copies
+    )
+    {
+        SortedDictionary<PeerId, ScrubEntry> metadata = [];
+        foreach ((PeerId copy, ScrubEntry entry) in copies)
+        {
+            metadata.Add(copy, entry with { Signature = null });
+        }
+
+        return metadata;
     }
 
     /// <summary>

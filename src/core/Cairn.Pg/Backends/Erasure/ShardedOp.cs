@@ -40,7 +40,7 @@ internal sealed class ShardedOp : IGatherObserver
     private readonly Dictionary<ExtentQuery, StoredRange[]> _extents = [];
 
     /// <summary>The queries of the latest execution that the shards must still be asked.</summary>
-    private readonly List<ExtentQuery> _unanswered = [];
+    private readonly List<ExtentQuery> _unansweredQueries = [];
 
     /// <summary>How to encode the write. It is null until an execution has completed and made changes.</summary>
     private WritePlan? _plan;
@@ -49,7 +49,7 @@ internal sealed class ShardedOp : IGatherObserver
     private ReadOnlyMemory<byte>[]? _oldData;
 
     /// <summary>The memory that the shell has refused to reserve for the latest execution, or 0.</summary>
-    private long _awaitedBytes;
+    private long _bytesToReserve;
 
     private Phase _phase = Phase.Executing;
 
@@ -100,12 +100,12 @@ internal sealed class ShardedOp : IGatherObserver
     public IObjectCatalog Catalog { get; }
 
     /// <summary>Whether the latest execution must wait for memory, before anything is gathered for it.</summary>
-    public bool NeedsMemory => _awaitedBytes > 0;
+    public bool NeedsMemory => _bytesToReserve > 0;
 
     public void BeginExecution()
     {
         _phase = Phase.Executing;
-        _unanswered.Clear();
+        _unansweredQueries.Clear();
     }
 
     /// <summary>Lists extents of the object, at offsets within the object.</summary>
@@ -117,19 +117,22 @@ internal sealed class ShardedOp : IGatherObserver
             return extents;
         }
 
-        if (!_unanswered.Contains(query) && _unanswered.Count < MaxQueries)
+        if (!_unansweredQueries.Contains(query) && _unansweredQueries.Count < MaxQueries)
         {
-            _unanswered.Add(query);
+            _unansweredQueries.Add(query);
         }
 
         return [];
     }
 
-    /// <summary>Plans the write, if the execution was complete, and requests the memory that it needs.</summary>
+    /// <summary>
+    /// Ends one attempt to execute the operation. If the attempt had everything it needed, this plans the write to the
+    /// shards, which may need old data to compute parity. It also reserves a write's memory.
+    /// </summary>
     /// <returns>Whether the operation must wait for the shards or for memory, and then be executed again.</returns>
     public bool EndExecution(OpOutcome outcome, StoreTransaction changes)
     {
-        bool needsExtents = _unanswered.Count > 0;
+        bool needsExtents = _unansweredQueries.Count > 0;
         if (needsExtents || outcome.NeedsData || changes.IsEmpty)
         {
             // The execution was incomplete or has changed nothing, so there is no write to plan.
@@ -142,8 +145,8 @@ internal sealed class ShardedOp : IGatherObserver
             _plan ??= CreatePlan(changes);
         }
 
-        // NeedsMemory stays true only if the shell refuses to reserve these bytes.
-        _awaitedBytes = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
+        // NeedsMemory is true while bytes remain to be reserved. RequestMemory resets them, unless it is refused.
+        _bytesToReserve = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
         if (NeedsMemory)
         {
             RequestMemory();
@@ -156,10 +159,10 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Asks the shell to reserve memory. If it refuses, <see cref="NeedsMemory"/> stays true.</summary>
     public void RequestMemory()
     {
-        bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _awaitedBytes);
+        bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _bytesToReserve);
         if (isReserved)
         {
-            _awaitedBytes = 0;
+            _bytesToReserve = 0;
         }
     }
 
@@ -181,11 +184,11 @@ internal sealed class ShardedOp : IGatherObserver
     {
         RequirePhase(Phase.Executing);
 
-        _phase = _unanswered.Count > 0 ? Phase.ListingExtents : Phase.ReadingOldData;
+        _phase = _unansweredQueries.Count > 0 ? Phase.ListingExtents : Phase.ReadingOldData;
         _gatherCallback = callback;
 
         IReadOnlyList<ShardRange> ranges = _phase == Phase.ReadingOldData ? _plan!.Reads : [];
-        ExtentQuery[] queries = [.. _unanswered];
+        ExtentQuery[] queries = [.. _unansweredQueries];
         GatherRequest request = new(_id, Head!.Value.Version, ranges, queries) { Allocate = _allocate };
         _backend.Reader.Gather(request, this);
     }
@@ -233,7 +236,7 @@ internal sealed class ShardedOp : IGatherObserver
     public StoreTransaction[] Encode(StoreTransaction changes)
     {
         Invariant.Require(
-            _plan is not null && _unanswered.Count == 0,
+            _plan is not null && _unansweredQueries.Count == 0,
             $"the write to {_id} must be planned from a complete execution before it is encoded"
         );
         Invariant.Require(!NeedsMemory, $"the write to {_id} must reserve its memory before it is encoded");
@@ -277,9 +280,9 @@ internal sealed class ShardedOp : IGatherObserver
     {
         if (result.Error is null)
         {
-            for (int i = 0; i < _unanswered.Count; i++)
+            for (int i = 0; i < _unansweredQueries.Count; i++)
             {
-                ExtentQuery query = _unanswered[i];
+                ExtentQuery query = _unansweredQueries[i];
                 _extents[query] = ToObjectExtents(query, result.Extents[i]);
             }
         }
