@@ -36,6 +36,12 @@ internal enum FakeOsdAction
     /// </summary>
     ApplyWithUnknownOutcome,
 
+    /// <summary>
+    /// Does not apply the request yet, but fails it with an unknown outcome, as the client does when it cannot
+    /// reconnect to an OSD that has received a write.
+    /// </summary>
+    FailWithUnknownOutcome,
+
     /// <summary>Applies the request, and replies that one of its comparisons failed.</summary>
     ApplyAndReject,
 
@@ -181,6 +187,9 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
                 break;
             case FakeOsdAction.ApplyWithUnknownOutcome:
                 _objects.Apply(op, map);
+                SendFailure(connection, op, OpStatus.OutcomeUnknown);
+                break;
+            case FakeOsdAction.FailWithUnknownOutcome:
                 SendFailure(connection, op, OpStatus.OutcomeUnknown);
                 break;
             case FakeOsdAction.ApplyAndReject:

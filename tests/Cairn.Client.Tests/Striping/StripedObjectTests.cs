@@ -455,6 +455,41 @@ public class StripedObjectTests
     }
 
     [Fact]
+    public async Task A_commit_that_is_applied_after_it_has_failed_with_an_unknown_outcome_finds_its_pieces()
+    {
+        await using FakeCluster cluster = new();
+        FakeOsd primary = cluster.Osds[cluster.GetPrimary("file")];
+        OsdOp? commit = null;
+        primary.ChooseAction = op =>
+        {
+            if (!op.IsWrite || op.Object!.Name != "file")
+            {
+                return FakeOsdAction.Reply;
+            }
+
+            commit = new OsdOp(op.Id, op.Pg, op.Object, op.MapEpoch, [.. op.Steps.Select(CopyBorrowedBytes)]);
+            return FakeOsdAction.FailWithUnknownOutcome;
+        };
+        byte[] file = Bytes(3 * ObjectSize, 1);
+        StripedObject striped = new(cluster.Pool, "file");
+        await Assert.ThrowsAsync<CairnException>(() => striped.UploadAsync(new MemoryStream(file)));
+
+        Assert.Equal(OpStatus.Ok, cluster.Objects.Apply(commit!, primary.Map!).Status);
+
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
+
+        static ObjectOp CopyBorrowedBytes(ObjectOp step) =>
+            step switch
+            {
+                WriteFullOp write => new WriteFullOp(write.Data.ToArray()),
+                SetXattrOp xattr => new SetXattrOp(xattr.Name, xattr.Value.ToArray()),
+                _ => step,
+            };
+    }
+
+    [Fact]
     public async Task A_first_object_that_does_not_match_the_layout_causes_an_error_and_never_mixed_data()
     {
         await using FakeCluster cluster = new();

@@ -193,7 +193,7 @@ internal sealed class StripeIntent
             }
         }
 
-        // After a timeout or a cancellation, the OSD may still apply the operation.
+        // After a timeout, a cancellation or a lost connection, the OSD may still apply the operation.
         bool isOutcomeUnknown = true;
         try
         {
@@ -206,7 +206,7 @@ internal sealed class StripeIntent
             isOutcomeUnknown = false;
             return false;
         }
-        catch (CairnException e) when (e is not OperationTimeoutException)
+        catch (CairnException e) when (e is not OperationTimeoutException && !e.MayBeApplied)
         {
             isOutcomeUnknown = false;
             throw;
