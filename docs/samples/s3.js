@@ -15,15 +15,25 @@ async function main(Bucket) {
 
   const upload = { Bucket, Key: "two parts" };
   upload.UploadId = (await client.createMultipartUpload(upload)).UploadId;
-  const send = async (Body, i) => ({ PartNumber: i + 1, ETag: (await client.uploadPart({ ...upload, PartNumber: i + 1, Body })).ETag });
-  await client.completeMultipartUpload({ ...upload, MultipartUpload: { Parts: await Promise.all([data, "end"].map(send)) } });
+  const send = async (Body, i) => ({
+    PartNumber: i + 1,
+    ETag: (await client.uploadPart({ ...upload, PartNumber: i + 1, Body })).ETag,
+  });
+  await client.completeMultipartUpload({
+    ...upload,
+    MultipartUpload: { Parts: await Promise.all([data, "end"].map(send)) },
+  });
   deepStrictEqual(await read(upload.Key), Buffer.concat([data, Buffer.from("end")]));
 
-  const conflict = await client.putObject({ Bucket, Key: "stream", Body: "x", IfNoneMatch: "*" }).catch((error) => error);
+  const conflict = await client
+    .putObject({ Bucket, Key: "stream", Body: "x", IfNoneMatch: "*" })
+    .catch((error) => error);
   console.log(`second creation: ${conflict.name}`);
 
   const Objects = (await client.listObjectsV2({ Bucket })).Contents.map(({ Key }) => ({ Key }));
-  console.log(`deleted: ${(await client.deleteObjects({ Bucket, Delete: { Objects } })).Deleted.map(({ Key }) => Key).join(", ")}`);
+  console.log(
+    `deleted: ${(await client.deleteObjects({ Bucket, Delete: { Objects } })).Deleted.map(({ Key }) => Key).join(", ")}`,
+  );
 }
 
 main(process.argv[2]);

@@ -5,13 +5,15 @@ import fs from "node:fs";
 import path from "node:path";
 
 const [source, destination] = process.argv.slice(2);
-const registry = execFileSync("npm", ["config", "get", "registry", "--no-update-notifier"], { encoding: "utf8" }).replace(/\/?\s*$/, "");
+const registry = execFileSync("npm", ["config", "get", "registry", "--no-update-notifier"], {
+  encoding: "utf8",
+}).replace(/\/?\s*$/, "");
 const lock = JSON.parse(fs.readFileSync(path.join(source, "package-lock.json"), "utf8"));
 for (const [location, entry] of Object.entries(lock.packages)) {
-    if (location !== "") {
-        const name = entry.name ?? location.split("node_modules/").at(-1);
-        entry.resolved = `${registry}/${name}/-/${path.basename(name)}-${entry.version}.tgz`;
-    }
+  if (location !== "") {
+    const name = entry.name ?? location.split("node_modules/").at(-1);
+    entry.resolved = `${registry}/${name}/-/${path.basename(name)}-${entry.version}.tgz`;
+  }
 }
 
 const installed = path.join(destination, "node_modules");

@@ -1,63 +1,76 @@
-import type { ComponentChildren as Children } from 'preact'
-import { useState } from 'preact/hooks'
-import { collator } from './format'
+import type { ComponentChildren as Children } from "preact";
+import { useState } from "preact/hooks";
+import { collator } from "./format";
 
-const PAGE_ROWS = 50
+const PAGE_ROWS = 50;
 
 /** The value sorts and filters the rows. It is also what the cell shows, unless there is a function for that. */
-export type Column<T> = [title: string, value: (row: T) => string | number, show?: (row: T) => Children]
+export type Column<T> = [title: string, value: (row: T) => string | number, show?: (row: T) => Children];
 
 interface Props<T> {
-  name: string
-  rows: T[]
-  columns: Column<T>[]
+  name: string;
+  rows: T[];
+  columns: Column<T>[];
   /** Default: the value of the first column. */
-  id?: (row: T) => string
+  id?: (row: T) => string;
   /** The buttons for the selected rows. Without them, rows cannot be selected. */
-  actions?: (selected: T[]) => Children
+  actions?: (selected: T[]) => Children;
   /** Replaces the filter, for a list that the server searches. */
-  search?: Children
-  empty: string
+  search?: Children;
+  empty: string;
 }
 
-export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row)}`, actions, search, empty }: Props<T>) {
-  const [filter, setFilter] = useState('')
-  const [sort, setSort] = useState<{ column: number; sign: number }>()
-  const [wantedPage, setPage] = useState(0)
-  const [marked, setMarked] = useState(new Set<string>())
+export function Table<T>({
+  name,
+  rows,
+  columns,
+  id = (row) => `${columns[0][1](row)}`,
+  actions,
+  search,
+  empty,
+}: Props<T>) {
+  const [filter, setFilter] = useState("");
+  const [sort, setSort] = useState<{ column: number; sign: number }>();
+  const [wantedPage, setPage] = useState(0);
+  const [marked, setMarked] = useState(new Set<string>());
 
-  const words = filter.toLowerCase().split(' ').filter(Boolean)
-  const shown = rows.filter(row =>
-    words.every(word =>
+  const words = filter.toLowerCase().split(" ").filter(Boolean);
+  const shown = rows.filter((row) =>
+    words.every((word) =>
       columns.some(([, value]) => {
-        const text = value(row)
-        return typeof text === 'string' && text.toLowerCase().includes(word)
+        const text = value(row);
+        return typeof text === "string" && text.toLowerCase().includes(word);
       }),
     ),
-  )
+  );
   if (sort) {
-    const value = columns[sort.column][1]
-    const compare = (a: string | number, b: string | number) => (typeof a === 'number' ? a - +b : collator.compare(a, `${b}`))
-    shown.sort((a, b) => sort.sign * compare(value(a), value(b)))
+    const value = columns[sort.column][1];
+    const compare = (a: string | number, b: string | number) =>
+      typeof a === "number" ? a - +b : collator.compare(a, `${b}`);
+    shown.sort((a, b) => sort.sign * compare(value(a), value(b)));
   }
 
   // An action never applies to a row that the filter hides.
-  const selected = marked.size ? shown.filter(row => marked.has(id(row))) : []
-  const page = Math.min(wantedPage, Math.max(0, Math.ceil(shown.length / PAGE_ROWS) - 1))
-  const visible = shown.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS)
-  const isNumeric = columns.map(([, value]) => rows.length > 0 && typeof value(rows[0]) === 'number')
+  const selected = marked.size ? shown.filter((row) => marked.has(id(row))) : [];
+  const page = Math.min(wantedPage, Math.max(0, Math.ceil(shown.length / PAGE_ROWS) - 1));
+  const visible = shown.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
+  const isNumeric = columns.map(([, value]) => rows.length > 0 && typeof value(rows[0]) === "number");
   const mark = (changed: T[], isOn: boolean) =>
-    setMarked(new Set(isOn ? [...marked, ...changed.map(id)] : [...marked].filter(key => !changed.some(row => id(row) === key))))
+    setMarked(
+      new Set(
+        isOn ? [...marked, ...changed.map(id)] : [...marked].filter((key) => !changed.some((row) => id(row) === key)),
+      ),
+    );
   const checkbox = (label: string, of: T[]) => (
     <input
       type="checkbox"
       aria-label={label}
-      checked={of.every(row => marked.has(id(row)))}
-      onChange={e => mark(of, e.currentTarget.checked)}
+      checked={of.every((row) => marked.has(id(row)))}
+      onChange={(e) => mark(of, e.currentTarget.checked)}
     />
-  )
+  );
 
-  if (!rows.length && !search) return <p class="empty">{empty}</p>
+  if (!rows.length && !search) return <p class="empty">{empty}</p>;
   return (
     <div class="table">
       <div class="toolbar">
@@ -67,7 +80,7 @@ export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row
             placeholder="Filter"
             aria-label={`Filter ${name}`}
             value={filter}
-            onInput={e => setFilter(e.currentTarget.value)}
+            onInput={(e) => setFilter(e.currentTarget.value)}
           />
         )}
         {actions && (
@@ -78,18 +91,23 @@ export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row
         )}
       </div>
       {!shown.length ? (
-        <p class="empty">{rows.length ? 'Nothing matches the filter.' : empty}</p>
+        <p class="empty">{rows.length ? "Nothing matches the filter." : empty}</p>
       ) : (
         <div class="scroll" tabIndex={0} role="group" aria-label={name}>
           <table aria-label={name}>
             <thead>
               <tr>
-                {actions && <td class="select">{checkbox('Select this page', visible)}</td>}
+                {actions && <td class="select">{checkbox("Select this page", visible)}</td>}
                 {columns.map(([title], column) => (
                   <th
-                    class={isNumeric[column] ? 'number' : ''}
-                    aria-sort={sort?.column !== column ? undefined : sort.sign > 0 ? 'ascending' : 'descending'}>
-                    <button onClick={() => setSort({ column, sign: sort?.column === column ? -sort.sign : isNumeric[column] ? -1 : 1 })}>
+                    class={isNumeric[column] ? "number" : ""}
+                    aria-sort={sort?.column !== column ? undefined : sort.sign > 0 ? "ascending" : "descending"}
+                  >
+                    <button
+                      onClick={() =>
+                        setSort({ column, sign: sort?.column === column ? -sort.sign : isNumeric[column] ? -1 : 1 })
+                      }
+                    >
                       {title}
                     </button>
                   </th>
@@ -97,11 +115,14 @@ export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row
               </tr>
             </thead>
             <tbody>
-              {visible.map(row => (
+              {visible.map((row) => (
                 <tr key={id(row)}>
                   {actions && <td class="select">{checkbox(`Select ${columns[0][1](row)}`, [row])}</td>}
                   {columns.map(([title, value, show = value], column) => (
-                    <td class={isNumeric[column] ? 'number' : `${value(row)}`.length < 26 ? 'short' : ''} data-title={title}>
+                    <td
+                      class={isNumeric[column] ? "number" : `${value(row)}`.length < 26 ? "short" : ""}
+                      data-title={title}
+                    >
                       {show(row)}
                     </td>
                   ))}
@@ -114,7 +135,7 @@ export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row
       {shown.length > PAGE_ROWS && (
         <div class="buttons pages">
           <span class="muted">
-            {page * PAGE_ROWS + 1}–{page * PAGE_ROWS + visible.length} of {shown.length.toLocaleString('en')}
+            {page * PAGE_ROWS + 1}–{page * PAGE_ROWS + visible.length} of {shown.length.toLocaleString("en")}
           </span>
           <button disabled={page === 0} onClick={() => setPage(page - 1)}>
             Previous
@@ -125,5 +146,5 @@ export function Table<T>({ name, rows, columns, id = row => `${columns[0][1](row
         </div>
       )}
     </div>
-  )
+  );
 }

@@ -1,22 +1,22 @@
-import type { ComponentChildren as Children } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { createStore, type Query } from './api'
-import { percent, sentence } from './format'
+import type { ComponentChildren as Children } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { createStore, type Query } from "./api";
+import { percent, sentence } from "./format";
 
-export type Tone = 'ok' | 'warn' | 'bad' | 'info' | 'off'
+export type Tone = "ok" | "warn" | "bad" | "info" | "off";
 
 /** The queries on the page that show only their last known state. */
-export const staleQueries = createStore<NonNullable<Query<unknown>['stale']>[]>([])
+export const staleQueries = createStore<NonNullable<Query<unknown>["stale"]>[]>([]);
 
 export function Page(props: { title: string; parent?: [string, string]; actions?: Children; children: Children }) {
-  useEffect(() => void (document.title = `${props.title} · Cairn`), [props.title])
+  useEffect(() => void (document.title = `${props.title} · Cairn`), [props.title]);
   return (
     <>
       <header class="title">
         <h1>
           {props.parent && (
             <>
-              <a href={props.parent[1]}>{props.parent[0]}</a> /{' '}
+              <a href={props.parent[1]}>{props.parent[0]}</a> /{" "}
             </>
           )}
           <bdi>{props.title}</bdi>
@@ -25,7 +25,7 @@ export function Page(props: { title: string; parent?: [string, string]; actions?
       </header>
       {props.children}
     </>
-  )
+  );
 }
 
 export const Card = (props: { title?: string; actions?: Children; children: Children }) => (
@@ -38,15 +38,15 @@ export const Card = (props: { title?: string; actions?: Children; children: Chil
     )}
     {props.children}
   </section>
-)
+);
 
 export function Loaded<T>(props: { query: Query<T>; children: (data: T) => Children }) {
-  const { data, error, stale } = props.query
+  const { data, error, stale } = props.query;
   useEffect(() => {
-    if (!stale) return
-    staleQueries.set([...staleQueries.get(), stale])
-    return () => staleQueries.set(staleQueries.get().filter(other => other !== stale))
-  }, [stale])
+    if (!stale) return;
+    staleQueries.set([...staleQueries.get(), stale]);
+    return () => staleQueries.set(staleQueries.get().filter((other) => other !== stale));
+  }, [stale]);
   return data !== undefined ? (
     <>{props.children(data)}</>
   ) : error ? (
@@ -57,25 +57,27 @@ export function Loaded<T>(props: { query: Query<T>; children: (data: T) => Child
     <p class="empty" aria-busy="true">
       Loading…
     </p>
-  )
+  );
 }
 
-export const Badge = (props: { tone: Tone; children: Children }) => <span class={`badge ${props.tone}`}>{props.children}</span>
+export const Badge = (props: { tone: Tone; children: Children }) => (
+  <span class={`badge ${props.tone}`}>{props.children}</span>
+);
 
-export const fullness = (share: number): Tone => (share >= 0.95 ? 'bad' : share >= 0.85 ? 'warn' : 'ok')
+export const fullness = (share: number): Tone => (share >= 0.95 ? "bad" : share >= 0.85 ? "warn" : "ok");
 
 export const Meter = ({ share, label, tone = fullness(share) }: { share: number; label: string; tone?: Tone }) => (
   <span class={`meter ${tone}`} role="meter" aria-label={label} aria-valuenow={Math.round(100 * share)}>
     <span style={{ width: percent(Math.min(1, share)) }} />
   </span>
-)
+);
 
 export const Usage = ({ share, tone }: { share: number; tone?: Tone }) => (
   <span class="usage">
-    <Meter share={share} tone={tone} label={tone ? 'Progress' : 'Used'} />
+    <Meter share={share} tone={tone} label={tone ? "Progress" : "Used"} />
     {percent(share)}
   </span>
-)
+);
 
 export const Facts = ({ items }: { items: Record<string, Children> }) => (
   <dl class="facts">
@@ -89,25 +91,25 @@ export const Facts = ({ items }: { items: Record<string, Children> }) => (
         ),
     )}
   </dl>
-)
+);
 
 export function Command({ text }: { text: string }) {
-  const [copied, setCopied] = useState('')
+  const [copied, setCopied] = useState("");
   return (
     <div class="command">
       <pre>{text}</pre>
       <button type="button" onClick={() => navigator.clipboard.writeText(text).then(() => setCopied(text))}>
-        {copied === text ? 'Copied' : 'Copy'}
+        {copied === text ? "Copied" : "Copy"}
       </button>
     </div>
-  )
+  );
 }
 
 /** Shows a section of a guide. It needs no more of Markdown than code, bold text, lists and paragraphs. */
 export const Guide = ({ text }: { text: string }) => (
   <>
     {text
-      .replace(/<!--.*?-->/gs, '')
+      .replace(/<!--.*?-->/gs, "")
       .split(/^ *```\w*$/m)
       .map((block, i) =>
         i % 2 ? (
@@ -117,19 +119,25 @@ export const Guide = ({ text }: { text: string }) => (
           </div>
         ) : (
           block
-            .replace(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+            .replace(/\[([^\]]+)\]\([^)]+\)/g, "$1")
             .split(/\n\n|^ *- /m)
-            .filter(paragraph => paragraph.trim())
-            .map(paragraph => (
+            .filter((paragraph) => paragraph.trim())
+            .map((paragraph) => (
               <p>
                 {paragraph
                   .split(/(`[^`]+`|\*\*[^*]+\*\*)/)
-                  .map(part =>
-                    /^`.+`$/s.test(part) ? <code>{part.slice(1, -1)}</code> : /^\*\*.+\*\*$/.test(part) ? <b>{part.slice(2, -2)}</b> : part,
+                  .map((part) =>
+                    /^`.+`$/s.test(part) ? (
+                      <code>{part.slice(1, -1)}</code>
+                    ) : /^\*\*.+\*\*$/.test(part) ? (
+                      <b>{part.slice(2, -2)}</b>
+                    ) : (
+                      part
+                    ),
                   )}
               </p>
             ))
         ),
       )}
   </>
-)
+);
